@@ -34,7 +34,6 @@ import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/mikro-orm-job-store.ts';
 import { MikroOrmOutboxStore } from './store/outbox/mikro-orm-outbox-store.ts';
 import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts';
-import { SlotOffers } from './store/slot-offers.ts';
 import type { StoreParts } from './store/store-parts.ts';
 import { Submitter } from './store/submits/submitter.ts';
 import { refuseOtherCopy } from './transactions/refuse-other-copy.ts';
@@ -86,7 +85,6 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       hints: connectedHints(em, session, dialect.name === 'postgresql' && notifications, logger),
       logger,
       held: new HeldAttempts(),
-      slotOffers: new SlotOffers(),
       tellResolved: resolvedTeller(events),
     };
 

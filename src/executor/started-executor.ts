@@ -4,7 +4,6 @@ import { longestTimerMs } from '../core/basics/duration.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import type { ClaimAnswer } from '../core/contracts/job-store.ts';
-import type { SlotOffer } from '../core/contracts/slot-offer.ts';
 import { AttemptRunner } from './attempts/attempt-runner.ts';
 import { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { RunningHost } from './executor-host.ts';
@@ -17,7 +16,6 @@ import { logUndecided } from './attempts/log-undecided.ts';
 import { mostUnsettled } from './attempts/most-unsettled.ts';
 import { outside } from '../core/loops/outside.ts';
 import { heedHint } from './heed-hint.ts';
-import { OfferedSlots } from './claims/offered-slots.ts';
 import { Poller } from './claims/poller.ts';
 import { release } from './maintenance/release.ts';
 import { releaseForgotten } from './maintenance/release-forgotten.ts';
@@ -49,7 +47,6 @@ export class StartedExecutor<Em> {
   readonly #watcher: AttemptWatcher;
   readonly #runner: AttemptRunner<Em>;
   readonly #poller: Poller;
-  readonly #offered: OfferedSlots;
   readonly #stopping = new AbortController();
   /** Aborted when nothing is held any more: renewals go on until then. */
   readonly #released = new AbortController();
@@ -63,7 +60,6 @@ export class StartedExecutor<Em> {
   #loops: Promise<unknown> = Promise.resolve();
   #renewing: Promise<void> = Promise.resolve();
   #unsubscribe: () => Promise<void> = () => Promise.resolve();
-  #withdraw: (() => void) | undefined;
 
   constructor(
     host: RunningHost<Em>,
@@ -132,18 +128,10 @@ export class StartedExecutor<Em> {
         }),
       onVain: () => this.#lease.doubt(),
       freeSlots: () => this.#freeSlots,
-      whenNoneIsOffered: budget => this.#offered.whenNone(budget),
       pollIntervalMs: options.pollIntervalMs,
       clock: host.clock,
       events,
       logger,
-    });
-    this.#offered = new OfferedSlots({
-      executorId: () => this.#lease.executorId,
-      stopping: this.#stopping.signal,
-      begin: attempt => this.#begin(attempt),
-      onFreed: () => this.#poller.slotFreed(),
-      onForgotten: () => this.#poller.doubt(),
     });
   }
 
@@ -178,7 +166,6 @@ export class StartedExecutor<Em> {
       serves: (lane: DueLane) => this.#serves(lane),
     };
     this.#unsubscribe = store.subscribe(hint => outside(() => heedHint(hinted, hint)));
-    this.#withdraw = store.offerSlots?.(this.#offerSlot);
     this.#loops = Promise.all([
       this.#poller.run(this.#stopping.signal, this.#budget.signal),
       this.#maintenance.run(this.#stopping.signal),
@@ -192,7 +179,6 @@ export class StartedExecutor<Em> {
     const { drainTimeoutMs, abortGraceMs } = this.#options;
     const { environment } = this.#host;
     this.#stopping.abort();
-    this.#withdraw?.();
     const timer = setTimeout(() => this.#budget.abort(), Math.min(drainTimeoutMs + abortGraceMs, longestTimerMs));
 
     if (!(await settlesWithin(this.#running.whenEmpty(), drainTimeoutMs))) {
@@ -272,20 +258,13 @@ export class StartedExecutor<Em> {
     return this.#handlers.has(definition) && (this.#options.queues?.includes(queue) ?? true);
   }
 
-  /** Only while it rests: whatever else is due was submitted since, or is somebody else's. */
-  #offerSlot: SlotOffer = job => {
-    const hasSlot = this.#poller.isResting && this.#lease.isHeld && this.#freeSlots > 0;
-    return hasSlot && !this.#stopping.signal.aborted && this.#serves(job) ? this.#offered.offer() : null;
-  };
-
   get #freeSlots(): number {
     const { concurrency } = this.#options;
-    const held = this.#running.size + this.#offered.size;
-    return Math.min(concurrency - held, mostUnsettled(concurrency) - this.#settler.size - this.#offered.size);
+    return Math.min(concurrency - this.#running.size, mostUnsettled(concurrency) - this.#settler.size);
   }
 
   #knows(token: string): boolean {
-    return [this.#running, this.#settler, this.#interrupted, this.#offered].some(held => held.has(token));
+    return [this.#running, this.#settler, this.#interrupted].some(held => held.has(token));
   }
 
   /** Whatever these handlers still do, their jobs are no longer theirs. */

@@ -11,6 +11,7 @@ const work = defineJob<object>()({ name: 'work' });
 forEachDriver(driver => {
   let world: World;
   let claims: number;
+  let beforeClaim: Promise<void>;
   let afterClaim: () => Promise<unknown>;
   const ran = new Map<string, Latch>();
   const hasRun = (id: string) => ran.get(id) ?? ran.set(id, latch()).get(id)!;
@@ -18,6 +19,7 @@ forEachDriver(driver => {
   beforeEach(async () => {
     ran.clear();
     claims = 0;
+    beforeClaim = Promise.resolve();
     afterClaim = async () => {};
     world = await World.open(driver);
     // What the tests wait for would come with the next poll in a day.
@@ -27,6 +29,7 @@ forEachDriver(driver => {
       {
         claim: async call => {
           claims++;
+          await beforeClaim;
           const answer = await call();
           await afterClaim();
           return answer;
@@ -60,6 +63,21 @@ forEachDriver(driver => {
     await world.jobs.scope('').cancel('retried');
     await world.jobs.scope('').retry('retried');
     await hasRun('retried').opened;
+  });
+
+  test('submit() stores a queued job beside an idle executor, and only a claim starts it', async () => {
+    const first = await world.jobs.submit(work.create({}));
+    await until(async () => (await world.job(first.job.id)).state === 'succeeded');
+    await turns(20);
+    const gate = latch();
+    beforeClaim = gate.opened;
+
+    const { job } = await world.jobs.submit(work.create({}));
+    const stored = await world.job(job.id);
+    gate.open();
+
+    expect(stored).toMatchObject({ state: 'queued', attemptCount: 0 });
+    await hasRun(job.id).opened;
   });
 
   test('a job that is committed while the answer of a claim is on its way is not missed', async () => {

@@ -19,7 +19,6 @@ const cap = 3;
 /** Of an hour between its polls. */
 const pollerParts = {
   releaseForgotten: () => Promise.resolve(),
-  whenNoneIsOffered: async () => {},
   onVain: () => {},
   freeSlots: () => 5,
   pollIntervalMs: 3_600_000,

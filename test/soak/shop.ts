@@ -38,7 +38,7 @@ export const charge = defineJob<{ order: string }>()({ name: 'charge', ...again 
 export const receipt = defineJob<{ order: string }>()({ name: 'receipt', ...again });
 /** Throws when it starts for the first time. */
 export const flaky = defineJob<{ order: string }>()({ name: 'flaky', retry: { base: '500ms', cap: '2s' }, ...again });
-/** Submitted by itself, so that it may start at once; books inside `job.transactional()`. */
+/** Submitted by itself; books inside `job.transactional()`. */
 export const refund = defineJob<object>()({ name: 'refund', ...again });
 /** The same, but it books in a statement of its own, and ends in a group. */
 export const notice = defineJob<object>()({ name: 'notice', ...again });

@@ -32,7 +32,6 @@ import type {
 } from '../../core/contracts/job-store.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { StoreHint } from '../../core/contracts/store-hint.ts';
-import type { SlotOffer } from '../../core/contracts/slot-offer.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { ActiveJobs } from './active-jobs.ts';
@@ -46,7 +45,6 @@ import { insertOrGet } from './submits/insert-or-get.ts';
 import { hashedKey, toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import { RunningAttempts } from './running-attempts.ts';
-import type { SlotOffers } from './slot-offers.ts';
 import type { StoreParts } from './store-parts.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { MikroOrmJobQueries } from './mikro-orm-job-queries.ts';
@@ -66,10 +64,9 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
   readonly #clock: Clock;
   readonly #creationClock: CreationClock;
   readonly #hints: Hints;
-  readonly #slotOffers: SlotOffers;
 
   constructor(parts: StoreParts) {
-    const { session, dialect, clock, creationClock, hints, slotOffers } = parts;
+    const { session, dialect, clock, creationClock, hints } = parts;
     super(parts);
     this.#session = session;
     this.#dueJobs = new DueJobs(parts);
@@ -82,7 +79,6 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     this.#clock = clock;
     this.#creationClock = creationClock;
     this.#hints = hints;
-    this.#slotOffers = slotOffers;
     this.capabilities = Object.freeze({ wakeUp: hints.reach });
   }
 
@@ -229,7 +225,8 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return this.#hints.subscribe(ofJobs(listener));
   }
 
-  offerSlots(offer: SlotOffer): () => void {
-    return this.#slotOffers.add(offer);
+  /** @deprecated No offer is ever taken: every job waits for a claim. */
+  offerSlots(): () => void {
+    return () => {};
   }
 }

@@ -6,7 +6,6 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { Session } from '../sql/session.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { HeldAttempts } from './held-attempts.ts';
-import type { SlotOffers } from './slot-offers.ts';
 import type { Staged } from './staged.ts';
 
 /** What everything that moves jobs needs, on connections of the library's own or inside a transaction. */
@@ -35,5 +34,4 @@ export interface StoreParts extends MovingParts {
   readonly creationClock: CreationClock;
   /** What executors of this process run. */
   readonly held: HeldAttempts;
-  readonly slotOffers: SlotOffers;
 }

@@ -167,9 +167,8 @@ export interface JobStore extends BulkChanges, Repairs {
   subscribe(listener: (hint: StoreHint) => void): () => Promise<void>;
 
   /**
-   * Lets new jobs start in the statement that stores them, in slots that an executor offers. Without this every job waits for a claim.
-   *
-   * @returns a function that ends this
+   * @deprecated Executors don't call it: every job starts with a claim. A store can leave it out.
+   * @returns a function that withdraws the offer
    */
   offerSlots?(offer: SlotOffer): () => void;
 }

@@ -1,10 +1,10 @@
 import type { Attempt } from './attempt.ts';
 import type { DueLane } from './due-lane.ts';
 
-/** Keeps a slot of an executor for a new job that is about to be stored; null: the executor has other work, or doesn't serve it. */
+/** @deprecated Executors offer no slots: every job starts with a claim. */
 export type SlotOffer = (job: Pick<DueLane, 'queue' | 'name' | 'version'>) => OfferedSlot | null;
 
-/** A slot that an executor keeps until one of the three is called. */
+/** @deprecated Executors offer no slots: every job starts with a claim. */
 export interface OfferedSlot {
   readonly executorId: string;
   /** For the attempt, so that the executor knows it whatever becomes of the store's answer. */

@@ -27,8 +27,6 @@ export interface PollerParts {
   readonly onVain: () => void;
   /** How many more attempts may begin. */
   readonly freeSlots: () => number;
-  /** Resolves when no slot is kept for a new job that starts without a claim, or when the budget is over. */
-  readonly whenNoneIsOffered: (budget: AbortSignal) => Promise<void>;
   readonly pollIntervalMs: number;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
@@ -68,7 +66,6 @@ export class Poller {
   /** Whether to look for forgotten attempts as soon as every claimed one has begun. */
   #isInDoubt = false;
   #hasEverForgotten = false;
-  #isAsleep = false;
   /** Nothing that it was not told of is due before. */
   #restsUntil: Micros = 0;
 
@@ -85,21 +82,11 @@ export class Poller {
     this.#due.notify();
   }
 
-  /** Whether nothing that it knows of is due. */
-  get isResting(): boolean {
-    return this.#isAsleep && !this.#due.isPending;
-  }
-
-  /** An attempt may run for this executor without its knowledge. */
-  doubt(): void {
-    this.#isInDoubt = true;
-    this.wake('anywhere');
-  }
-
   /** An unknown attempt runs for this executor. A start whose connection broke may be committed after the look for it. */
   doubtAgain(): void {
     if (this.#hasEverForgotten) {
-      this.doubt();
+      this.#isInDoubt = true;
+      this.wake('anywhere');
     }
   }
 
@@ -130,7 +117,6 @@ export class Poller {
     }
 
     this.#room.close();
-    await this.#parts.whenNoneIsOffered(budget);
     if (this.#mayHaveForgotten || this.#isInDoubt) {
       await this.#giveBack(this.#parts.releaseForgotten, budget);
     }
@@ -196,7 +182,7 @@ export class Poller {
 
     this.#restsUntil = this.#parts.clock.now() + microsOfMs(restMs);
     if (restMs > 0) {
-      await this.#sleep(restMs, stopping);
+      await this.#due.wait(restMs, stopping);
     }
   }
 
@@ -207,14 +193,8 @@ export class Poller {
     if (answer.attempts.length < lanes.reduce((sum, { count }) => sum + count, 0)) {
       this.#told.add('anywhere');
     } else if (restMs > 0) {
-      await this.#sleep(restMs, stopping);
+      await this.#due.wait(restMs, stopping);
     }
-  }
-
-  async #sleep(ms: number, stopping: AbortSignal): Promise<void> {
-    this.#isAsleep = true;
-    await this.#due.wait(ms, stopping);
-    this.#isAsleep = false;
   }
 
   /** A clock that was set back must not make it longer: what is due meanwhile is found by a look only. */

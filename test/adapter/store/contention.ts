@@ -4,7 +4,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HintChannel } from '../../../src/core/contracts/hint-channel.ts';
 import { preparedStatementsOf } from '../../../src/adapter/connection/prepared-statements-of.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
-import { SlotOffers } from '../../../src/adapter/store/slot-offers.ts';
 import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
 import { sqlDialectOf } from '../../../src/adapter/sql/sql-dialect-of.ts';
 import { TransactionSession } from '../../../src/adapter/connection/transaction-session.ts';
@@ -70,7 +69,6 @@ export async function openTransaction({ driver, orm, clock }: TestJobs) {
     hints: new HintChannel(),
     logger: consoleLogger,
     held: new HeldAttempts(),
-    slotOffers: new SlotOffers(),
   });
 
   return { em, store, commit: () => em.commit(), rollback: () => em.rollback() };

@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { HintChannel } from '../../../src/core/contracts/hint-channel.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
-import { SlotOffers } from '../../../src/adapter/store/slot-offers.ts';
 import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
 import { OwnConnections } from '../../../src/adapter/connection/own-connections.ts';
 import { OwnSession } from '../../../src/adapter/connection/own-session.ts';
@@ -121,7 +120,6 @@ forEachDriver(driver => {
       hints: new HintChannel(),
       logger: consoleLogger,
       held,
-      slotOffers: new SlotOffers(),
     });
   }
 });

@@ -1,20 +1,14 @@
 import type { StageResult } from '../../../core/job/snapshot.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
-import { dueLanesOf } from '../../../core/contracts/due-lane.ts';
-import { dueHint } from '../../../core/contracts/hint-channel.ts';
 import { hasIdOfItsOwn, type Submission } from '../../../core/job/submission.ts';
 import { JointSubmits, type JointSubmitsParts } from './joint-submits.ts';
-import type { SlotOffers } from '../slot-offers.ts';
-import { submitIntoSlot, type IntoSlotParts } from './submit-into-slot.ts';
 import type { OwnSession } from '../../connection/own-session.ts';
 
-interface SubmittingParts
-  extends Omit<JointSubmitsParts, 'session' | 'alone'>, Omit<IntoSlotParts, 'session' | 'tellCreated'> {
+interface SubmittingParts extends Omit<JointSubmitsParts, 'session' | 'alone'> {
   readonly session: OwnSession;
   readonly connectionTimeoutMs: number;
   /** Whether submits of one moment may share a statement. */
   readonly isJoint: boolean;
-  readonly slotOffers: SlotOffers;
   readonly storeOn: (session: OwnSession) => JobStore;
 }
 
@@ -40,33 +34,11 @@ export class Submitter {
   }
 
   async #one(submission: Submission): Promise<StageResult> {
-    if (!isNobodyElses(submission)) {
-      return this.#alone(submission);
-    }
-
-    const slot = this.#parts.slotOffers.slotFor(submission);
-    const job = slot && (await submitIntoSlot(this.#intoSlot(), submission, slot));
-    if (job !== null) {
-      return Object.freeze({ job, created: true, matched: 'none' });
-    }
-
-    return this.#parts.isJoint ? this.#joint.submit(submission) : this.#alone(submission);
+    return this.#parts.isJoint && neverWaits(submission) ? this.#joint.submit(submission) : this.#alone(submission);
   }
 
   async #alone(submission: Submission): Promise<StageResult> {
     return (await this.#together([submission]))[0]!;
-  }
-
-  #intoSlot(): IntoSlotParts {
-    const { tellStaged, hints } = this.#parts;
-    return {
-      ...this.#parts,
-      session: this.#session(),
-      tellCreated: (job, hasStarted) => {
-        tellStaged([job]);
-        if (!hasStarted) hints.send(dueHint(dueLanesOf([job])));
-      },
-    };
   }
 
   #together(submissions: readonly Submission[]): Promise<StageResult[]> {
@@ -78,10 +50,7 @@ export class Submitter {
   }
 }
 
-/**
- * The insert of any other may wait for an open transaction. It would hold up those in its statement, or keep a slot and then start
- * in a queue that was paused meanwhile.
- */
-function isNobodyElses(submission: Submission): boolean {
+/** Any other insert may wait for an open transaction, and would delay the submissions that share its statement. */
+function neverWaits(submission: Submission): boolean {
   return hasIdOfItsOwn(submission) && submission.uniqueKey === null && submission.after.length === 0;
 }
