@@ -182,6 +182,7 @@ export type {
   ListPosition,
   ReasonCount,
 } from './core/contracts/job-queries.ts';
+export type { ExecutorProblem } from './core/contracts/executor-problem.ts';
 export type { AwaitedParent, BoundedCount, Lane, LaneList, LaneQueries } from './core/contracts/lane-queries.ts';
 export type {
   BriefJob,

@@ -17,6 +17,8 @@ import { mostUnsettled } from './attempts/most-unsettled.ts';
 import { outside } from '../core/loops/outside.ts';
 import { heedHint } from './heed-hint.ts';
 import { Poller } from './claims/poller.ts';
+import { ProblemPublisher } from './maintenance/problem-publisher.ts';
+import type { Problems } from '../core/events/problems.ts';
 import { release } from './maintenance/release.ts';
 import { releaseForgotten } from './maintenance/release-forgotten.ts';
 import { recoverInterrupted } from './maintenance/recover-interrupted.ts';
@@ -42,6 +44,8 @@ export class StartedExecutor<Em> {
   readonly #running = new RunningAttempts(() => this.#poller.slotFreed());
   /** Attempts that the stop interrupted: neither running nor to be settled. */
   readonly #interrupted = new Map<string, RunningAttempt>();
+  readonly #publisher: ProblemPublisher;
+  readonly #problems: Problems;
   readonly #statistics: AttemptStatistics;
   readonly #settler: Settler;
   readonly #watcher: AttemptWatcher;
@@ -71,11 +75,21 @@ export class StartedExecutor<Em> {
     this.#host = host;
     this.#handlers = handlers;
     this.#options = options;
-    this.#statistics = new AttemptStatistics({ ...host, options, executorId: () => this.#lease.executorId });
-    this.#settler = new Settler(store, events, logger, (ended, answer) => {
-      this.#statistics.settled(ended, answer);
-      this.#poller.slotFreed();
-    });
+    const metadata = { definitions: handlers.definitions, queues: options.queues, concurrency: options.concurrency };
+    const executorId = () => this.#lease.executorId;
+    this.#publisher = new ProblemPublisher({ store, executorId, metadata, retryMs: options.renewEveryMs, events });
+    this.#problems = this.#publisher.problems;
+    this.#statistics = new AttemptStatistics({ ...host, options, executorId });
+    this.#settler = new Settler(
+      store,
+      events,
+      logger,
+      (ended, answer) => {
+        this.#statistics.settled(ended, answer);
+        this.#poller.slotFreed();
+      },
+      this.#problems,
+    );
     this.#watcher = new AttemptWatcher(store, this.#running, options, events);
     this.#runner = new AttemptRunner({
       ...host,
@@ -89,7 +103,7 @@ export class StartedExecutor<Em> {
     this.#lease = new LeaseKeeper({
       ...host,
       options,
-      metadata: { definitions: handlers.definitions, queues: options.queues, concurrency: options.concurrency },
+      metadata,
       runningTokens: () => [...this.#running].map(run => run.token),
       heed: (token, status) => this.#watcher.heed(token, status),
       onRenewed: attempts => attempts.some(({ token }) => !this.#knows(token)) && this.#poller.doubtAgain(),
@@ -97,8 +111,12 @@ export class StartedExecutor<Em> {
       onHeld: () => {
         this.#poller.wake('anywhere');
         schedulesAhead.suspect();
+        this.#publisher.republish();
       },
-      onBack: () => this.#settler.sendPostponed(),
+      onBack: () => {
+        this.#settler.sendPostponed();
+        this.#publisher.republish();
+      },
     });
     this.#clockCheck = new ClockCheck({ ...host, leaseMs: options.leaseMs });
     this.#unserved = new UnservedWarning({ ...host, patienceMs: options.maintenanceIntervalMs / 3 });
@@ -110,10 +128,16 @@ export class StartedExecutor<Em> {
         schedulesAhead,
         unserved: this.#unserved,
         statistics: this.#statistics,
+        problems: this.#problems,
       },
       this.#stopping.signal,
     );
-    this.#scheduler = new Scheduler({ ...host, store: host.recurring, intervalMs: 2 * options.maintenanceIntervalMs });
+    this.#scheduler = new Scheduler({
+      ...host,
+      store: host.recurring,
+      intervalMs: 2 * options.maintenanceIntervalMs,
+      problems: this.#problems,
+    });
     this.#poller = new Poller({
       claim: (limit, lanes) => this.#claim(limit, lanes),
       begin: attempt => this.#begin(attempt),
@@ -130,6 +154,7 @@ export class StartedExecutor<Em> {
       freeSlots: () => this.#freeSlots,
       pollIntervalMs: options.pollIntervalMs,
       clock: host.clock,
+      problems: this.#problems,
       events,
       logger,
     });
@@ -170,6 +195,7 @@ export class StartedExecutor<Em> {
       this.#poller.run(this.#stopping.signal, this.#budget.signal),
       this.#maintenance.run(this.#stopping.signal),
       this.#scheduler.run(this.#stopping.signal),
+      this.#publisher.run(this.#stopping.signal),
     ]);
     this.#renewing = this.#lease.run(this.#released.signal);
   }

@@ -129,6 +129,15 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     });
   }
 
+  async updateExecutor(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void> {
+    return this.#atomically(({ executors }) => {
+      const executor = executors.get(executorId);
+      if (executor?.state === 'active') {
+        executors.put(executorId, { ...executor, metadata: JSON.stringify(metadata) });
+      }
+    });
+  }
+
   async retire(executorId: string): Promise<void> {
     this.#atomically(({ executors }) => {
       const executor = executors.get(executorId);

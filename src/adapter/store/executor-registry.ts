@@ -12,6 +12,7 @@ import {
   renewLease,
   stopExecutor,
   stopUnleasedExecutors,
+  updateExecutorMetadata,
 } from '../sql/shared/executors.ts';
 import { orphanedJobs, runningJobs } from '../sql/shared/running-jobs.ts';
 
@@ -30,6 +31,10 @@ export class ExecutorRegistry {
 
   async register(executor: ExecutorRegistration): Promise<void> {
     await this.#session.write(insertExecutor(this.#session.tables, executor, this.#clock.now()));
+  }
+
+  async update(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void> {
+    await this.#session.write(updateExecutorMetadata(this.#session.tables, executorId, metadata));
   }
 
   async retire(executorId: string): Promise<void> {

@@ -1,3 +1,4 @@
+import { problemsField } from '../../core/contracts/executor-problem.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AuditAnswer, BulkCall } from '../../core/contracts/audit-queries.ts';
@@ -203,5 +204,6 @@ function toExecutorSnapshot(row: Row): ExecutorSnapshot {
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     running: Number(row.running),
+    ...problemsField(said.problems),
   });
 }

@@ -108,6 +108,10 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     await this.#executors.register(executor);
   }
 
+  async updateExecutor(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void> {
+    await this.#executors.update(executorId, metadata);
+  }
+
   async retire(executorId: string): Promise<void> {
     this.#dueJobs.forget(executorId);
     await this.#executors.retire(executorId);

@@ -1,3 +1,4 @@
+import type { ExecutorProblem } from './executor-problem.ts';
 import type { AuditQueries } from './audit-queries.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
@@ -118,4 +119,6 @@ export interface ExecutorSnapshot {
   readonly concurrency: number | null;
   /** How many jobs it is running. */
   readonly running: number;
+  /** Absent if it reports none. An executor that is no longer active keeps the last ones that it reported. */
+  readonly problems?: readonly ExecutorProblem[];
 }

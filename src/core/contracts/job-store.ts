@@ -36,6 +36,12 @@ export interface JobStore extends BulkChanges, Repairs {
   register(executor: ExecutorRegistration): Promise<void>;
 
   /**
+   * Replaces the metadata of an active executor and changes nothing else; ignores any other executor. Without this
+   * method, other processes don't see an executor's `problems`.
+   */
+  updateExecutor?(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void>;
+
+  /**
    * Extends the lease of an active executor, even if it has ended, and answers its running attempts. `lapsed`: it was
    * declared dead or has no lease, and holds nothing any more.
    */

@@ -3,6 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
+import { errorKind, type Problems } from '../../core/events/problems.ts';
 import { BackOff } from '../../core/loops/back-off.ts';
 import { settledEvent, type Ended } from './settled-event.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
@@ -15,6 +16,8 @@ const firstDelayMs = 100;
 const longestDelayMs = 30_000;
 /** Nobody tells when a transaction ends that holds a job. */
 const longestLockedDelayMs = 1000;
+/** With this many failures, an outcome has been failing for more than a second. */
+const persistentFailures = 5;
 
 interface Entry extends Ended {
   /** Made when it has to be tried again. */
@@ -34,6 +37,9 @@ export class Settler {
   readonly #events: EventStream;
   readonly #logger: Logger;
   readonly #onSettled: (ended: Ended, answer: SettleAnswer) => void;
+  readonly #problems: Pick<Problems, 'report' | 'clear'> | undefined;
+  /** The outcomes that fail persistently. Others may be written meanwhile, so one success doesn't clear the problem. */
+  readonly #stuck = new Set<Entry>();
   readonly #settled = new WakeUp();
   /** All that is not settled yet, by token. */
   readonly #entries = new Map<string, Entry>();
@@ -54,7 +60,9 @@ export class Settler {
     events: EventStream,
     logger: Logger,
     onSettled: (ended: Ended, answer: SettleAnswer) => void,
+    problems?: Pick<Problems, 'report' | 'clear'>,
   ) {
+    this.#problems = problems;
     this.#store = store;
     this.#events = events;
     this.#logger = logger;
@@ -161,6 +169,9 @@ export class Settler {
 
     this.#entries.delete(entry.settlement.token);
     this.#isFailing = false;
+    if (this.#stuck.delete(entry) && this.#stuck.size === 0) {
+      this.#problems?.clear('settle_failed');
+    }
     this.#tell(entry, answer);
 
     this.#settled.notify();
@@ -209,6 +220,11 @@ export class Settler {
 
     this.#isFailing = true;
     this.#after(nextDelayMs(entry), entry, () => this.#send(entry));
+    if (entry.backOff!.failures >= persistentFailures) {
+      this.#stuck.add(entry);
+      const message = `Job outcomes can't be written (${errorKind(error)}). See the executor's log.`;
+      this.#problems?.report('settle_failed', message);
+    }
   }
 
   #after(delayMs: number, entry: Entry, send: () => void): void {

@@ -8,6 +8,7 @@ import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { BackOff } from '../../core/loops/back-off.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import { persist } from '../../core/loops/persist.ts';
 import { RoomWatch } from './room-watch.ts';
 import { sleep } from '../../core/loops/sleep.ts';
@@ -30,6 +31,7 @@ export interface PollerParts {
   readonly pollIntervalMs: number;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
+  readonly problems?: Pick<Problems, 'report' | 'clear'>;
   readonly logger: Logger;
 }
 
@@ -71,7 +73,7 @@ export class Poller {
 
   constructor(parts: PollerParts) {
     this.#parts = parts;
-    this.#health = new LoopHealth('claim', parts.events);
+    this.#health = new LoopHealth('claim', parts.events, parts.problems);
     this.#failures = new BackOff(shortestBackOffMs, parts.pollIntervalMs);
     this.#misses = new BackOff(shortestBackOffMs, parts.pollIntervalMs);
   }

@@ -81,8 +81,7 @@ async function planned({ clock, events }: FiringParts, pass: FiringPass, due: re
       const { fire, next } = pass.scheduleOf(job).plan(expected, clock.now(), missed, pass.since, lastFireAt);
       plans.push({ job, firing: { key: { scope, id }, expected, next, occurrences: fire } });
     } catch (error) {
-      pass.leave(job);
-      if (pass.isNews(job)) {
+      if (pass.leaveBroken(job)) {
         events.emit({ event: 'schedule_broken', scope, id, error });
       }
     }

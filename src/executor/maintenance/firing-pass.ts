@@ -18,12 +18,23 @@ export class FiringPass {
   readonly #schedules = new Map<string, Schedule>();
   /** What can't be read here was told of once. */
   readonly #told = new Map<string, string>();
+  #broken = 0;
   #hasMore = false;
   #since: Micros = 0;
 
   /** When it began to look. */
   get since(): Micros {
     return this.#since;
+  }
+
+  /** How many due recurring jobs were unreadable in this pass. */
+  get broken(): number {
+    return this.#broken;
+  }
+
+  /** Whether the pass continues with another batch. */
+  get hasMore(): boolean {
+    return this.#hasMore;
   }
 
   /** What is due and wasn't tried, and when the next one will be; goes on with the pass, or begins a new one. */
@@ -35,6 +46,7 @@ export class FiringPass {
     this.#hasMore = false;
     if (!isGoingOn) {
       this.#left.clear();
+      this.#broken = 0;
     }
 
     const { due, nextFireAt } = await store.dueRecurring(batch + this.#left.size);
@@ -61,8 +73,11 @@ export class FiringPass {
     return schedule;
   }
 
-  /** Whether it is the first time that this can't be read. */
-  isNews(job: RecurringJob): boolean {
+  /** Skips an unreadable recurring job. @returns whether this is the first time for its schedule */
+  leaveBroken(job: RecurringJob): boolean {
+    this.leave(job);
+    this.#broken++;
+
     const isNews = this.#told.get(keyText(job)) !== scheduleKey(job);
     this.#told.set(keyText(job), scheduleKey(job));
 

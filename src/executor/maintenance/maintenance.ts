@@ -1,6 +1,7 @@
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
 /** A task that any executor may do for all of them, from time to time. */
@@ -25,8 +26,13 @@ export class Maintenance {
   readonly #intervalMs: number;
   readonly #woken = new WakeUp();
 
-  constructor(parts: readonly MaintenancePart[], intervalMs: number, events: Pick<EventStream, 'emit'>) {
-    this.#parts = parts.map(part => ({ ...part, health: new LoopHealth(part.name, events) }));
+  constructor(
+    parts: readonly MaintenancePart[],
+    intervalMs: number,
+    events: Pick<EventStream, 'emit'>,
+    problems?: Pick<Problems, 'report' | 'clear'>,
+  ) {
+    this.#parts = parts.map(part => ({ ...part, health: new LoopHealth(part.name, events, problems) }));
     this.#intervalMs = intervalMs;
   }
 

@@ -1,6 +1,7 @@
 import { fireDue, type FiringParts } from './fire-due.ts';
 import { FiringPass } from './firing-pass.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
 const longestAfterFailureMs = 5000;
@@ -11,6 +12,7 @@ const longestRestMs = 59_000;
 export interface SchedulerParts extends FiringParts {
   /** How long it sleeps at most, for what other processes change; no longer than a minute in any case. */
   readonly intervalMs: number;
+  readonly problems?: Pick<Problems, 'report' | 'clear'>;
 }
 
 /** Fires recurring jobs when they are due. Every executor does; the store lets one of them win each occurrence. */
@@ -22,7 +24,7 @@ export class Scheduler {
 
   constructor(parts: SchedulerParts) {
     this.#parts = parts;
-    this.#health = new LoopHealth('fire', parts.events);
+    this.#health = new LoopHealth('fire', parts.events, parts.problems);
   }
 
   /** Recurring jobs were changed in this process. */
@@ -45,6 +47,7 @@ export class Scheduler {
 
     try {
       const { nextFireAt, errors } = await fireDue(this.#parts, stopping, this.#pass);
+      this.#reportBroken();
       const restMs = nextFireAt === null ? intervalMs : Math.ceil((nextFireAt - clock.now()) / 1000) + 1;
       if (errors.length === 0) {
         this.#health.worked();
@@ -57,6 +60,21 @@ export class Scheduler {
     } catch (error) {
       this.#health.failed(error);
       return Math.min(intervalMs, longestAfterFailureMs);
+    }
+  }
+
+  #reportBroken(): void {
+    const { problems } = this.#parts;
+    const { broken, hasMore } = this.#pass;
+    if (hasMore) {
+      return;
+    }
+
+    if (broken === 0) {
+      problems?.clear('schedule_broken');
+    } else {
+      const message = `Due recurring jobs that this executor can't read: ${broken}. See \`schedule_broken\` in its log.`;
+      problems?.report('schedule_broken', message);
     }
   }
 }

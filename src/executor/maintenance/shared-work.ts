@@ -6,6 +6,7 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
 import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import type { ClockCheck } from './clock-check.ts';
 import { Maintenance, type MaintenancePart } from './maintenance.ts';
 import type { AttemptStatistics } from './attempt-statistics.ts';
@@ -27,12 +28,18 @@ export interface MaintenanceParts {
   readonly statistics: AttemptStatistics;
   readonly clock: Clock;
   readonly events: EventStream;
+  readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly logger: Logger;
 }
 
 /** What every executor does for all of them, and writes of itself, from time to time. */
 export function maintenanceOf(parts: MaintenanceParts, stopping: AbortSignal): Maintenance {
-  return new Maintenance(sharedWork(parts, stopping), parts.options.maintenanceIntervalMs, parts.events);
+  return new Maintenance(
+    sharedWork(parts, stopping),
+    parts.options.maintenanceIntervalMs,
+    parts.events,
+    parts.problems,
+  );
 }
 
 function sharedWork(parts: MaintenanceParts, stopping: AbortSignal): MaintenancePart[] {

@@ -1,3 +1,4 @@
+import { problemsField } from '../../core/contracts/executor-problem.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
@@ -34,5 +35,6 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     running,
+    ...problemsField(said.problems),
   });
 }

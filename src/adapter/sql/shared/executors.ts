@@ -12,6 +12,10 @@ export function insertExecutor(t: Tables, executor: ExecutorRegistration, now: M
   `;
 }
 
+export function updateExecutorMetadata(t: Tables, id: string, metadata: ExecutorRegistration['metadata']): Statement {
+  return sql`update ${t.executor} set metadata = ${JSON.stringify(metadata)} where id = ${id} and state = 'active'`;
+}
+
 export function stopExecutor(t: Tables, id: string): Statement {
   return sql`update ${t.executor} set state = 'stopped' where id = ${id}`;
 }

@@ -1,0 +1,58 @@
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import { LoopHealth } from '../../core/events/loop-health.ts';
+import { Problems } from '../../core/events/problems.ts';
+import { WakeUp } from '../../core/loops/wake-up.ts';
+
+export interface ProblemPublisherParts {
+  readonly store: Pick<JobStore, 'updateExecutor'>;
+  readonly executorId: () => string;
+  /** What the executor registered with. */
+  readonly metadata: Readonly<Record<string, unknown>>;
+  readonly retryMs: number;
+  readonly events: Pick<EventStream, 'emit'>;
+}
+
+/** Writes an executor's problems to its row. It has its own loop, so that a slow write never delays a lease renewal. */
+export class ProblemPublisher {
+  readonly problems = new Problems(() => this.#changed.notify());
+  readonly #parts: ProblemPublisherParts;
+  readonly #changed = new WakeUp();
+  readonly #health: LoopHealth;
+  #hasPublished = false;
+
+  constructor(parts: ProblemPublisherParts) {
+    this.#parts = parts;
+    this.#health = new LoopHealth('problems', parts.events);
+  }
+
+  /** The row may be out of date: the executor has registered again, or a failover has lost the last write. */
+  republish(): void {
+    if (this.#hasPublished) {
+      this.#changed.notify();
+    }
+  }
+
+  /** Publishes until the signal is aborted. Never rejects. */
+  async run(stopping: AbortSignal): Promise<void> {
+    while (!stopping.aborted) {
+      await this.#changed.wait(this.#health.isFailing ? this.#parts.retryMs : null, stopping);
+      this.#changed.clear();
+      if (!stopping.aborted) {
+        await this.#publish();
+      }
+    }
+  }
+
+  async #publish(): Promise<void> {
+    const { store, executorId, metadata } = this.#parts;
+    this.#hasPublished = true;
+
+    try {
+      await store.updateExecutor?.(executorId(), { ...metadata, problems: this.problems.current });
+      this.#health.worked();
+    } catch (error) {
+      this.#health.failed(error);
+    }
+  }
+}
