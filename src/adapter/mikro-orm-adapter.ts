@@ -20,6 +20,7 @@ import { MikroOrmTestBench } from './handlers/mikro-orm-test-bench.ts';
 import { withContext } from './handlers/with-context.ts';
 import { connectedHints } from './notifications/connected-hints.ts';
 import type { SqlDialect } from './sql/dialect.ts';
+import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';
 import { sqlDialectOf } from './sql/sql-dialect-of.ts';
 import type { Tables } from './sql/tables.ts';
@@ -67,6 +68,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly #options: AdapterOptions<Em>;
   readonly #parts: StoreParts & { readonly hints: HintChannel };
   readonly #callers: CallerParts;
+  readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
 
   constructor(options: AdapterOptions<Em>) {
@@ -90,6 +92,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
     this.#options = options;
     this.#parts = parts;
+    this.#schema = new SchemaCheck(em, dialect);
     this.dialect = dialect;
     this.session = session;
     this.stores = mikroOrmStores(parts);
@@ -148,7 +151,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** For one relay. */
   makeOutbox(): OutboxStore {
-    return new MikroOrmOutboxStore(this.#parts);
+    return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#schema });
   }
 
   /** Submits in a transaction of the library's own. */
@@ -164,7 +167,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   /** @throws where the ORM is closed, the database doesn't answer or the tables are missing */
   async check(operation: string): Promise<void> {
     refuseClosed(this.#options.em);
-    await this.#environmentFor(operation).check();
+    await this.#schema.forHealth(this.#patient(operation));
   }
 
   /** Beside a bare `begin()` on the only connection, which nobody but that fork can see, a call would wait forever. */
@@ -182,6 +185,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       em as Em,
       this.#patient(operation),
       this.dialect,
+      this.#schema,
       storeIn,
       this.#options.context,
     );

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
@@ -8,7 +9,7 @@ import { StatementLog } from '../adapter/store/statement-log.ts';
 import { latch } from '../executor/support/latch.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { World } from '../executor/support/world.ts';
-import { createOrm, dbNameOf, dropOrm, forEachDriver, openOrm } from '../support/orm.ts';
+import { closeOrm, createOrm, dbNameOf, dropOrm, forEachDriver, openOrm, postgresUrl } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
 const work = defineJob<object>()({ name: 'work' });
@@ -114,18 +115,98 @@ forEachDriver(driver => {
     expect(await world.jobs.health()).toMatchObject({ status: 'ok' });
   });
 
-  test.each(['durable_job', 'durable_job_attempt', 'durable_executor', 'durable_job_queue'])(
-    'without the table %s it is down, and says that it is the schema',
-    async table => {
-      await world.orm.em.execute(`drop table ${table}`);
+  /** What an executor's start, a relay's start and the health check make of the schema. */
+  async function startAll(jobs: Pick<Jobs, 'executor' | 'handler' | 'relay' | 'health'>) {
+    const workers = [
+      jobs.executor({ handlers: [jobs.handler(work, async () => {})] }),
+      jobs.relay({ transport: { publish: async () => [] } }),
+    ];
+    const [executor, relay] = await Promise.all(workers.map(each => each.start().then(() => 'started', String)));
+    const { status, checks } = await jobs.health({ timeout: '1m' });
+    await Promise.all(workers.map(each => each.stop()));
 
-      const { status, checks } = await world.jobs.health();
+    return { executor, relay, status, storage: checks.storage, schema: checks.schema };
+  }
 
-      expect(status).toBe('down');
-      expect(checks.storage).toEqual(fine);
-      expect(checks.schema).toEqual({ status: 'down', problem: expect.stringContaining('SchemaMissingError') });
-    },
-  );
+  test('without any one table, or a column of any migration, nothing starts and health is down, naming it', async () => {
+    const tables = jobEntities.map(({ meta }) => meta.tableName);
+    const columns = ['durable_job.initial_queue', 'durable_outbox_message.ordering_key', 'durable_job.keep'];
+
+    for (const missing of [...tables, ...columns]) {
+      const [table, column] = missing.split('.');
+      const [hide, restore] =
+        column === undefined
+          ? [`${table} rename to hidden`, `hidden rename to ${table}`]
+          : [`${table} rename column ${column} to hidden`, `${table} rename column hidden to ${column}`];
+      await world.orm.em.execute(`alter table ${hide}`);
+
+      const problem = expect.stringMatching(new RegExp(`^SchemaMissingError: .*\\(not found: ${missing}\\)`));
+      expect(await startAll(world.jobs)).toEqual({
+        executor: problem,
+        relay: problem,
+        status: 'down',
+        storage: fine,
+        schema: { status: 'down', problem },
+      });
+      await world.orm.em.execute(`alter table ${restore}`);
+    }
+
+    expect(await startAll(world.jobs)).toMatchObject({ executor: 'started', relay: 'started', status: 'ok' });
+  });
+
+  if (driver === 'postgresql') {
+    /** Runs `use` with a database role that has all privileges but the revoked ones. */
+    async function withRole(revoked: string, use: (jobs: Jobs) => Promise<void>): Promise<void> {
+      const role = `limited_${randomUUID().slice(0, 8)}`;
+      await world.orm.em.execute(`create role ${role} login password 'secret'`);
+      await world.orm.em.execute(`grant all on all tables in schema public to ${role}`);
+      await world.orm.em.execute(`revoke ${revoked} from ${role}`);
+      const url = new URL(postgresUrl());
+      [url.username, url.password] = [role, 'secret'];
+      const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(world.orm), clientUrl: url.href } as never);
+
+      try {
+        await use(new Jobs({ orm, clock, logger: world.log }) as unknown as Jobs);
+      } finally {
+        await closeOrm(orm);
+        await world.orm.em.execute(`drop owned by ${role}`);
+        await world.orm.em.execute(`drop role ${role}`);
+      }
+    }
+
+    test.each([
+      ['update', 'durable_job', 'executor', 'relay'],
+      ['insert', 'durable_job_attempt', 'executor', 'relay'],
+      ['update', 'durable_outbox_message', 'relay', 'executor'],
+    ])(
+      'without %s on %s the %s is refused and health is down, naming the grant',
+      (privilege, table, refused, other) => {
+        return withRole(`${privilege} on ${table}`, async jobs => {
+          const problem = expect.stringMatching(`^SchemaMissingError: .*Grant it ${privilege} on "?${table}"?\\.$`);
+
+          expect(await startAll(jobs)).toEqual({
+            [refused]: problem,
+            [other]: 'started',
+            status: 'down',
+            storage: fine,
+            schema: { status: 'down', problem },
+          });
+        });
+      },
+    );
+
+    test('a read-only role is healthy in a process that starts no worker', () => {
+      return withRole('insert, update, delete on all tables in schema public', async jobs => {
+        expect((await jobs.health({ timeout: '1m' })).status).toBe('ok');
+      });
+    });
+
+    test('an append-only audit trail keeps no worker from starting', () => {
+      return withRole('update, delete on durable_job_audit', async jobs => {
+        expect(await startAll(jobs)).toMatchObject({ executor: 'started', relay: 'started', schema: fine });
+      });
+    });
+  }
 
   test('a database that gives no answer is down when the time is up, and not before it is asked again', async () => {
     const [begun, gate] = [latch(), latch()];
@@ -152,7 +233,7 @@ forEachDriver(driver => {
       { status: 'down', problem: 'not known', active: [] },
     ]);
     // The first one asks for nothing more.
-    expect(statements.filter(statement => statement.includes('lease_until'))).toHaveLength(1);
+    expect(statements.filter(statement => statement.includes('max_running'))).toHaveLength(1);
   });
 
   test('an ORM that is closed is down, and one that is opened again is not', async () => {

@@ -67,17 +67,7 @@ forEachDriver(driver => {
     expect(await world.orm.em.fork().execute('select * from durable_job_statistics')).toEqual([]);
   });
 
-  test('before the table is there, an executor works and stops, and a week is kept afterwards', async () => {
-    const em = world.orm.em.fork();
-    await em.execute('alter table durable_job_statistics rename to elsewhere');
-    await world.jobs.submit(work.create({ how: 'return' }));
-    const counting = executor(true);
-    await counting.start();
-    await allEnded(1);
-    await counting.stop();
-    expect(world.log.troubles).toEqual([]);
-    await em.execute('alter table elsewhere rename to durable_job_statistics');
-
+  test('periods before the given one are pruned', async () => {
     const { store } = world.jobs;
     for (const since of [1, 2]) await store.writeStatistics!({ since, executorId: 'e', definitions: [] });
     await store.pruneStatistics!(2);

@@ -9,7 +9,7 @@ import { isClosed } from '../connection/refuse-closed.ts';
 import { HandlerForks } from './forks-on-demand.ts';
 import { cutBy, settledTransaction } from './settled-transaction.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { sql, type Statement } from '../sql/statement.ts';
+import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore;
@@ -19,6 +19,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   readonly #em: Em;
   readonly #session: OwnSession;
   readonly #dialect: SqlDialect;
+  readonly #schema: SchemaCheck;
   readonly #storeIn: StoreIn;
   readonly #context: readonly EntityManager[];
 
@@ -30,19 +31,21 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     em: Em,
     session: OwnSession,
     dialect: SqlDialect,
+    schema: SchemaCheck,
     storeIn: StoreIn,
     context: readonly EntityManager[] = [],
   ) {
     this.#em = em;
     this.#session = session;
     this.#dialect = dialect;
+    this.#schema = schema;
     this.#storeIn = storeIn;
     this.#context = context;
   }
 
   async check(): Promise<{ readonly connections: number | null }> {
     refuseAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
-    await this.#session.read(checkSchema(this.#session.tables));
+    await this.#schema.beforeStart(this.#session, 'executor');
 
     const pool = this.#dialect.hasOneWriter ? null : await clientPoolOf(this.#em);
 
@@ -110,9 +113,4 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
 export function hasUnflushed(em: EntityManager): boolean {
   const unitOfWork = em.getUnitOfWork(false);
   return unitOfWork.getPersistStack().size + unitOfWork.getRemoveStack().size > 0;
-}
-
-/** Reads no row; fails where a table that an executor uses is missing. */
-function checkSchema(t: Tables): Statement {
-  return sql`select 1 from ${t.job}, ${t.attempt}, ${t.executor}, ${t.idempotency} where 1 = 0`;
 }

@@ -10,7 +10,7 @@ import type { SearchStatements } from './finding/search-statements.ts';
 import type { MessageClaim, MessageOutcomeRow } from './messages/outbox-moves.ts';
 import type { Row, Run, Session } from './session.ts';
 import type { Raw, Statement } from './statement.ts';
-import type { Tables } from './tables.ts';
+import type { TableName, Tables } from './tables.ts';
 
 /** A database's own way to make the moves that differ between databases. Rows come back raw, in no promised order. */
 export interface SqlDialect {
@@ -29,6 +29,8 @@ export interface SqlDialect {
   locate(run: Run, tables: Tables): Promise<Tables>;
   /** Whether a table is there: a new version runs before its migration. Doesn't fail the transaction that it is asked in. */
   hasTable(run: Run, table: Raw): Promise<boolean>;
+  /** One row per table: its `name`, and as comma-separated lists or null, its `columns` and the privileges that are `denied`. */
+  describeTables(tables: readonly TableName[]): Statement;
   /** What surrounds the statements of one of the library's own transactions. */
   transaction<T>(run: Run, work: (run: Run) => Promise<T>, setup: DatabaseSetup): Promise<T>;
 

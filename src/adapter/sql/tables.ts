@@ -1,4 +1,4 @@
-import type { EntityManager } from '@mikro-orm/core';
+import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
 import {
   IdempotencyClaim,
   InboxMessage,
@@ -51,20 +51,41 @@ export function ownTablesOf(em: EntityManager): Tables {
   return tablesOf(em.getContext(false) === em ? em : em.fork({ disableContextResolution: true }));
 }
 
-function namedIn(em: EntityManager, schema: string | undefined): Tables {
-  const named = (entity: abstract new () => object) => new Raw(tableName(em, entity, schema));
+export interface TableName {
+  /** Without schema or quotes. */
+  readonly name: string;
+  readonly quoted: Raw;
+}
 
-  return {
-    job: named(Job),
-    attempt: named(JobAttempt),
-    executor: named(JobExecutor),
-    queue: named(JobQueue),
-    recurring: named(RecurringJob),
-    idempotency: named(IdempotencyClaim),
-    inbox: named(InboxMessage),
-    outbox: named(OutboxMessage),
-    audit: named(JobAudit),
-    statistics: named(JobStatistics),
-    dependency: named(JobDependency),
-  };
+/** A table as its entity defines it. */
+export interface TableDefinition extends TableName {
+  readonly key: keyof Tables;
+  readonly columns: readonly string[];
+}
+
+export function definitionsOf(em: EntityManager, tables: Tables): TableDefinition[] {
+  return tableKeys.map(key => {
+    const { tableName: name, props } = em.getMetadata().get(entities[key] as never) as EntityMetadata;
+    return { key, name, quoted: tables[key], columns: props.flatMap(({ fieldNames }) => fieldNames) };
+  });
+}
+
+const entities: Readonly<Record<keyof Tables, abstract new () => object>> = {
+  job: Job,
+  attempt: JobAttempt,
+  executor: JobExecutor,
+  queue: JobQueue,
+  recurring: RecurringJob,
+  idempotency: IdempotencyClaim,
+  inbox: InboxMessage,
+  outbox: OutboxMessage,
+  audit: JobAudit,
+  statistics: JobStatistics,
+  dependency: JobDependency,
+};
+const tableKeys = Object.keys(entities) as ReadonlyArray<keyof Tables>;
+
+function namedIn(em: EntityManager, schema: string | undefined): Tables {
+  const names = tableKeys.map(key => [key, new Raw(tableName(em, entities[key], schema))]);
+  return Object.fromEntries(names) as Record<keyof Tables, Raw>;
 }

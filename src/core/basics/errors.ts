@@ -206,15 +206,22 @@ export class EntitiesNotRegisteredError extends JobsError {
   }
 }
 
-/** The library's tables, or columns of them, are missing in the database. */
+/** The library's tables, columns of them, or privileges that an executor or relay needs are missing in the database. */
 export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 
-  constructor(options?: ErrorOptions) {
+  /** @param options for the message: the `missing` tables and columns, or the missing `grants` */
+  constructor(
+    options: ErrorOptions & { readonly missing?: readonly string[]; readonly grants?: readonly string[] } = {},
+  ) {
+    const { missing, grants } = options;
     super(
-      'The tables of mikro-orm-jobs are missing or outdated. Create them with `npx mikro-orm migration:create` and ' +
-        '`npx mikro-orm migration:up`, or run the shipped `jobMigrations`: see docs/tables.md in the package. If ' +
-        '`migration:create` finds no changes, `entitiesTs` in the configuration lacks `...jobEntities`.',
+      grants === undefined
+        ? `The tables of mikro-orm-jobs are missing or outdated${missing ? ` (not found: ${missing.join(', ')})` : ''}. ` +
+            'Create them with `npx mikro-orm migration:create` and ' +
+            '`npx mikro-orm migration:up`, or run the shipped `jobMigrations`: see docs/tables.md in the package. If ' +
+            '`migration:create` finds no changes, `entitiesTs` in the configuration lacks `...jobEntities`.'
+        : `The database role lacks privileges on the tables of mikro-orm-jobs. Grant it ${grants.join('; ')}.`,
       options,
     );
   }

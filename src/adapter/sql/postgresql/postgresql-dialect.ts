@@ -9,6 +9,7 @@ import { Raw, sql } from '../statement.ts';
 import { claimJobs } from './claim-jobs.ts';
 import { claimMessages } from './claim-messages.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';
+import { describeTables } from './describe-tables.ts';
 import { freeJobs } from './free-jobs.ts';
 import { insertJobs } from './insert-jobs.ts';
 import { insertSimilarJobs } from './insert-similar-jobs.ts';
@@ -44,6 +45,7 @@ export const postgresqlDialect: SqlDialect = {
 
   locate: async (run, tables) => located(tables, await run(locateTables(tables))),
 
+  describeTables,
   hasTable: async (run, table) => {
     const [row] = await run(sql`select to_regclass(${table.sql}) is not null as is_there`);
     return row!.is_there as boolean;

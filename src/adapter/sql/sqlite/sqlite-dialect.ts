@@ -11,6 +11,7 @@ import { claimMessages } from './claim-messages.ts';
 import { deleteAttempts } from './delete-attempts.ts';
 import { deleteAttemptsOf, deleteFinishedJobs, deleteWaitsFor, deleteWaitsOf } from './delete-finished-jobs.ts';
 import { insertJobs } from './insert-jobs.ts';
+import { describeTables } from './describe-tables.ts';
 import { lockQueues } from './lock-queues.ts';
 import { moveRecurring } from './move-recurring.ts';
 import { ownedAttempts } from './record-owned.ts';
@@ -43,6 +44,7 @@ export const sqliteDialect: SqlDialect = {
     return { needsTransaction: true, hasWaitingCommit: !isWal, hasWaitingRead };
   },
   locate: (_, tables) => Promise.resolve(tables),
+  describeTables,
   hasTable: async (run, table) => {
     try {
       await run(sql`select 1 from ${table} where 1 = 0`);

@@ -14,8 +14,8 @@ import type { SqlDialect } from '../../sql/dialect.ts';
 import { firstOfKeys } from '../../sql/messages/first-of-keys.ts';
 import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/messages/outbox-lists.ts';
 import type { MessageClaim, MessageOutcomeRow } from '../../sql/messages/outbox-moves.ts';
+import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Row, Session } from '../../sql/session.ts';
-import { sql } from '../../sql/statement.ts';
 
 /** How long claims go on from where the last one stood, before they look from the beginning again. */
 const placeHoldsFor: Micros = 1_000_000;
@@ -24,6 +24,7 @@ const placeHoldsFor: Micros = 1_000_000;
 export class MikroOrmOutboxStore implements OutboxStore {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
+  readonly #schema: SchemaCheck;
   readonly #clock: Clock;
   readonly #hints: Hints;
   /**
@@ -38,18 +39,19 @@ export class MikroOrmOutboxStore implements OutboxStore {
   constructor(parts: {
     readonly session: Session;
     readonly dialect: SqlDialect;
+    readonly schema: SchemaCheck;
     readonly clock: Clock;
     readonly hints: Hints;
   }) {
     this.#session = parts.session;
     this.#dialect = parts.dialect;
+    this.#schema = parts.schema;
     this.#clock = parts.clock;
     this.#hints = parts.hints;
   }
 
-  async check(): Promise<void> {
-    const { tables, read } = this.#session;
-    await read(sql`select ordering_key, last_error, changed_by from ${tables.outbox} where 1 = 0`);
+  check(): Promise<void> {
+    return this.#schema.beforeStart(this.#session, 'relay');
   }
 
   async isAnyDue(): Promise<boolean> {

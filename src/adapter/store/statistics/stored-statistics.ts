@@ -11,20 +11,17 @@ import type { StoreParts } from '../store-parts.ts';
 
 const readAtOnce = 500;
 
-/** The numbers of executors. Before the migration that makes their table, there are none. */
+/** The attempt statistics that executors store. */
 export class StoredStatistics {
-  readonly #parts: Pick<StoreParts, 'session' | 'dialect'>;
-  #isTableThere = false;
+  readonly #parts: Pick<StoreParts, 'session'>;
 
-  constructor(parts: Pick<StoreParts, 'session' | 'dialect'>) {
+  constructor(parts: Pick<StoreParts, 'session'>) {
     this.#parts = parts;
   }
 
   async write(counts: PeriodCounts): Promise<void> {
-    if (await this.#hasTable()) {
-      const { write, tables } = this.#parts.session;
-      await write(writeStatistics(tables, counts));
-    }
+    const { write, tables } = this.#parts.session;
+    await write(writeStatistics(tables, counts));
   }
 
   async read(from: Micros, before: Micros): Promise<PeriodCounts[]> {
@@ -43,16 +40,7 @@ export class StoredStatistics {
   }
 
   async prune(before: Micros): Promise<void> {
-    if (await this.#hasTable()) {
-      const { write, tables } = this.#parts.session;
-      await write(pruneStatistics(tables, before));
-    }
-  }
-
-  async #hasTable(): Promise<boolean> {
-    const { session, dialect } = this.#parts;
-    this.#isTableThere ||= await dialect.hasTable(session.read, session.tables.statistics);
-
-    return this.#isTableThere;
+    const { write, tables } = this.#parts.session;
+    await write(pruneStatistics(tables, before));
   }
 }

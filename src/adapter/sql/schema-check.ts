@@ -1,0 +1,80 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
+import type { SqlDialect } from './dialect.ts';
+import type { Session } from './session.ts';
+import { definitionsOf, type TableDefinition, type Tables } from './tables.ts';
+
+type Privilege = 'select' | 'insert' | 'update';
+type Worker = 'executor' | 'relay';
+
+/**
+ * The privileges without which a worker makes no progress. Others may be withheld on purpose, such as `delete` on the audit
+ * trail; a maintenance loop that needs one reports its own failure.
+ */
+const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, readonly Privilege[]>>>> = {
+  executor: {
+    job: ['select', 'update'],
+    attempt: ['select', 'insert', 'update'],
+    executor: ['select', 'insert', 'update'],
+    dependency: ['select'],
+    queue: ['select'],
+    idempotency: ['select'],
+  },
+  relay: { outbox: ['select', 'update'] },
+};
+
+/** Checks that the database has every table and column of the entities, and that workers have the privileges they need. */
+export class SchemaCheck {
+  readonly #em: EntityManager;
+  readonly #dialect: SqlDialect;
+  /** The workers that this process has tried to start. A process without any may use a read-only database role. */
+  readonly #workers = new Set<Worker>();
+
+  constructor(em: EntityManager, dialect: SqlDialect) {
+    this.#em = em;
+    this.#dialect = dialect;
+  }
+
+  /** @throws SchemaMissingError */
+  beforeStart(session: Session, worker: Worker): Promise<void> {
+    this.#workers.add(worker);
+    return this.#check(session, [worker]);
+  }
+
+  /** @throws SchemaMissingError */
+  forHealth(session: Session): Promise<void> {
+    return this.#check(session, [...this.#workers]);
+  }
+
+  async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<void> {
+    const definitions = definitionsOf(this.#em, tables);
+    const rows = new Map((await read(this.#dialect.describeTables(definitions))).map(row => [row.name, row]));
+
+    const missing = definitions.flatMap(table => missingIn(table, listOf(rows.get(table.name)!.columns)));
+    if (missing.length > 0) {
+      throw new SchemaMissingError({ missing });
+    }
+
+    const grants = definitions.flatMap(table => grantsFor(table, workers, listOf(rows.get(table.name)!.denied)));
+    if (grants.length > 0) {
+      throw new SchemaMissingError({ grants });
+    }
+  }
+}
+
+function listOf(commaSeparated: unknown): string[] {
+  return typeof commaSeparated === 'string' ? commaSeparated.split(',') : [];
+}
+
+function missingIn({ name, columns }: TableDefinition, found: readonly string[]): string[] {
+  return found.length === 0
+    ? [name]
+    : columns.filter(column => !found.includes(column)).map(column => `${name}.${column}`);
+}
+
+function grantsFor({ key, quoted }: TableDefinition, workers: readonly Worker[], denied: readonly string[]): string[] {
+  const required = new Set<string>(workers.flatMap(worker => requiredPrivileges[worker][key] ?? []));
+  const lacking = denied.filter(privilege => required.has(privilege));
+
+  return lacking.length === 0 ? [] : [`${lacking.join(', ')} on ${quoted.sql}`];
+}
