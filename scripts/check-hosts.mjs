@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import { releases } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
@@ -63,11 +64,17 @@ const ways = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     runs: ['npm test'],
   },
-  {
-    name: 'tarball with programs for 0.1.0',
-    application: 'released-0.1.0',
+  ...releases.map(release => ({
+    name: `tarball with programs for ${release}`,
+    application: `released-${release}`,
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json'],
+    runs: ['npm test'],
+  })),
+  {
+    name: 'tarball with the Nest example of 0.2.0',
+    application: 'released-0.2.0-nest',
+    install: 'npm install ../mikro-orm-jobs.tgz',
     runs: ['npm test'],
   },
   {

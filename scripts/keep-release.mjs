@@ -1,14 +1,16 @@
-// Keeps what this version offers to programs, and a database that it made, under test/released, where tests compare later
-// versions with them. Run it when a version is released:
+// Records this version's API and a database that it wrote under test/released, where tests compare later versions with
+// them. Run it when a version is released:
 //   node scripts/keep-release.mjs
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import ts from 'typescript';
-import { startEmbeddedPostgres } from '../examples/outbox-handler/embedded-postgres.ts';
+import { interfaceNames } from '../test/released/interface-names.ts';
+import { entries } from '../test/released/releases.ts';
+import { startPostgres } from '../test/support/postgres.ts';
 import { inTemporaryFolder, root, run } from './run.mjs';
 
-const { version, exports, scripts } = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
+const { version, exports } = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
 const folder = path.join(root, 'test/released', version);
 const dist = path.join(root, 'dist');
 
@@ -16,25 +18,22 @@ if (fs.existsSync(folder)) throw new Error(`${version} was released: what it off
 run('npm', ['run', '--silent', 'build']);
 
 fs.mkdirSync(path.join(folder, 'types'), { recursive: true });
-for (const file of fs.readdirSync(dist).filter(file => file.endsWith('.d.mts'))) {
+for (const file of fs.readdirSync(dist).filter(file => file.endsWith('.d.mts') && file !== 'cli.d.mts')) {
   fs.writeFileSync(path.join(folder, 'types', file), withoutComments(path.join(dist, file)));
 }
 
 const names = {
   subpaths: Object.keys(exports),
-  exports: Object.fromEntries(
-    await Promise.all(['index', 'migrations', 'memory', 'testing', 'conformance'].map(namesIn)),
-  ),
+  exports: Object.fromEntries(await Promise.all(Object.keys(entries).map(namesIn))),
   errorCodes: errorCodes(),
   events: events(),
-  scripts: Object.keys(scripts),
+  ...interfaceNames(),
 };
 fs.writeFileSync(path.join(folder, 'names.json'), `${JSON.stringify(names, null, 2)}\n`);
 run('prettier', ['--write', path.join(folder, 'names.json')]);
 
 await inTemporaryFolder(async temporary => {
-  fs.chmodSync(temporary, 0o755); // as root, PostgreSQL runs as another user
-  const server = await startEmbeddedPostgres(path.join(temporary, 'postgres'));
+  const server = await startPostgres();
   const [sqlite, postgresql] = [dataOf('sqlite', path.join(temporary, 'shop.db')), dataOf('postgresql', server.url)];
   await server.stop();
   assert.ok(postgresql.answers === sqlite.answers, 'programs read the same on both databases');

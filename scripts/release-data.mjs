@@ -14,7 +14,7 @@ const ran = [];
 const orm = await open();
 if (driver === 'sqlite') await orm.em.execute('pragma journal_mode = wal');
 await orm.migrator.up();
-const schema = ran.map(sqlOf).filter(sql => /^(create|alter) /.test(sql));
+const schema = ran.map(sqlOf).filter(sql => /^(create|alter|drop) /.test(sql));
 
 await fill(orm);
 

@@ -31,6 +31,8 @@ export async function fill(orm) {
   await crash(new Jobs(options), submit, 'unleased', { lease: false, name: 'kiosk-3' });
   await lookAfterCrashes(jobs);
   await awaitSome(submit);
+  await claimAndDie(jobs, submit);
+  await relayMessages(jobs, orm);
   await exchangeMessages(jobs);
 }
 
@@ -47,6 +49,7 @@ async function runSome(jobs, submit) {
   await submit(work, 'retrying', { metadata: { once: 'charge:order-1' }, retry });
   await submit(work, 'snoozed');
   await submit(careful, 'repaired');
+  await submit(work, 'succeeded-without-attempt', { keep: 'job' });
 
   const executor = jobs.executor({ handlers: handlersOf(jobs), name: 'kiosk-1', concurrency: 1 });
   await executor.start();
@@ -99,6 +102,7 @@ async function awaitSome(submit) {
 
 function handlersOf(jobs) {
   const run = async job => {
+    if (job.id === 'succeeded-without-attempt') return;
     job.progress(job.id === 'succeeded' ? 100 : 40, 'packed ✓');
     if (job.metadata.once) await job.once(job.metadata.once, { ttl: '90d' }, async () => ({ receipt: 'receipt № 7' }));
     if (job.id === 'succeeded') return 'receipt/№-7';
@@ -121,7 +125,7 @@ async function crash(jobs, submit, queue, options) {
   const goOn = () => (busy++, forEver());
   const run = job => (job.metadata.once ? job.once(job.metadata.once, { ttl: '90d' }, goOn) : goOn());
   const handlers = [jobs.handler(work, run), jobs.handler(careful, run)];
-  await jobs.executor({ handlers, queues: [queue], progressInterval: '15s', ...options }).start();
+  await jobs.executor({ handlers, queues: [queue], concurrency: 8, progressInterval: '15s', ...options }).start();
   await until(() => busy === 4);
 
   const running = (await jobs.store.running({ limit: 100 })).filter(attempt => attempt.queue === queue);
@@ -148,6 +152,37 @@ async function exchangeMessages({ unitOfWork }) {
     throw new PermanentError('unreadable ␀');
   });
   await new Promise(resolve => void consume('processing', () => (resolve(), forEver())));
+}
+
+/** Outgoing messages that were sent, and refused permanently. */
+async function relayMessages(jobs, orm) {
+  const message = id => ({ id, name: 'order.shipped', version: '1', content: JSON.stringify({ order: id }) });
+  await jobs.unitOfWork.execute(async ({ outbox }) => {
+    for (const id of ['sent', 'refused']) outbox.add(message(id), { destination: 'carrier', key: id });
+  });
+
+  const publish = async messages =>
+    messages.map(({ id }) => (id === 'sent' ? undefined : new PermanentError('no route')));
+  const relay = jobs.relay({ transport: { publish } });
+  await relay.start();
+  await until(async () => (await jobs.outbox.counts()).pending === 0);
+  await relay.stop();
+  // The claim adds random jitter to this column, and both databases must hold the same rows.
+  await orm.em.execute('update durable_outbox_message set next_send_at = created_at');
+}
+
+/** An executor that dies right after its claim. */
+async function claimAndDie(jobs, submit) {
+  const queue = 'claimed';
+  await submit(work, 'claimed-held', { queue });
+  await submit(careful, 'claimed-requeued', { queue });
+  await submit(careful, 'claimed-without-attempt', { queue, keep: 'job' });
+
+  const executorId = 'kiosk-4';
+  const leaseUntil = clock.now() + 60_000_000;
+  await jobs.store.register({ id: executorId, name: executorId, host: 'gamma', leaseUntil, metadata: {} });
+  const definitions = [work, careful].map(({ name, version }) => ({ name, version }));
+  await jobs.store.claim({ executorId, definitions, queues: [queue], limit: 10 });
 }
 
 async function until(isSo) {

@@ -1,22 +1,20 @@
 import { describe, expect, test } from '@jest/globals';
 import fs from 'node:fs';
 import path from 'node:path';
+import { interfaceNames } from './interface-names.ts';
 import { missingTypes } from './missing-types.ts';
-import { releases, root } from './releases.ts';
-
-/** What programs import, and its source. */
-const entries = {
-  index: 'src/index.ts',
-  migrations: 'migrations/index.ts',
-  memory: 'src/memory/index.ts',
-  testing: 'src/testing/index.ts',
-  conformance: 'src/conformance/index.ts',
-};
-const names = Object.keys(entries) as Array<keyof typeof entries>;
+import { entries, releases, root } from './releases.ts';
 
 const here = (file: string) => path.join(import.meta.dirname, file);
+const namesOf = (release: string) => read(here(`${release}/names.json`));
+
 const pairs = releases.flatMap(release =>
-  names.map(name => ({ released: here(`${release}/types/${name}.d.mts`), today: path.join(root, entries[name]) })),
+  Object.keys(namesOf(release).exports).map(name => ({
+    release,
+    name,
+    released: here(`${release}/types/${name}.d.mts`),
+    today: path.join(root, entries[name]!),
+  })),
 );
 const breaks = { released: here('breaks/released.ts'), today: here('breaks/today.ts') };
 const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
@@ -25,23 +23,35 @@ const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
 });
 
 describe.each(releases)('after %s', release => {
-  const offered = read(here(`${release}/names.json`));
+  const offered = namesOf(release);
+  const names = Object.keys(offered.exports);
   const manifest = read(path.join(root, 'package.json'));
 
   test.each(names)('%s has every type and name, and a program that uses them compiles', name => {
-    expect(problems[releases.indexOf(release) * names.length + names.indexOf(name)]).toEqual([]);
+    expect(problems[pairs.findIndex(pair => pair.release === release && pair.name === name)]).toEqual([]);
   });
 
   test.each(names)('%s has every name at run time', async name => {
-    const module: object = await import(path.join(root, entries[name]));
+    const module: object = await import(path.join(root, entries[name]!));
 
     expect(missing(offered.exports[name], module)).toEqual([]);
   });
 
-  test('the package has every subpath and script', () => {
+  test('the package has every subpath', () => {
     expect(missing(offered.subpaths, manifest.exports)).toEqual([]);
-    expect(missing(offered.scripts, manifest.scripts)).toEqual([]);
   });
+
+  if (offered.commands !== undefined) {
+    test('every CLI command and flag, and every dashboard page and action exists', () => {
+      const { commands, dashboardPages, dashboardActions } = interfaceNames();
+
+      for (const [command, flags] of Object.entries<string[]>(offered.commands)) {
+        expect([command, commands[command]]).toEqual([command, expect.arrayContaining(flags)]);
+      }
+      expect(dashboardPages).toEqual(expect.arrayContaining(offered.dashboardPages));
+      expect(dashboardActions).toEqual(expect.arrayContaining(offered.dashboardActions));
+    });
+  }
 
   test('every error code and every event is in use', () => {
     const sources = fs.readdirSync(path.join(root, 'src'), { recursive: true, encoding: 'utf8' });

@@ -61,7 +61,10 @@ describe.each(releases)('a database of %s', release => {
     });
 
     test('has the messages sent that nobody had sent, byte for byte, unless it is too late', async () => {
-      const stored = answers.filter(line => line.startsWith('OutboxMessage ')).map(line => valueOf(line) as Outgoing);
+      const stored = answers
+        .filter(line => line.startsWith('OutboxMessage '))
+        .map(line => valueOf(line) as Outgoing)
+        .filter(({ state }) => state === 'pending');
       const sent: string[] = [];
       const publish = async (messages: ReadonlyArray<{ readonly document: string }>) => {
         sent.push(...messages.map(({ document }) => document));
@@ -96,6 +99,11 @@ describe.each(releases)('a database of %s', release => {
           expect(handled.get(id)).toBe(isRepaired ? 'repaired ✔' : `“${id}” 漢字 🎁`);
         }
       }
+      // 0.2.0 left running jobs without an attempt row: recovery must complete their history.
+      for (const { id } of before.filter(({ id }) => ['claimed-held', 'claimed-requeued'].includes(id))) {
+        const attempts = await jobs.scope(scope).attempts(id);
+        expect(attempts.map(({ state }) => state)).toEqual(['interrupted', 'succeeded']);
+      }
       // A result that was kept is given again; what a killed process had begun is done now.
       expect(handled.get('charge:order-1')).toEqual({ receipt: 'receipt № 7' });
       expect(handled.get('charge:leased')).toBe('charged now');
@@ -105,6 +113,7 @@ describe.each(releases)('a database of %s', release => {
 
 interface Outgoing {
   readonly id: string;
+  readonly state: string;
   readonly document: string;
   readonly sendDeadline?: number;
 }

@@ -3,6 +3,7 @@ import type * as Package from '../../src/index.ts';
 
 const entities = [
   'Job', 'JobAttempt', 'JobDependency', 'JobExecutor', 'JobQueue', 'RecurringJob', 'IdempotencyClaim', 'InboxMessage', 'OutboxMessage',
+  'JobAudit', 'JobStatistics',
 ] as const; // prettier-ignore
 
 /** What a program reads in its database, one line for each row or answer; without nulls. */
@@ -16,6 +17,7 @@ export async function read(orm: MikroORM, { Jobs, ...classes }: typeof Package, 
     'jobs.scope().get()': await Promise.all(list.map(({ id }) => control.get(id))),
     'jobs.scope().counts()': [(await control.counts()).byState],
     'jobs.scope().recurring': await control.recurring.list({ occurrences: 2 }),
+    'jobs.outbox.counts()': [await jobs.outbox.counts()],
     'jobs.deadLetters': [await jobs.deadLetters.count()],
     'jobs.queues': await jobs.queues.list(),
     'jobs.admin.lag()': await jobs.admin.lag(),

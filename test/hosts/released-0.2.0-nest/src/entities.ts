@@ -1,0 +1,24 @@
+import { Entity, PrimaryKey, Property } from '@mikro-orm/decorators/legacy';
+
+@Entity({ tableName: 'orders' })
+export class Order {
+  @PrimaryKey()
+  id!: string;
+
+  /** In cents. */
+  @Property()
+  amount!: number;
+
+  @Property({ type: 'string' })
+  state: 'open' | 'paid' = 'open';
+}
+
+/** What was sold until a night. */
+@Entity()
+export class Report {
+  @PrimaryKey()
+  id!: number;
+
+  @Property()
+  amount!: number;
+}

@@ -1,0 +1,16 @@
+import { Message } from "./transport-CefghRob.mjs";
+import { Unit, UnitOfWork } from "./unit-of-work-DuNJ0Wxp.mjs";
+import { EntityManager } from "@mikro-orm/core";
+interface HandlesMessages<Em extends EntityManager> {
+    readonly unitOfWork: Pick<UnitOfWork<Em>, "consume">;
+}
+type HandleMessage<Em extends EntityManager> = (unit: Unit<Em>, message: Message) => Promise<void>;
+interface ConsumerOptions<Delivery> {
+    readonly consumer?: string;
+    readonly concurrency?: number;
+    readonly read?: (delivery: Delivery) => Message;
+}
+interface RunningConsumer {
+    stop(): Promise<void>;
+}
+export { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer };

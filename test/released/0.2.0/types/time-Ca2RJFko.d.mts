@@ -1,0 +1,6 @@
+interface JobKey {
+    readonly scope: string;
+    readonly id: string;
+}
+type Micros = number;
+export { JobKey, Micros };
