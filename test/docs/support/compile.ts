@@ -2,8 +2,6 @@ import path from 'node:path';
 import ts from 'typescript';
 import { entries, root, samplesOf, textOf } from './pages.ts';
 
-const shop = 'test/docs/support/shop.ts';
-
 /** Packages that some samples use and this repository doesn't have. */
 const otherPackages = `
   declare module '@mikro-orm/nestjs' {
@@ -33,7 +31,11 @@ export interface Compiled {
 }
 
 /** The samples of these pages, and whatever else by name. The program also has the package's own entries. */
-export function compile(pages: readonly string[], more: Readonly<Record<string, string>> = {}): Compiled {
+export function compile(
+  pages: readonly string[],
+  more: Readonly<Record<string, string>> = {},
+  shop = 'test/docs/support/shop.ts',
+): Compiled {
   const modules = new Map(
     [...pages.map((page): [string, string] => [page, moduleOf(page)]), ...Object.entries(more)].map(([name, text]) => [
       virtualPath(`${name}.ts`),
@@ -42,9 +44,12 @@ export function compile(pages: readonly string[], more: Readonly<Record<string, 
   );
   const files = new Map([
     ...modules,
-    [virtualPath('shop.d.ts'), globalsOf(textOf(shop))],
+    [virtualPath('shop.d.ts'), globalsOf(shop)],
     [virtualPath('packages.d.ts'), otherPackages],
-    [virtualPath('docs/shop.mts'), samplesOf('docs/tutorial.md')[0]!.code], // what the tutorial's other programs import
+    // A tutorial's first sample is the module that its other programs import.
+    ...pages
+      .filter(page => page.endsWith('/tutorial.md'))
+      .map(page => [virtualPath(page.replace('tutorial.md', 'shop.mts')), samplesOf(page)[0]!.code] as const),
   ]);
   const program = programOf(files);
 
@@ -57,9 +62,9 @@ export function compile(pages: readonly string[], more: Readonly<Record<string, 
 }
 
 /** What the shop exports, as names that every sample knows. */
-function globalsOf(source: string): string {
+function globalsOf(shop: string): string {
   const from = `import(${JSON.stringify(path.join(root, shop))})`;
-  const exported = [...source.matchAll(/^export (?:declare )?(const|class|interface) (\w+)/gm)];
+  const exported = [...textOf(shop).matchAll(/^export (?:declare )?(const|class|interface) (\w+)/gm)];
 
   return [
     ...exported.flatMap(([, kind, name]) => [
