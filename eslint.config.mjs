@@ -2,7 +2,16 @@ import { defineConfig, globalIgnores } from 'eslint/config';
 import tseslint from 'typescript-eslint';
 
 export default defineConfig(
-  globalIgnores(['dist/', 'coverage/', '**/.data/', 'compat/', 'test/hosts/', 'examples/nestjs-shop/', '**/*.d.ts']),
+  globalIgnores([
+    'dist/',
+    'coverage/',
+    'api-docs/',
+    '**/.data/',
+    'compat/',
+    'test/hosts/',
+    'examples/nestjs-shop/',
+    '**/*.d.ts',
+  ]),
   { linterOptions: { reportUnusedDisableDirectives: 'error' } },
   {
     files: ['**/*.ts'],

@@ -1,0 +1,17 @@
+// `npm run docs:api` writes the API reference to api-docs/, with one module for each subpath of the package.
+export default {
+  entryPoints: [
+    'src/index.ts',
+    'src/{conformance,dashboard,memory,nestjs,opentelemetry,testing}/index.ts',
+    'src/nestjs/dashboard/index.ts',
+    'src/transports/*/index.ts',
+    'migrations/index.ts',
+  ],
+  out: 'api-docs',
+  readme: 'none',
+  includeVersion: true,
+  disableSources: true,
+  excludeExternals: true,
+  skipErrorChecking: true, // `npm run typecheck` does that
+  validation: { notExported: false },
+};
