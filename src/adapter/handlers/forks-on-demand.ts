@@ -1,10 +1,14 @@
-import { RequestContext, TransactionContext, type EntityManager } from '@mikro-orm/core';
+import { RequestContext, TransactionContext, type Configuration, type EntityManager } from '@mikro-orm/core';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
+import { hasReplicas, OrmOverrides } from './orm-overrides.ts';
 
 /** A context of MikroORM's, which both majors keep in an AsyncLocalStorage, and which has no call to leave it. */
 interface Context {
   readonly storage: { getStore(): unknown; run<T>(store: unknown, work: () => T): T };
 }
+
+/** Only ORMs with replicas or with their own `context` option have an entry. */
+const overridesOf = new WeakMap<Configuration, OrmOverrides>();
 
 /**
  * What a `RequestContext` looks for EntityManagers in: it has one for each ORM. It makes it for whoever asks first: the handler, or a
@@ -23,9 +27,28 @@ export class ForksOnDemand extends Map<string, EntityManager> {
     return super.get(name) ?? this.#make(this.#origins.find(origin => origin.name === name));
   }
 
-  /** Runs `work` in a request context of its own. */
+  /** Runs `work` in a request context of its own, in which the ORMs read from their primaries. */
   run<T>(work: () => T): T {
-    return storageOf(RequestContext).run(new RequestContext(this), work);
+    const overridden = this.#origins.reduce((inner, origin) => () => this.#override(origin, inner), work);
+
+    return storageOf(RequestContext).run(new RequestContext(this), overridden);
+  }
+
+  /**
+   * An application's `context` option replaces `RequestContext`. What it answers now belongs to the code that started the
+   * executor, so the fork replaces it. A context that `work` enters itself takes precedence over the fork.
+   */
+  #override<T>({ config, name }: EntityManager, work: () => T): T {
+    const known = overridesOf.get(config);
+    const { inherited, usesRequestContext } = probe(known?.configuredContext ?? config.get('context'), name);
+    if (known === undefined && usesRequestContext && inherited === undefined && !hasReplicas(config)) {
+      return work();
+    }
+
+    const overrides = known ?? new OrmOverrides(config);
+    overridesOf.set(config, overrides);
+
+    return overrides.run(current => (current === undefined || current === inherited ? this.get(name) : current), work);
   }
 
   /**
@@ -37,8 +60,10 @@ export class ForksOnDemand extends Map<string, EntityManager> {
       return undefined;
     }
 
+    const overrides = overridesOf.get(origin.config);
+    const make = () => origin.fork({ useContext: true, disableContextResolution: true });
     const fork = without(TransactionContext, () => {
-      return without(RequestContext, () => origin.fork({ useContext: true, disableContextResolution: true }));
+      return without(RequestContext, () => overrides?.run(() => undefined, make) ?? make());
     });
     this.set(origin.name, fork);
 
@@ -67,6 +92,15 @@ export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implem
   override run<T>(work: () => T): T {
     return without(TransactionContext, () => super.run(work));
   }
+}
+
+/** Calls a `context` option in an empty `RequestContext`, to see whether it looks there and what it finds elsewhere. */
+function probe(context: (name: string) => EntityManager | undefined, name: string) {
+  let usesRequestContext = false;
+  const empty = { get: () => void (usesRequestContext = true) } as unknown as Map<string, EntityManager>;
+  const inherited = storageOf(RequestContext).run(new RequestContext(empty), () => context(name)) ?? undefined;
+
+  return { inherited, usesRequestContext };
 }
 
 function storageOf(context: object): Context['storage'] {

@@ -7,6 +7,7 @@ import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
 import { isClosed } from '../connection/refuse-closed.ts';
 import { HandlerForks } from './forks-on-demand.ts';
+import { hasUnflushed } from './has-unflushed.ts';
 import { cutBy, settledTransaction } from './settled-transaction.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
@@ -107,10 +108,4 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
       }
     }
   }
-}
-
-/** Whether something was persisted or removed in it and never flushed. */
-export function hasUnflushed(em: EntityManager): boolean {
-  const unitOfWork = em.getUnitOfWork(false);
-  return unitOfWork.getPersistStack().size + unitOfWork.getRemoveStack().size > 0;
 }

@@ -2,7 +2,7 @@ import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
-import { hasUnflushed } from './handler-environment.ts';
+import { hasUnflushed } from './has-unflushed.ts';
 import { cutBy, settledTransaction } from './settled-transaction.ts';
 import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';

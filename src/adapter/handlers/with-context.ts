@@ -3,7 +3,7 @@ import { ForksOnDemand } from './forks-on-demand.ts';
 
 /** Runs `work` in the request context that it is in, with those of these ORMs that are missing there. */
 export function withContext<T>(context: readonly EntityManager[], work: () => T): T {
-  const missing = context.filter(({ name }) => RequestContext.getEntityManager(name) === undefined);
+  const missing = context.filter(({ config, name }) => config.get('context')(name)?.global ?? true);
   if (missing.length === 0) {
     return work();
   }

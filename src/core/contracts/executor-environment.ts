@@ -31,7 +31,7 @@ export interface ExecutorEnvironment<Em> {
   /** @throws AmbientTransactionError when the code that runs now stands in a transaction of the host's */
   refuseTransaction(em: Em, operation: string, advice: string): void;
 
-  /** Whether something was persisted or removed in it and never flushed. @default false */
+  /** Whether a flush of it would write something. @default false */
   hasUnflushed?(em: Em): boolean;
 
   /** Whether a transaction that was begun on it is open; `run` rolls that back. @default false */

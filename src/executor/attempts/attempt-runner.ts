@@ -147,7 +147,7 @@ export class AttemptRunner<Em> {
     if (environment.hasUnflushed?.(em)) {
       logger.warn(
         { event: 'unflushed_work', ...attemptFields(attempt) },
-        'a handler persisted or removed entities and never flushed: those changes were not written',
+        'a handler created, changed or removed entities and never flushed: those changes were not written',
       );
     }
     if (environment.hasOpenTransaction?.(em)) {

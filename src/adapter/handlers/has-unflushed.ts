@@ -1,0 +1,75 @@
+import { helper, Reference, ReferenceKind, Utils, type EntityManager, type EntityProperty } from '@mikro-orm/core';
+
+/**
+ * Whether a flush would write something. It only compares: `computeChangeSets()` would also run the application's `onCreate`
+ * and `onUpdate` hooks and change its entities.
+ */
+export function hasUnflushed(em: EntityManager): boolean {
+  const unitOfWork = em.getUnitOfWork(false);
+  if (unitOfWork.getRemoveStack().size > 0 || [...unitOfWork.getOrphanRemoveStack()].some(isStored)) {
+    return true;
+  }
+
+  // The persist stack also holds the loaded items of one-to-many collections.
+  if ([...unitOfWork.getPersistStack()].some(isNew)) {
+    return true;
+  }
+
+  return unitOfWork
+    .getIdentityMap()
+    .values()
+    .some(entity => isStored(entity) && (hasChangedRelation(entity) || hasChangedColumn(em, entity)));
+}
+
+function isStored(entity: object): boolean {
+  return helper(entity).__originalEntityData !== undefined;
+}
+
+/** An entity that a transaction has deleted has no snapshot either, but is still marked as managed. */
+function isNew(entity: object): boolean {
+  const { __managed, __meta } = helper(entity);
+
+  return !isStored(entity) && !__managed && !__meta.readonly;
+}
+
+function hasChangedRelation(entity: object): boolean {
+  return helper(entity).__meta.relations.some(property => {
+    return property.persist !== false && isChanged(property, (entity as Record<string, unknown>)[property.name]);
+  });
+}
+
+/** A changed foreign key shows in the columns of its owner. A new target and the rows of a pivot table don't. */
+function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
+  if (!Utils.isCollection<object>(value)) {
+    return Utils.isEntity(value, true) && isNew(Reference.unwrapReference(value as object));
+  }
+  if (!value.isDirty()) {
+    return false;
+  }
+
+  const items = value.getItems(false);
+  if (kind !== ReferenceKind.MANY_TO_MANY || !owner) {
+    return items.some(isNew);
+  }
+
+  const stored = value.getSnapshot();
+  return stored?.length !== items.length || items.some((item, index) => item !== stored[index]);
+}
+
+function hasChangedColumn(em: EntityManager, entity: object): boolean {
+  const { __meta: meta, __originalEntityData: stored } = helper(entity);
+  if (meta.readonly) {
+    return false;
+  }
+
+  const comparator = em.getComparator();
+  // The snapshot of a reference that was never loaded may lack these.
+  const identity: Array<string | undefined> = [...meta.primaryKeys, meta.root.discriminatorColumn];
+  try {
+    const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
+    return Object.keys(changes).some(name => !identity.includes(name));
+  } catch {
+    // A custom type refuses the value, so it isn't the one that was loaded. A warning must not fail the job.
+    return true;
+  }
+}

@@ -1,0 +1,50 @@
+import type { Configuration, EntityManager } from '@mikro-orm/core';
+import { AsyncLocalStorage } from 'node:async_hooks';
+
+type Resolve = (name: string) => EntityManager | undefined;
+
+/** Decides which EntityManager is current, given the answer of the application's `context` option. */
+type Choose = (configured: EntityManager | undefined) => EntityManager | undefined;
+
+/**
+ * Overrides two options of one ORM within an async context: `context`, which finds the current EntityManager, and
+ * `preferReadReplicas`, which becomes false. MikroORM has neither option on a fork. Outside of `run()` both keep the
+ * application's values.
+ */
+export class OrmOverrides {
+  /** The application's `context` option. */
+  readonly configuredContext: Resolve;
+  readonly #storage = new AsyncLocalStorage<Choose>();
+
+  constructor(config: Configuration) {
+    this.configuredContext = config.get('context');
+    config.set('context', (name: string) => {
+      const choose = this.#storage.getStore();
+      const configured = this.configuredContext(name) ?? undefined;
+
+      return choose === undefined ? configured : choose(configured);
+    });
+
+    if (hasReplicas(config)) {
+      this.#preferPrimary(config);
+    }
+  }
+
+  run<T>(choose: Choose, work: () => T): T {
+    return this.#storage.run(choose, work);
+  }
+
+  /** The driver and the query builder read this option for every query that names no `connectionType`. */
+  #preferPrimary(config: Configuration): void {
+    let configured = config.get('preferReadReplicas');
+
+    Object.defineProperty(config.getAll(), 'preferReadReplicas', {
+      get: () => configured && this.#storage.getStore() === undefined,
+      set: (value: boolean) => void (configured = value),
+    });
+  }
+}
+
+export function hasReplicas(config: Configuration): boolean {
+  return (config.get('replicas')?.length ?? 0) > 0;
+}
