@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
 import type { ProgressReport } from '../../src/core/contracts/job-store.ts';
+import { JobAttempt } from '../../src/entities/index.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { timers } from '../support/timers.ts';
@@ -51,29 +52,29 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('an attempt that runs for longer has its row then, once, though it reports nothing', async () => {
+  test('a handler finds its own attempt, and no progress is sent unless it reports some', async () => {
     const gate = latch();
     let reports = 0;
     let ticks = 0;
+    let found: JobAttempt[] = [];
     await world.jobs.submit(work.create({}, { id: 'a' }));
+    const handler = world.jobs.handler(work, async () => {
+      found = await world.orm.em.fork().find(JobAttempt, { jobId: 'a' });
+      await gate.opened;
+    });
     const executor = world.executor(
-      [world.jobs.handler(work, () => gate.opened)],
+      [handler],
       { progressInterval: '20ms', renewEvery: '20ms' },
       { progress: call => (reports++, call()), status: call => (ticks++, call()) },
     );
-    const rows = () => world.orm.em.fork().execute('select state from durable_job_attempt');
 
     await executor.start();
-    await until(async () => (await rows()).length > 0);
-    expect(await rows()).toEqual([{ state: 'running' }]);
-    const seen = ticks;
-    await until(() => ticks >= seen + 3);
+    await until(() => ticks >= 3);
     gate.open();
     await executor.stop();
 
-    expect(reports).toBe(1);
-    expect(await rows()).toEqual([{ state: 'succeeded' }]);
-    expect(world.log.of('attempt_progressed')).toEqual([]);
+    expect(found).toMatchObject([{ ordinal: 1, state: 'running', endedAt: null }]);
+    expect(reports).toBe(0);
   });
 
   test('an attempt that could not begin, as nobody knows its definition, stops the progress of no other', async () => {

@@ -57,45 +57,15 @@ if (drivers.includes('postgresql')) {
       return all.map(job => [job!.state, job!.attemptCount]);
     }
 
-    test('forgets that jobs were started that may run again: they are due, and what still runs can change nothing', async () => {
-      const before = await claimed(() => ({ onInterrupt: 'requeue' }));
-      expect(before).toHaveLength(3);
-
-      await crash();
-
-      expect(await states()).toEqual(ids.map(() => ['queued', 0]));
-      const lost = ids.map(() => ({ answer: 'lost' }));
-      expect(await jobs.store.settle(before.map(attempt => succeeded(attempt)))).toMatchObject(lost);
-      const { attempts: again } = await jobs.store.claim(aClaim());
-      expect(await jobs.store.settle(before.map(attempt => succeeded(attempt, { resultRef: null })))).toMatchObject(
-        lost,
-      );
-      await jobs.store.settle(again.map(attempt => succeeded(attempt)));
-
-      await crash();
-
-      expect(await states()).toEqual(ids.map(() => ['succeeded', 1]));
-    });
-
-    test.each(['job', 'nothing'] as const)(
-      'lets no forgotten start take the success of another for its own, where %s remains',
-      async keep => {
-        const plain = (attempt: Attempt) => succeeded(attempt, { resultRef: null });
-        const before = await claimed(() => ({ onInterrupt: 'requeue', keep }));
-        await crash();
-        const { attempts: again } = await jobs.store.claim(aClaim());
-        await jobs.store.settle(again.map(plain));
-
-        expect(await jobs.store.settle(before.map(plain))).toEqual(ids.map(() => ({ answer: 'lost' })));
-      },
-    );
-
-    test('knows each start of jobs one of which must not run again unasked', async () => {
-      expect(await claimed(id => ({ onInterrupt: id === 'b' ? 'hold' : 'requeue' }))).toHaveLength(3);
+    test('knows each start, also of jobs that may run again, and their attempts go on', async () => {
+      const attempts = await claimed(id => ({ onInterrupt: 'requeue', keep: id === 'a' ? 'job' : 'everything' }));
 
       await crash();
 
       expect(await states()).toEqual(ids.map(() => ['running', 1]));
+      expect(await jobs.store.settle(attempts.map(attempt => succeeded(attempt)))).toEqual(
+        ids.map(() => ({ answer: 'settled', state: 'succeeded' })),
+      );
     });
   });
 }

@@ -45,7 +45,7 @@ export interface SqlDialect {
   ) => Statement;
   /** The lanes with queued jobs that come after the given one, in the order of their index. */
   nextLanes(tables: Tables, after: LaneKey, limit: number): Statement;
-  /** Starts what is due in the given lanes. */
+  /** Starts what is due in the given lanes, and writes the attempts in the same transaction. */
   claimJobs(session: Session, claim: Claim): Promise<Row[]>;
   /** Moves awaiting jobs whose parents have ended; answers the states that they have now. */
   resolveJobs(session: WritingSession, candidates: Candidates, now: Micros): Promise<ResolvedRow[]>;
@@ -55,6 +55,8 @@ export interface SqlDialect {
   freeJobs(tables: Tables, keys: readonly RowKey[]): Statement;
   /** What locks the jobs `j` that a query finds, in the order of their keys; nothing where rows aren't locked. */
   readonly lock: Statement;
+  /** Locks the jobs `j` that a query finds and skips those that are locked; nothing where rows aren't locked. */
+  readonly lockUnlessLocked: Statement;
   /** Locks the rows of capped queues until the transaction's end. */
   lockQueues(run: Run, tables: Tables, names: readonly string[]): Promise<Row[]>;
   /** Moves those recurring jobs on whose stored next occurrence is the expected one; answers them. */

@@ -69,9 +69,9 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     const { session, dialect, clock, creationClock, hints } = parts;
     super(parts);
     this.#session = session;
-    this.#dueJobs = new DueJobs(parts);
     this.#executors = new ExecutorRegistry(session, clock);
     this.#continuations = new Continuations(parts);
+    this.#dueJobs = new DueJobs(parts, this.#continuations);
     this.#attempts = new RunningAttempts(parts, this.#continuations);
     this.#active = new ActiveJobs(parts, this.#continuations, key => this.get(key));
     this.#finished = new FinishedJobs(parts, this.#continuations, key => this.get(key));

@@ -14,8 +14,7 @@ import type {
 import { describeKey } from '../../core/basics/errors.ts';
 import type { Keep } from '../../core/job/keep.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { isUniqueViolation } from '../sql/database-errors.ts';
-import type { EndedByPlace, EndedRow, PlacedAttempts, SqlDialect } from '../sql/dialect.ts';
+import type { EndedRow, SqlDialect } from '../sql/dialect.ts';
 import { attemptKey, attemptRefKey, attemptRowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import { attemptFates } from '../sql/shared/attempt-fates.ts';
@@ -104,23 +103,13 @@ export class RunningAttempts {
   async #settleByPlace(settlements: readonly Settlement[]): Promise<readonly string[]> {
     let settled: readonly string[] = [];
     for (const attempts of this.#held.plainSuccesses(settlements)) {
-      const { tokens, parents } = await this.#endByPlace(attempts);
+      const { tokens, parents } = await this.#dialect.settleByPlace(this.#session, attempts, this.#clock.now());
       settled = settled.concat(tokens);
       const awaited = settlements.filter(hasTokenOf(parents));
       await this.#continuations.afterEnding(awaited.map(parent => ({ ...attemptKey(parent), state: 'succeeded' })));
     }
 
     return settled;
-  }
-
-  async #endByPlace(attempts: PlacedAttempts): Promise<EndedByPlace> {
-    try {
-      return await this.#dialect.settleByPlace(this.#session, attempts, this.#clock.now());
-    } catch (error) {
-      // A job that was deleted by hand has left the row of an attempt.
-      if (!isUniqueViolation(error)) throw error;
-      return { tokens: [], parents: [] };
-    }
   }
 
   async #settleByKey(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
@@ -154,8 +143,8 @@ export class RunningAttempts {
   }
 
   /**
-   * Whether it was settled before, so that nothing of it, or no attempt, is there to tell. Only if an answer is missing: where the server
-   * has lost the start in a crash, the job looks the same after another first attempt has ended it.
+   * Whether it was settled before, so that nothing of it, or no attempt, is there to tell. Only if an answer is missing: where a failover
+   * has lost the start, the job looks the same after another first attempt has ended it.
    */
   #hasLeft(settlement: Settlement, { attempt, job }: AttemptFate): boolean {
     const remains = this.#remainsOf(settlement);

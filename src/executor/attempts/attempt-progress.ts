@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { cutToBytes, storable } from '../../core/basics/text.ts';
 
 /** Where an attempt is that has reported nothing. */
-export const begun: Progress = Object.freeze({ value: 0, message: null });
+const begun: Progress = Object.freeze({ value: 0, message: null });
 
 const maxMessageBytes = 1024;
 
@@ -11,7 +11,6 @@ const maxMessageBytes = 1024;
 export class AttemptProgress {
   #current: Progress | null = null;
   #sent: Progress | null = null;
-  #isOld = false;
 
   /** Null: none was reported. */
   get current(): Progress | null {
@@ -33,17 +32,6 @@ export class AttemptProgress {
     if (isNews) {
       this.#current = Object.freeze(next);
     }
-  }
-
-  /**
-   * To be called with each tick. An attempt that has run since the last one and reported nothing is at 0 now, so that the store hears of it
-   * once: short attempts are recorded when they end, long ones while they run.
-   */
-  tick(): void {
-    if (this.#isOld) {
-      this.#current ??= begun;
-    }
-    this.#isOld = true;
   }
 
   markSent(progress: Progress): void {

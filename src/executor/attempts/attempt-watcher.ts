@@ -105,9 +105,7 @@ export class AttemptWatcher {
   }
 
   async #tick(tick: number): Promise<void> {
-    const runs = this.#open();
-    runs.forEach(run => run.progress.tick());
-    await this.#reportProgress(runs);
+    await this.#reportProgress(this.#open());
 
     if (this.#isStatusWanted || tick % this.#ticksPerStatus === 0) {
       this.#isStatusWanted = false;
@@ -148,7 +146,7 @@ export class AttemptWatcher {
   }
 
   #tellProgressed({ attempt }: RunningAttempt, { value, message }: Progress): void {
-    if (this.#events.isHeard && (value > 0 || message !== null)) {
+    if (this.#events.isHeard) {
       this.#events.emit({ event: 'attempt_progressed', ...eventAttempt(attempt), progress: value, message });
     }
   }

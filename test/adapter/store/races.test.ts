@@ -2,10 +2,14 @@ import { afterEach, expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
+import { insertOrGet } from '../../../src/adapter/store/submits/insert-or-get.ts';
+import { CreationClock } from '../../../src/core/basics/clock.ts';
+import { adapterOf } from '../../support/adapter.ts';
 import { aClaim, aSubmission, someSubmissions, type TestJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { inParallel, openTransaction, race, useSeveralJobs } from './contention.ts';
 import {
+  aDueJob,
   aRunningJob,
   countJobs,
   dueJobs,
@@ -81,6 +85,23 @@ forEachDriver(driver => {
     }
   });
 
+  test('a submit succeeds although ten holders of its unique key in a row finish between its insert and its read', async () => {
+    const { session, dialect } = adapterOf(on.orm.em as never, on.clock);
+    let holders = 0;
+    const insertJobs: typeof dialect.insertJobs = async (...given) => {
+      const holder = holders++ < 10 ? await aDueJob(on, { uniqueKey: 'hot' }) : null;
+      const inserted = await dialect.insertJobs(...given);
+      if (holder !== null) await on.store.cancel(holder, {});
+      return inserted;
+    };
+    const target = { dialect: { ...dialect, insertJobs }, tables: session.tables, run: session.write };
+
+    const results = await insertOrGet(target, [aSubmission({ uniqueKey: 'hot' })], new CreationClock(on.clock));
+
+    expect(results).toMatchObject([{ created: true }]);
+    expect(await countJobs(on, 'cancelled')).toBe(10);
+  });
+
   test('of a claim and a start of one job, one gets it', async () => {
     await dueJobs(on, someSubmissions(rounds));
     const keys = (await allKeys(on)).map(keyOf);
@@ -153,7 +174,7 @@ forEachDriver(driver => {
         expect(['cancelled', 'requested']).toContain(cancelled);
         const { job, attempts } = await stored(on, key);
         expect({ state: job!.state, attempts: attempts.length }).toEqual(
-          cancelled === 'cancelled' ? { state: 'cancelled', attempts: 0 } : { state: 'running', attempts: 0 },
+          cancelled === 'cancelled' ? { state: 'cancelled', attempts: 0 } : { state: 'running', attempts: 1 },
         );
         expect(job!.cancel_requested_at).not.toBeNull();
       });
@@ -300,11 +321,11 @@ forEachDriver(driver => {
     await Promise.all([watch(), move()]);
 
     const legal = [
-      'running: null',
+      'running: running',
       'queued: interrupted',
-      'running: interrupted',
+      'running: interrupted, running',
       'queued: interrupted, failed',
-      'running: interrupted, failed',
+      'running: interrupted, failed, running',
       'succeeded: interrupted, failed, succeeded',
     ];
     expect([...seen].filter(pair => !legal.includes(pair))).toEqual([]);
@@ -337,9 +358,9 @@ async function inconsistencies({ orm }: TestJobs): Promise<unknown[]> {
     `select j.id, j.state, j.attempt_count, j.attempt_token, a.ordinal, a.state as attempt_state, a.token
      from durable_job j
      left join durable_job_attempt a on a.scope_hash = j.scope_hash and a.job_id = j.id and a.ordinal = j.attempt_count
-     where a.state = 'running'
-        or (select count(*) from durable_job_attempt b where b.scope_hash = j.scope_hash and b.job_id = j.id)
-           <> j.attempt_count - case when j.state = 'running' then 1 else 0 end
+     where (j.state = 'running') <> (a.state is not null and a.state = 'running')
+        or (j.state = 'running' and j.attempt_token <> a.token)
+        or (select count(*) from durable_job_attempt b where b.scope_hash = j.scope_hash and b.job_id = j.id) <> j.attempt_count
         or (j.state = 'succeeded' and a.state <> 'succeeded')
         or coalesce(j.result_ref, '') <> coalesce(a.result_ref, '')`,
   );

@@ -3,7 +3,17 @@ import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { scopeHash } from '../../../src/core/job/scope.ts';
 import { useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
-import { aDueJob, aRunningJob, keyOf, setColumns, someRunningJobs, start, stored, succeeded } from './given.ts';
+import {
+  aDueJob,
+  aRunningJob,
+  deleteAttempts,
+  keyOf,
+  setColumns,
+  someRunningJobs,
+  start,
+  stored,
+  succeeded,
+} from './given.ts';
 import { changesOf, now } from './half-way.ts';
 import { StatementLog } from './statement-log.ts';
 
@@ -17,17 +27,10 @@ forEachDriver(driver => {
 
   test('a plain success writes exactly this on its job, and the attempt', async () => {
     const attempt = await aRunningJob(on);
-    const startedAt = on.clock.now();
 
     expect(await changesOf(on, attempt, () => on.store.settle([plain(attempt)]))).toEqual({
       job: { state: 'succeeded', finished_at: now, attempt_token: null, executor_id: null, revision: 3 },
-      attempts: [
-        {
-          ...{ scope_hash: scopeHash(attempt.scope), job_id: attempt.id, ordinal: 1, token: attempt.token },
-          ...{ executor_id: 'executor-1', state: 'succeeded', progress: 0, progress_message: null },
-          ...{ failure_reason: null, error: null, result_ref: null, started_at: startedAt, ended_at: now },
-        },
-      ],
+      attempts: [{ state: 'succeeded', ended_at: now }],
     });
   });
 
@@ -44,13 +47,9 @@ forEachDriver(driver => {
     await setColumns(on.orm, stale, { attempt_token: 'of the next attempt', attempt_count: 2 });
     await on.store.progress([{ ...moved, value: 50, message: null }]);
     await on.store.recover([recovered], { requeue: 'never', reason: 'shutdown' });
-    // As a version before this one did: the attempt has a row since its start, and the job doesn't know when that was.
+    // As 0.1.0 left it: only the attempt's row has the time of the start.
     await setColumns(on.orm, written, { started_at: null, progress: 1 });
-    await on.orm.em.fork().execute(
-      `insert into durable_job_attempt (scope_hash, job_id, ordinal, token, executor_id, state, progress, started_at)
-       values (?, ?, 1, ?, 'executor-1', 'running', 0, 5)`,
-      [scopeHash(''), written.id, written.token],
-    );
+    await on.orm.em.fork().execute('update durable_job_attempt set started_at = 5 where job_id = ?', [written.id]);
 
     const answers = await on.store.settle(attempts.map(plain));
 
@@ -69,6 +68,7 @@ forEachDriver(driver => {
 
   test('an attempt that a job deleted by hand has left is no obstacle to the group', async () => {
     const attempts = await someRunningJobs(on, 3);
+    await deleteAttempts(on.orm, attempts[1]!);
     await on.orm.em.fork().execute(
       `insert into durable_job_attempt (scope_hash, job_id, ordinal, token, executor_id, state, progress, started_at, ended_at)
        values (?, ?, 1, 'of another job', 'executor-0', 'failed', 70, 5, 6)`,

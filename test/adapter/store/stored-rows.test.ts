@@ -1,9 +1,10 @@
 import { expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
+import { scopeHash } from '../../../src/core/job/scope.ts';
 import { aClaim, anExecutor, aSubmission, sendMail, useJobs, type TestJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
-import { keyOf, stored, type StoredRow } from './given.ts';
+import { aRunningJob, keyOf, rescheduled, someRunningJobs, stored, type StoredRow } from './given.ts';
 import {
   awaiting,
   cancelled,
@@ -176,7 +177,7 @@ forEachDriver(driver => {
   test.each([
     ['a claim', async () => (await on.store.claim(aClaim())).attempts[0]!],
     ['a start by its key', async (job: JobKey) => (await on.store.tryStart(job, 'executor-1'))!],
-  ])('%s writes exactly this on the job, and no attempt yet', async (_, startIt) => {
+  ])('%s writes exactly this on the job, and the attempt', async (_, startIt) => {
     const { scope, id } = await queued(on, now);
     let token: string | undefined;
 
@@ -188,9 +189,31 @@ forEachDriver(driver => {
         ...{ state: 'running', attempt_token: token, executor_id: 'executor-1', attempt_count: 3 },
         ...{ started_at: now, progress: 0, progress_message: null, revision: 7 },
       },
-      attempts: [{}, {}],
+      attempts: [
+        {},
+        {},
+        {
+          ...{ scope_hash: scopeHash(scope), job_id: id, ordinal: 3, token, executor_id: 'executor-1' },
+          ...{ state: 'running', progress: 0, progress_message: null, failure_reason: null, error: null },
+          ...{ result_ref: null, started_at: now, ended_at: null },
+        },
+      ],
     });
   });
+
+  test.each(['job', 'nothing'] as const)(
+    `with keep: '%s', only a retry has an attempt row from its start`,
+    async keep => {
+      const [claimed] = await someRunningJobs(on, 1, { keep });
+      const started = await aRunningJob(on, { keep });
+      expect([(await stored(on, claimed!)).attempts, (await stored(on, started)).attempts]).toEqual([[], []]);
+
+      await on.store.settle([rescheduled(claimed!)]);
+      await on.store.claim(aClaim());
+
+      expect((await stored(on, claimed!)).attempts).toMatchObject([{ state: 'failed' }, { state: 'running' }]);
+    },
+  );
 
   test.each([
     ['alone', 0],

@@ -1,8 +1,10 @@
-import { attemptColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import type { Claim, Lane, LanePlace } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import { claimToken } from './claim-token.ts';
+import { hasState } from '../has-state.ts';
+import { isStartable } from '../shared/is-startable.ts';
+import { startedJobs } from './started-jobs.ts';
 
 /**
  * The text says at most so many, and a value how many of them: a plan for any number is one for a tenth of all that is due. What is
@@ -14,31 +16,24 @@ const plannedFor = [100, 500];
 /**
  * Claim: starts what is due in the given lanes, locked inside the lanes so that no two claimers meet and none waits. A queue that was paused or capped since the look gives nothing.
  */
-export function claimJobs(t: Tables, claim: Claim, isTransaction: boolean): Statement {
+export function claimJobs(t: Tables, claim: Claim): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
   const { executorId, now } = claim;
-  const statement = sql`
-    with due as (${dueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))})
+  const update = sql`
     update ${t.job} j
     set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
-        started_at = ${now}, progress = 0, progress_message = null, revision = j.revision + 1
+        started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
     where j.ctid = any(array(select ctid from due))
-      and j.state = 'queued'
+      and ${hasState('j.state', 'queued')} and ${isStartable('j')}
       and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
-    returning ${attemptColumns}, ctid as place ${isTransaction ? sql`` : sql`, ${committedSoon} as patience`}
+  `;
+  const statement = sql`
+    with due as (${dueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))}),
+    ${startedJobs(t, update)}
   `;
 
   return planned === undefined ? statement : prepared(statement);
 }
-
-/**
- * The commit doesn't wait for the disk if all jobs may run again unasked. If the server dies before it is written, so is nothing
- * that came later, such as the end of an attempt: the jobs are queued as before, and what still runs has a token that nothing knows.
- */
-const committedSoon = sql`(
-  select set_config('synchronous_commit', 'off', true)
-  where not exists (select 1 from due where on_interrupt <> 'requeue')
-)`;
 
 function dueJobs(t: Tables, { lanes, from, limit, now }: Claim, atMost: Raw): Statement {
   const dueInLane = (lane: LaneInSql, place: LanePlace) => sql`
@@ -76,7 +71,7 @@ function lockedInLane(t: Tables, lane: LaneInSql, from: LanePlace, atMost: Raw, 
   const { queue, name, version, priority, isCapped } = lane;
 
   return sql`
-    select j.ctid, j.on_interrupt, j.next_run_at, j.created_at
+    select j.ctid, j.next_run_at, j.created_at
     from ${t.job} j
     where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
       and j.state = 'queued' and j.next_run_at <= ${now}

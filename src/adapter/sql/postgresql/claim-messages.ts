@@ -1,6 +1,7 @@
 import { claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { hasState } from '../has-state.ts';
 
 /**
  * Takes messages for a relay, locked where they are chosen, so that no two relays meet and none waits. A message that was `sending` has
@@ -27,7 +28,7 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
     ? sql`
         select id from ${t.outbox}
         where id = any(array(select json_array_elements_text(${JSON.stringify(claim.ids)}::json)))
-          and (state = 'pending' or state = 'sending') and next_send_at <= ${claim.now}
+          and ${hasState('state', 'pending', 'sending')} and next_send_at <= ${claim.now}
         for update skip locked
       `
     : sql`

@@ -2,6 +2,7 @@ import type { Tables } from '../tables.ts';
 import type { AttemptKeyRow } from '../attempt-rows.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { WhereLocked } from './past-locks.ts';
+import { hasState } from '../has-state.ts';
 
 /**
  * The first steps of a statement that ends attempts: `owned` is what still owns its job, locked in key order, with all that the job
@@ -18,7 +19,7 @@ export function ownedAttempts(t: Tables, attempts: readonly AttemptKeyRow[], whe
              j.executor_id, j.started_at, j.progress, j.progress_message
       from asked
       join ${t.job} j on j.scope_hash = asked.scope_hash and j.id = asked.id and j.attempt_token = asked.token
-        and j.attempt_count = asked.ordinal
+        and j.attempt_count = asked.ordinal and ${hasState('j.state', 'running')}
       order by j.scope_hash, j.id
       for update of j ${whereLocked}
     )

@@ -71,10 +71,11 @@ export const postgresqlDialect: SqlDialect = {
   },
   freeJobs,
   lock: sql`order by j.scope_hash, j.id for update of j`,
+  lockUnlessLocked: sql`for update of j skip locked`,
   lockQueues: (run, tables, names) => run(lockQueues(tables, names)),
   moveRecurring: (run, tables, moves) => run(moveRecurring(tables, moves)),
   nextLanes,
-  claimJobs: ({ write, tables, isTransaction }, claim) => write(claimJobs(tables, claim, isTransaction)),
+  claimJobs: ({ write, tables }, claim) => write(claimJobs(tables, claim)),
   startJob: async ({ write, tables }, start) => (await write(startJob(tables, start)))[0],
 
   progress: async (session, reports) => {
@@ -89,8 +90,8 @@ export const postgresqlDialect: SqlDialect = {
       return settleAttempts(session.tables, some, now, whereLocked);
     })) as EndedRow[];
   },
-  settleByPlace: async ({ write, tables, isTransaction }, attempts, now) => {
-    const [row] = await write(settleByPlace(tables, attempts, now, isTransaction));
+  settleByPlace: async ({ write, tables }, attempts, now) => {
+    const [row] = await write(settleByPlace(tables, attempts, now));
     const listOf = (tokens: unknown) => (tokens as string | null)?.split(',') ?? [];
 
     return { tokens: listOf(row!.tokens), parents: listOf(row!.parents) };

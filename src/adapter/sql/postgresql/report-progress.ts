@@ -3,6 +3,7 @@ import type { ProgressReportRow } from '../attempt-rows.ts';
 import { recordAttempts } from '../shared/record-attempts.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { WhereLocked } from './past-locks.ts';
+import { hasState } from '../has-state.ts';
 
 /** Progress of a group, on job and attempt alike, where no cancel is requested and the value is not below the stored one. */
 export function reportProgress(t: Tables, reports: readonly ProgressReportRow[], whereLocked: WhereLocked): Statement {
@@ -17,7 +18,7 @@ export function reportProgress(t: Tables, reports: readonly ProgressReportRow[],
       select r.*, j.executor_id, j.started_at, j.next_run_at, coalesce(r.new_message, j.progress_message) as progress_message
       from reports r
       join ${t.job} j on j.scope_hash = r.scope_hash and j.id = r.id and j.attempt_token = r.token and j.attempt_count = r.ordinal
-        and j.cancel_requested_at is null and j.progress <= r.new_progress
+        and ${hasState('j.state', 'running')} and j.cancel_requested_at is null and j.progress <= r.new_progress
       order by j.scope_hash, j.id
       for update of j ${whereLocked}
     ),

@@ -6,6 +6,7 @@ import { recordAttempts } from '../shared/record-attempts.ts';
 import { stateUnlessCancelled } from '../shared/state-unless-cancelled.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { WhereLocked } from './past-locks.ts';
+import { hasState } from '../has-state.ts';
 
 /**
  * Settles any outcome, by the job's key. The jobs are locked first, in key order (unordered groups deadlocked 320 times in 300 rounds), and
@@ -18,8 +19,7 @@ import type { WhereLocked } from './past-locks.ts';
  *
  * A job is not rescheduled beyond its starts.
  *
- * Only a running job has a token. Asked for the state as well, the planner would read all that runs, and ran, instead of the keys.
- * The limit is the planner's too: without it, it expects a hundred rows and reads a table of some ten thousand jobs whole.
+ * The limit is for the planner: without it, it expects a hundred rows and reads a table of some ten thousand jobs whole.
  */
 export function settleAttempts(
   t: Tables,
@@ -45,6 +45,7 @@ export function settleAttempts(
         limit ${settlements.length}
       ) as o
       join ${t.job} j on j.scope_hash = o.scope_hash and j.id = o.id and j.attempt_token = o.token and j.attempt_count = o.ordinal
+        and ${hasState('j.state', 'running')}
         and (o.outcome <> 'rescheduled' or j.attempt_count < j.attempt_limit or j.cancel_requested_at is not null)
       order by j.scope_hash, j.id
       for update of j ${whereLocked}

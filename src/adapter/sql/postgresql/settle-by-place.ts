@@ -2,23 +2,19 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { PlacedAttempts } from '../dialect.ts';
 import { hasNoOtherRows } from '../shared/has-no-other-rows.ts';
 import { isParent } from '../shared/is-parent.ts';
-import { insertAttempts, recordAttempts } from '../shared/record-attempts.ts';
+import { recordAttempts } from '../shared/record-attempts.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { hasState } from '../has-state.ts';
 
 /**
  * Settles successes that have nothing to tell, where their claims have stored the jobs: without a search, and half the work of
  * `settleAttempts`. The token fences here, too. What isn't answered was cancelled, has moved, is locked or is lost, and is left to that
- * one. Only a running job has a token: asked for the state as well, the planner would read all that runs.
+ * one.
  *
  * Answers one row: the tokens of what has ended, and of the parents among them.
  */
-export function settleByPlace(
-  t: Tables,
-  { places, tokens, remains }: PlacedAttempts,
-  now: Micros,
-  isTransaction: boolean,
-): Statement {
+export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAttempts, now: Micros): Statement {
   // If the planner knew how many places there are, it would rather read a table of some ten thousand jobs whole. `is true` keeps the
   // tokens a hashed set: as a join they would be gone through for each job.
   const locked = sql`
@@ -26,7 +22,7 @@ export function settleByPlace(
     from ${t.job} l
     where l.ctid = any((select ${`{"${places.join('","')}"}`}::tid[])::tid[])
       and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
-      and l.cancel_requested_at is null ${remains === 'nothing' ? sql`and ${hasNoOtherRows('l')}` : sql``}
+      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${remains === 'nothing' ? sql`and ${hasNoOtherRows('l')}` : sql``}
     for update of l skip locked
   `;
   if (remains === 'nothing') {
@@ -60,8 +56,6 @@ export function settleByPlace(
     select scope_hash, id, attempt_count, token, executor_id, 'succeeded', progress, progress_message, null, null, null, started_at, ${now}::bigint
     from ended
   `;
-  // An error would end somebody else's transaction. By itself it is cheaper to fail than to look.
-  const record = isTransaction ? recordAttempts : insertAttempts;
 
-  return prepared(sql`with ended as (${ended}), attempts as (${record(t, attempts)}) ${answer}`);
+  return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, attempts)}) ${answer}`);
 }

@@ -1,6 +1,7 @@
 import type { MessageOutcomeRow } from '../messages/outbox-moves.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { hasState } from '../has-state.ts';
 
 /** Writes what became of messages that a relay holds. The limit is the planner's: without it, it may read the table whole. */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
@@ -18,7 +19,7 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
       )
       limit ${rows.length}
     ) o
-    where m.id = o.id and m.lock_token = ${token} and m.state = 'sending'
+    where m.id = o.id and m.lock_token = ${token} and ${hasState('m.state', 'sending')}
     returning m.id
   `);
 }

@@ -1,6 +1,7 @@
 import type { Tables } from '../tables.ts';
 import type { RowKey } from '../dialect.ts';
 import { sql, values, type Statement } from '../statement.ts';
+import { hasState } from '../has-state.ts';
 
 /** Long for an end that is under way; a host's transaction may hold a parent for much longer. */
 const longestWait = '2s';
@@ -16,7 +17,7 @@ export function touchParents(t: Tables, children: readonly RowKey[]): Statement 
     parents as materialized (
       select p.scope_hash, p.id
       from ${t.job} p
-      where p.state = 'running' and (p.scope_hash, p.id) in (
+      where ${hasState('p.state', 'running')} and (p.scope_hash, p.id) in (
         select d.scope_hash, d.parent_id
         from children c join ${t.dependency} d on d.scope_hash = c.scope_hash and d.job_id = c.id
       )

@@ -5,7 +5,7 @@ import { sql, values, type Statement } from '../statement.ts';
 
 /**
  * What is known of attempts, by key and token: how the attempt ended, whether it still owns the job, and the job's cancel mark. Whoever
- * owns the job runs, whatever its own row says, which it may not have yet. Reads no payload.
+ * owns the job runs, whatever its own row says, which it may not have. Reads no payload.
  */
 export function attemptFates(t: Tables, attempts: readonly AttemptRef[]): Statement {
   const rows = attempts.map(attemptKey).map(({ scope_hash, id, ordinal, token }) => [scope_hash, id, ordinal, token]);

@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
+import { hasState } from '../has-state.ts';
 
 /** An attempt, by what its fence compares, and the key that it asks for. */
 export interface KeyRequest {
@@ -27,7 +28,7 @@ export function claimKey(
     insert into ${t.idempotency} as c (key_hash, scope, key, state, owner_job_id, owner_token, claim_expires_at)
     select ${keyHash}, j.scope, ${key}, 'in_progress', j.id, j.attempt_token, ${expiresAt}
     from ${t.job} j
-    where j.scope_hash = ${scopeHash} and j.id = ${id} and j.state = 'running' and j.attempt_token = ${token}
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
     on conflict (key_hash) do update
     set state = excluded.state, owner_job_id = excluded.owner_job_id, owner_token = excluded.owner_token,
         claim_expires_at = excluded.claim_expires_at, result_expires_at = null, value = null
@@ -43,11 +44,11 @@ export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest
     select c.state, c.owner_token, c.claim_expires_at, c.result_expires_at, c.value,
            exists (
              select 1 from ${t.job} o
-             where o.scope_hash = ${scopeHash} and o.id = c.owner_job_id and o.state = 'running' and o.attempt_token = c.owner_token
+             where o.scope_hash = ${scopeHash} and o.id = c.owner_job_id and ${hasState('o.state', 'running')} and o.attempt_token = c.owner_token
            ) as is_held
     from ${t.job} j
     left join ${t.idempotency} c on c.key_hash = ${keyHash}
-    where j.scope_hash = ${scopeHash} and j.id = ${id} and j.state = 'running' and j.attempt_token = ${token}
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
   `;
 }
 
@@ -63,7 +64,7 @@ export function completeKey(
     where key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
       and exists (
         select 1 from ${t.job} j
-        where j.scope_hash = ${scopeHash} and j.id = ${id} and j.state = 'running' and j.attempt_token = ${token}
+        where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
       )
     returning key_hash
   `;

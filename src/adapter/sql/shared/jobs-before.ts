@@ -2,6 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { LaneKey, LanePlace } from '../dialect.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
+import { hasState } from '../has-state.ts';
 
 /** Where a queued job stands among all others. */
 export interface JobPlace extends LanePlace {
@@ -12,7 +13,7 @@ export function placeOfJob(t: Tables, scopeHash: string, id: string): Statement 
   return sql`
     select priority, next_run_at, created_at
     from ${t.job}
-    where scope_hash = ${scopeHash} and id = ${id} and state = 'queued'
+    where scope_hash = ${scopeHash} and id = ${id} and ${hasState('state', 'queued')}
   `;
 }
 

@@ -1,6 +1,8 @@
 import type { Tables } from '../tables.ts';
 import type { LookRequest } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import { isStartable } from './is-startable.ts';
 
 /**
  * Any priority, but no null. PostgreSQL takes a range for rare. From `is not null` it would expect ten thousand lanes for each definition,
@@ -12,8 +14,9 @@ const isThere = new Raw('between -2147483648 and 2147483647');
  * Look: for the lanes that a request matches, their priorities and where the first job of each stands, by skips through the index
  * `durable_job_claim`. A plain read whose cost follows the number of lanes, not of jobs; measured against `queue in (…)
  * order by …`, which sorts every due row. A place is one text, as each column would cost another step through the index.
+ * It ends in `blocked` if that job is due and no claim may start it.
  */
-export function look(t: Tables, { definitions, queues }: LookRequest): Statement {
+export function look(t: Tables, { definitions, queues }: LookRequest, now: Micros): Statement {
   return sql`
     with recursive
     queues(queue) as (${queues === null ? queuedQueues(t) : values(queues.map(queue => [queue]))}),
@@ -37,7 +40,9 @@ export function look(t: Tables, { definitions, queues }: LookRequest): Statement
       where lanes.priority ${isThere}
     )
     select lanes.queue, lanes.name, lanes.version, lanes.priority, (
-      select j.next_run_at || ' ' || j.created_at from ${t.job} j
+      select j.next_run_at || ' ' || j.created_at
+        || case when j.next_run_at <= ${now} and not ${isStartable('j')} then ' blocked' else '' end
+      from ${t.job} j
       where j.queue = lanes.queue and j.name = lanes.name and j.version = lanes.version and j.priority = lanes.priority
         and j.state = 'queued'
       order by j.next_run_at, j.created_at limit 1

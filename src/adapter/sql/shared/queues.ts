@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
+import { hasState } from '../has-state.ts';
 
 export function pauseQueue(t: Tables, name: string, isPaused: boolean, actor: string | null, now: Micros): Statement {
   return sql`
@@ -37,7 +38,7 @@ export function cappedQueueOf(t: Tables, scopeHash: string, id: string): Stateme
   return sql`
     select q.name
     from ${t.job} j join ${t.queue} q on q.name = j.queue
-    where j.scope_hash = ${scopeHash} and j.id = ${id} and j.state = 'queued' and q.max_running is not null and not q.paused
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'queued')} and q.max_running is not null and not q.paused
   `;
 }
 

@@ -29,8 +29,8 @@ const attemptColumns = new Raw(
 );
 
 /**
- * All attempts of a job, in their order. The last one may have no row: it has only just started, or has succeeded and was not to leave one.
- * Then the job tells of it. Rows that an earlier job of the same identity has left, as that was deleted by hand, are none of its attempts.
+ * All attempts of a job, in their order. The last one may have no row, because of `keep` or because 0.2.0 started it.
+ * It is then read from the job. Rows that an earlier job of the same identity has left, as that was deleted by hand, are none of its attempts.
  */
 export function readAttempts(t: Tables, scopeHash: string, id: string): Statement {
   return sql`

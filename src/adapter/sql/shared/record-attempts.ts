@@ -7,14 +7,24 @@ const columns = new Raw(
    started_at, ended_at`,
 );
 
-/** Writes attempts that have no row yet. What a job that was deleted by hand has left in their places is an error. */
-export function insertAttempts(t: Tables, attempts: Statement): Statement {
-  return sql`insert into ${t.attempt} (${columns}) ${attempts}`;
+/**
+ * Writes the rows of the attempts that have just started. The first attempt of a job with `keep: 'job'` or `'nothing'` gets none.
+ *
+ * @param jobs the started jobs as `j`: a `from` list and its `where`
+ */
+export function recordStarts(t: Tables, jobs: Statement): Statement {
+  return recordAttempts(
+    t,
+    sql`
+      select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null, null, j.started_at, null
+      from ${jobs} and (j.keep is null or j.attempt_count > 1)
+    `,
+  );
 }
 
 /**
- * Writes attempts, whether they have a row or not: those that run for a second get one, and so did all that a version before this one
- * has started. The job knows the rest: while an attempt runs, its job holds token, executor, number and start.
+ * An upsert, because a running attempt may have no row (`keep`, or started by 0.2.0), and a new one may find the row of an earlier job
+ * with the same identity that was deleted by SQL. While an attempt runs, its job holds token, executor, number and start.
  */
 export function recordAttempts(t: Tables, attempts: Statement): Statement {
   return sql`

@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
+import { hasState } from '../has-state.ts';
 
 /** Makes a queued job due; one that is due already keeps its place. */
 export function runJobNow(t: Tables, scopeHash: string, id: string, actor: string | null, now: Micros): Statement {
@@ -9,7 +10,7 @@ export function runJobNow(t: Tables, scopeHash: string, id: string, actor: strin
     set next_run_at = case when next_run_at > ${now} then ${now} else next_run_at end,
         changed_by = ${actor},
         revision = revision + 1
-    where scope_hash = ${scopeHash} and id = ${id} and state = 'queued'
+    where scope_hash = ${scopeHash} and id = ${id} and ${hasState('state', 'queued')}
     returning state
   `;
 }

@@ -2,6 +2,7 @@ import { attemptColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import type { Claim, Lane } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
+import { isStartable } from '../shared/is-startable.ts';
 
 /** A UUIDv4, made for each row anew. */
 const newToken = new Raw(
@@ -32,6 +33,7 @@ export function claimJobs(t: Tables, { lanes, executorId, limit, now }: Claim): 
       order by priority desc, next_run_at, created_at
       limit ${limit}
     )
+      and ${isStartable()}
       and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
     returning ${attemptColumns}, rowid as place
   `);

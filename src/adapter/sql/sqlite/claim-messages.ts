@@ -1,6 +1,7 @@
 import { claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { hasState } from '../has-state.ts';
 
 /**
  * Takes messages for a relay. A message that was `sending` has outlived its relay, which counts as a failure. When it is due again is
@@ -25,7 +26,7 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
     ? sql`
         select id from ${t.outbox}
         where id in (select value from json_each(${JSON.stringify(claim.ids)}))
-          and (state = 'pending' or state = 'sending') and next_send_at <= ${claim.now}
+          and ${hasState('state', 'pending', 'sending')} and next_send_at <= ${claim.now}
       `
     : sql`
         select id from ${t.outbox}

@@ -4,6 +4,7 @@ import { isParent } from '../shared/is-parent.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 import { columnOf } from './record-owned.ts';
+import { hasState } from '../has-state.ts';
 
 /** The end of an update of jobs: those that the attempts still own. Answers what became of them. */
 export function ownedBy(t: Tables, attempts: readonly AttemptKeyRow[]): Statement {
@@ -12,7 +13,7 @@ export function ownedBy(t: Tables, attempts: readonly AttemptKeyRow[]): Statemen
       select r.scope_hash as o_scope_hash, r.id as o_id, r.ordinal as o_ordinal, r.token as o_token
       from ${jsonRows(attempts, ['scope_hash', 'id', 'ordinal', 'token'])} as r
     ) as o
-    where scope_hash = o.o_scope_hash and id = o.o_id and state = 'running' and attempt_token = o.o_token and attempt_count = o.o_ordinal
+    where scope_hash = o.o_scope_hash and id = o.o_id and ${hasState('state', 'running')} and attempt_token = o.o_token and attempt_count = o.o_ordinal
     ${movedJobs(t)}
   `;
 }

@@ -3,6 +3,7 @@ import { recordAttempts } from '../shared/record-attempts.ts';
 import { prepared, sql, type Raw, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
+import { hasState } from '../has-state.ts';
 
 /** What an attempt's row gets, by its job `j` and what was asked, `r`. Null where it isn't said. */
 interface Values {
@@ -57,7 +58,7 @@ function ownedJobs<R extends AttemptKeyRow>(
   return sql`
     from ${jsonRows(attempts, columns)} as r
     cross join ${t.job} j
-    where j.scope_hash = r.scope_hash and j.id = r.id and j.state = 'running' and j.attempt_token = r.token and j.attempt_count = r.ordinal
+    where j.scope_hash = r.scope_hash and j.id = r.id and ${hasState('j.state', 'running')} and j.attempt_token = r.token and j.attempt_count = r.ordinal
   `;
 }
 

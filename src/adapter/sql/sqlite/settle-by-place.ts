@@ -6,6 +6,7 @@ import { recordAttempts } from '../shared/record-attempts.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { columnOf } from './record-owned.ts';
+import { hasState } from '../has-state.ts';
 
 /** Settle by place, first statement where everything remains: the attempts. */
 export function recordByPlace(t: Tables, attempts: PlacedAttempts, now: Micros): Statement {
@@ -49,7 +50,7 @@ function ownedAtPlaces(t: Tables, { places, tokens, remains }: PlacedAttempts): 
   return sql`
     from json_each(${placeByToken}) as x
     cross join ${t.job} j
-    where j.rowid = x.value and j.attempt_token = x.key and j.state = 'running' and j.cancel_requested_at is null
+    where j.rowid = x.value and j.attempt_token = x.key and ${hasState('j.state', 'running')} and j.cancel_requested_at is null
       ${remains === 'everything' ? sql`` : sql`and ${hasNoOtherRows('j')}`}
   `;
 }

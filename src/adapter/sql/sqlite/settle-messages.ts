@@ -2,6 +2,7 @@ import type { MessageOutcomeRow } from '../messages/outbox-moves.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
+import { hasState } from '../has-state.ts';
 
 /** Writes what became of messages that a relay holds. */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
@@ -27,7 +28,7 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
         'unsent',
       ])} as r
     ) as o
-    where id = o.o_id and lock_token = ${token} and state = 'sending'
+    where id = o.o_id and lock_token = ${token} and ${hasState('state', 'sending')}
     returning id
   `);
 }

@@ -25,6 +25,7 @@ import { nextLanes } from './next-lanes.ts';
 import { recordByPlace, settleByPlace } from './settle-by-place.ts';
 import { settleMessages } from './settle-messages.ts';
 import { startJob } from './start-job.ts';
+import { startWithAttempts } from './start-with-attempts.ts';
 import { withShortBusyTimeout } from './with-short-busy-timeout.ts';
 
 /** SQLite: an update can't carry a second one, so a move is two statements in one transaction whose first one writes. */
@@ -67,11 +68,12 @@ export const sqliteDialect: SqlDialect = {
   touchParents: () => Promise.resolve(),
   freeJobs: (_, keys) => values(keys),
   lock: sql``,
+  lockUnlessLocked: sql``,
   lockQueues: (run, tables, names) => run(lockQueues(tables, names)),
   moveRecurring: (run, tables, moves) => run(moveRecurring(tables, moves)),
   nextLanes,
-  claimJobs: ({ write, tables }, claim) => write(claimJobs(tables, claim)),
-  startJob: async ({ write, tables }, start) => (await write(startJob(tables, start)))[0],
+  claimJobs: (session, claim) => startWithAttempts(session, claimJobs(session.tables, claim)),
+  startJob: async (session, start) => (await startWithAttempts(session, startJob(session.tables, start)))[0],
 
   progress: ({ atomically, tables }, reports) => {
     const rows = reports.map(progressReportRow);

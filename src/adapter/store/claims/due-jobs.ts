@@ -22,6 +22,8 @@ import { cappedQueueOf } from '../../sql/shared/queues.ts';
 import { prepared } from '../../sql/statement.ts';
 import { heldAttempt } from '../held-attempts.ts';
 import type { StoreParts } from '../store-parts.ts';
+import type { Continuations } from '../continuations.ts';
+import { unblockLanes } from './unblock-lanes.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
@@ -42,13 +44,16 @@ export class DueJobs {
   readonly #dialect: SqlDialect;
   readonly #clock: Clock;
   readonly #held: StoreParts['held'];
+  readonly #unblock: (lanes: readonly SeenLane[], now: Micros) => Promise<boolean>;
   readonly #known = new Map<string, KnownLanes>();
 
-  constructor({ session, dialect, clock, held }: StoreParts) {
+  constructor(parts: StoreParts, continuations: Continuations) {
+    const { session, dialect, clock, held } = parts;
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
     this.#held = held;
+    this.#unblock = (lanes, now) => unblockLanes(parts, continuations, lanes, now);
   }
 
   async claim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
@@ -129,13 +134,18 @@ export class DueJobs {
 
   async #lookAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
-    const statement = look(this.#session.tables, request);
+    const statement = look(this.#session.tables, request, now);
     // Prepared only while it drains: to an idle executor, keeping the plan would cost one more statement each time.
     const isBusy = this.#known.has(executorId);
     this.#known.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
       .filter(lane => !lane.isPaused);
+    const blocked = seen.filter(lane => lane.isBlocked);
+    if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
+      return this.#lookAndClaim(request, this.#clock.now());
+    }
+
     const until = knownUntil(now, this.#clock.now());
     const lanes = seen.filter(hasRoom);
     const isHeldBack = seen.some(lane => !hasRoom(lane) && lane.first.nextRunAt <= now);

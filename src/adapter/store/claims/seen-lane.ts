@@ -6,6 +6,8 @@ import type { Lane, LanePlace } from '../../sql/dialect.ts';
 export interface SeenLane extends Lane {
   /** Where its first job stands. */
   readonly first: LanePlace;
+  /** Whether its first job is due and can't be started. */
+  readonly isBlocked: boolean;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;
   /** What its queue runs; counted only under a cap. */
@@ -13,14 +15,15 @@ export interface SeenLane extends Lane {
 }
 
 export function toLane(row: Row): SeenLane {
-  const [nextRunAt, createdAt] = (row.first_place as string).split(' ').map(Number);
+  const [nextRunAt, createdAt, blocked] = (row.first_place as string).split(' ');
 
   return {
     queue: row.queue as string,
     name: row.name as string,
     version: row.version as string,
     priority: Number(row.priority),
-    first: { nextRunAt: nextRunAt!, createdAt: createdAt! },
+    first: { nextRunAt: Number(nextRunAt), createdAt: Number(createdAt) },
+    isBlocked: blocked !== undefined,
     isPaused: Boolean(row.paused),
     isCapped: row.max_running !== null,
     maxRunning: row.max_running === null ? null : Number(row.max_running),

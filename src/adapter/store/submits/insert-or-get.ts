@@ -16,8 +16,11 @@ import { insertDependencies, missingParents } from '../../sql/shared/insert-depe
 import { readByIdentity, readByUniqueHash } from '../../sql/shared/read-jobs.ts';
 import type { Tables } from '../../sql/tables.ts';
 
-/** A holder may end and free its unique key between our insert and our look; then the insert is tried again, so often. */
-const maxRounds = 3;
+/**
+ * The holder of a unique key may finish between the insert and the read, and the insert is then repeated. On a hot key that happens
+ * several times in a row. The limit ends the loop where a trigger or a row policy discards the insert.
+ */
+const maxRounds = 20;
 
 interface Item {
   readonly submission: Submission;

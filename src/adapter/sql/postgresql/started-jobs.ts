@@ -1,0 +1,13 @@
+import { attemptColumns } from '../job-row.ts';
+import { recordStarts } from '../shared/record-attempts.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/** The last steps of a statement that starts jobs: writes their attempts and returns them. @param update an update of the jobs `j` */
+export function startedJobs(t: Tables, update: Statement): Statement {
+  return sql`
+    started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, ctid as place),
+    attempts as (${recordStarts(t, sql`started j where true`)})
+    select * from started
+  `;
+}
