@@ -1,13 +1,15 @@
-// Records this version's API and a database that it wrote under test/released, where tests compare later versions with
+// Records this version's API, samples and a database that it wrote under test/released, where tests compare later versions with
 // them. Run it when a version is released:
 //   node scripts/keep-release.mjs
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import ts from 'typescript';
+import { pages } from '../test/docs/support/pages.ts';
 import { interfaceNames } from '../test/released/interface-names.ts';
 import { entries } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';
+import { keepSamples } from './release-samples.mjs';
 import { inTemporaryFolder, root, run } from './run.mjs';
 
 const { version, exports } = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
@@ -31,6 +33,8 @@ const names = {
 };
 fs.writeFileSync(path.join(folder, 'names.json'), `${JSON.stringify(names, null, 2)}\n`);
 run('prettier', ['--write', path.join(folder, 'names.json')]);
+
+keepSamples(version, pages);
 
 await inTemporaryFolder(async temporary => {
   const server = await startPostgres();

@@ -10,6 +10,7 @@ const rest = [
   'test/examples/',
   'test/hostile/',
   'test/minified.test.ts',
+  'test/released/samples.test.ts',
   'test/cli/processes/',
   'test/wrong-uses.test.ts',
   'test/conformance/sqlite-file.test.ts',

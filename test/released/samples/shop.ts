@@ -1,0 +1,166 @@
+import { defineEntity, MikroORM, p, type EntityManager } from '@mikro-orm/sqlite';
+import type { ConnectionOptions } from 'bullmq';
+import { z } from 'zod';
+import {
+  defineJob,
+  jobEntities,
+  Jobs,
+  PermanentError,
+  type JobDefinition,
+  type JobHandler,
+  type Message,
+  type TraceContext,
+  type Transport,
+} from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
+
+// The names that samples of released versions use without defining them. Add to them, but change none.
+
+export class Order {
+  id: string;
+  status?: 'open' | 'withdrawn';
+  declare lines?: string[];
+
+  constructor(id: string) {
+    this.id = id;
+    this.status = 'open';
+  }
+}
+
+export class Payment {
+  orderId: string;
+  chargeId: string | null;
+
+  constructor(orderId: string, chargeId: string | null = null) {
+    this.orderId = orderId;
+    this.chargeId = chargeId;
+  }
+}
+
+export const entities = [
+  ...jobEntities,
+  defineEntity<Order>({
+    class: Order,
+    name: 'Order',
+    tableName: 'orders',
+    properties: { id: p.string().primary(), status: p.string().$type<'open' | 'withdrawn'>() },
+  }),
+  defineEntity<Payment>({
+    class: Payment,
+    name: 'Payment',
+    tableName: 'payment',
+    properties: { orderId: p.string().primary(), chargeId: p.string().nullable() },
+  }),
+];
+
+export const chargeCard = defineJob<{ orderId: string }>()({ name: 'card.charge', queue: 'billing' });
+export const sendReceipt = defineJob<{ orderId: string }>()({ name: 'receipt.send', onInterrupt: 'requeue' });
+export const closeBooks = defineJob<{ region: string }>()({ name: 'books.close' });
+
+export interface Charge {
+  readonly id: string;
+  readonly isDeclined: boolean;
+  readonly isBusy: boolean;
+  readonly isPending: boolean;
+}
+
+/** Stands for a bank. */
+export const bank = {
+  async charge(
+    { orderId }: { readonly orderId: string },
+    _options: { readonly idempotencyKey?: string; readonly signal?: AbortSignal },
+  ): Promise<Charge> {
+    return { id: `ch_${orderId}`, isDeclined: false, isBusy: false, isPending: false };
+  },
+};
+
+/** Stands for a mail server. */
+export const mailer = { async send(_orderId: string, _signal?: AbortSignal): Promise<void> {} };
+
+export const handleCharge: JobHandler<typeof chargeCard> = async job => {
+  await bank.charge(job.payload, { idempotencyKey: job.id, signal: job.signal });
+};
+export const handleReceipt: JobHandler<typeof sendReceipt> = job => mailer.send(job.payload.orderId, job.signal);
+
+export const chargeCardHandler = handleCharge;
+export const sendReceiptHandler = handleReceipt;
+export const orderId = 'order-1';
+export const lines = ['tea'];
+export const OrderPaid = z.object({ orderId: z.string() });
+
+/** What a broker, or a test, has received. */
+export const sent: Message[] = [];
+/** Stands for a broker. */
+export const transport: Transport = {
+  publish: async messages => {
+    sent.push(...messages);
+  },
+};
+
+export { Jobs, type EntityManager };
+
+// These are only compiled.
+export declare const connection: ConnectionOptions;
+export declare const bus: { send(messages: object[], options: { readonly signal: AbortSignal }): Promise<void> };
+export declare const book: (content: string) => Promise<void>;
+export declare const notifyShop: JobDefinition<{ customer: string }, { customer: string }>;
+export declare const receiverOf: (customer: string) => Promise<{ readonly url: string; readonly secret: string }>;
+export declare class OrderService {
+  constructor(em: unknown, jobs: Jobs);
+  place(order: string | Order): Promise<void>;
+}
+export declare const orders: OrderService;
+export declare const emDouble: EntityManager;
+export declare class ReceiptService {
+  send(orderId: string, signal: AbortSignal): Promise<void>;
+}
+export interface Delivery {
+  readonly id: string;
+  readonly body: string;
+  ack(): void;
+  requeue(): void;
+  reject(): void;
+}
+export declare const Injectable: () => ClassDecorator;
+export interface OnApplicationBootstrap {
+  onApplicationBootstrap(): unknown;
+}
+export interface BeforeApplicationShutdown {
+  beforeApplicationShutdown(): unknown;
+}
+export declare class AppModule {}
+export declare class AdminGuard {
+  canActivate(): boolean;
+}
+export declare const server: { close(): Promise<void> };
+export declare const request: { readonly headers: { readonly traceparent: string } };
+export declare const metrics: { observe(name: string, value: number, labels: Readonly<Record<string, string>>): void };
+export declare const tracer: {
+  activeContext(): TraceContext | undefined;
+  span<T>(name: string, parent: TraceContext | null, work: () => Promise<T>): Promise<T>;
+};
+
+/** Created anew for each sample. */
+export interface Opened {
+  readonly orm: MikroORM;
+  readonly jobs: Jobs<EntityManager>;
+  readonly em: EntityManager;
+  readonly order: Order;
+}
+
+/** A database with the failed jobs that samples about operating refer to. */
+export async function open(): Promise<Opened> {
+  const orm = await MikroORM.init({ dbName: ':memory:', entities });
+  await orm.schema.create();
+  const jobs = new Jobs({ orm, logger: { info: () => {}, warn: () => {}, error: () => {} } });
+
+  for (const scope of ['', 'acme']) {
+    for (const orderId of ['order-2', 'order-3', 'order-4', ...(scope === 'acme' ? ['order-1'] : [])]) {
+      await jobs.submit(chargeCard.create({ orderId }, { scope, id: `${orderId}:charge` }));
+    }
+  }
+  const decline = () => Promise.reject(new PermanentError('declined'));
+  await testJobs(jobs).drain({ handlers: [jobs.handler(chargeCard, decline)] });
+
+  return { orm, jobs, em: orm.em.fork(), order: new Order('order-1') };
+}
