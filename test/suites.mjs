@@ -34,6 +34,7 @@ const onOneDatabase = ['test/executor/', 'test/opentelemetry/'];
 /** What can differ between the majors of MikroORM. */
 const ofMikroOrm = [
   'test/adapter/',
+  'test/cli/configuration.test.ts',
   'test/cli/doctor.test.ts',
   'test/cli/looking.test.ts',
   'test/conformance/mikro-orm.test.ts',

@@ -9,14 +9,8 @@ interface Schema {
 
 export const tables: Check = {
   name: 'tables, columns and indexes',
-  run: async ({ orm }) => {
-    // With our entities only: it says nothing of the host's tables.
-    const schema = (orm as unknown as { readonly schema: Schema }).schema;
-    const sql = await schema.getUpdateSchemaSQL({ safe: true, dropTables: false, wrap: false });
-    const missing = sql
-      .split(/;\s*\n/)
-      .map(statement => statement.trim().replace(/;$/, ''))
-      .filter(statement => statement !== '');
+  run: async call => {
+    const missing = await missingStatements(call);
 
     return missing.length === 0
       ? []
@@ -29,6 +23,44 @@ export const tables: Check = {
         ];
   },
 };
+
+/** The statements that would bring the library's tables up to date. The ORM knows no others. */
+async function missingStatements(call: Call): Promise<readonly string[]> {
+  const generator = (call.orm as unknown as { readonly schema: Schema }).schema;
+  if (call.isPostgresql) {
+    await followSearchPath(call);
+  }
+  const sql = await generator.getUpdateSchemaSQL({ safe: true, dropTables: false, wrap: false });
+  const unseen = call.isPostgresql ? await checksOfOtherOwners(call) : [];
+
+  return sql
+    .split(/;\s*\n/)
+    .map(statement => statement.trim().replace(/;$/, ''))
+    .filter(statement => statement !== '' && !unseen.includes(/ add constraint "?(\w+)/.exec(statement)?.[1] ?? ''));
+}
+
+/** MikroORM's diff ignores `search_path`, so the configuration has to name the schema that holds the tables. */
+async function followSearchPath(call: Call): Promise<void> {
+  const [table] = await rowsOf<{ readonly schema: string }>(
+    call,
+    `select n.nspname as schema from pg_class t join pg_namespace n on n.oid = t.relnamespace where ${isOurs(call.orm)} limit 1`,
+  );
+
+  if (table !== undefined) {
+    call.orm.config.set('schema', table.schema);
+  }
+}
+
+/** MikroORM reads CHECK constraints from `information_schema`, which shows them only to the owner of the table. */
+async function checksOfOtherOwners(call: Call): Promise<readonly string[]> {
+  const checks = await rowsOf<{ readonly name: string }>(
+    call,
+    `select c.conname as name from pg_constraint c join pg_class t on t.oid = c.conrelid
+     where c.contype = 'c' and not pg_has_role(t.relowner, 'usage') and ${isOurs(call.orm)}`,
+  );
+
+  return checks.map(({ name }) => name);
+}
 
 /** `the index durable_job_claim`, of the statement that would make it. */
 function whatIsMissing(statement: string): string {
@@ -95,9 +127,13 @@ export const rights: Check = {
 export function isOurs(orm: MikroORM): string {
   const names = ownTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);
   const schema = orm.config.get('schema');
-  const inSchema = schema ? `'${schema.replaceAll("'", "''")}'` : 'current_schema()';
+  // Statements don't name the default schema, so `search_path` decides.
+  const isInSchema =
+    schema && schema !== 'public'
+      ? `t.relnamespace = (select oid from pg_namespace where nspname = '${schema.replaceAll("'", "''")}')`
+      : 'pg_table_is_visible(t.oid)';
 
-  return `t.relname in (${names.join(', ')}) and t.relnamespace = (select oid from pg_namespace where nspname = ${inSchema})`;
+  return `t.relname in (${names.join(', ')}) and ${isInSchema}`;
 }
 
 function ownTables({ orm }: Pick<Call, 'orm'>): readonly string[] {

@@ -1,11 +1,12 @@
 import type { Configuration, MikroORM, Options } from '@mikro-orm/core';
-import fs from 'node:fs';
 import os from 'node:os';
 import { Jobs, type Logger } from '../../index.ts';
-import { databaseOf, type Database } from './database.ts';
-import { noDatabase, opened } from './opened.ts';
+import { postgresqlDatabaseOf, sqliteDatabaseOf, type Database } from './database.ts';
+import { findConfiguration, type WhichOrm } from './find-configuration.ts';
 import { openOnServer } from './open-on-server.ts';
-import { findConfiguration, ownEntities, type WhichOrm } from './find-configuration.ts';
+import { openSqlite } from './open-sqlite.ts';
+import { noDatabase } from './opened.ts';
+import { ownOptions } from './own-options.ts';
 import { withoutStdout } from './with-warnings-kept.ts';
 
 /** What commands work with. */
@@ -26,13 +27,16 @@ export interface Connection extends WhichOrm {
 export type Connect = (connection: Connection) => Promise<Connected>;
 
 /** Opens the host's database, with nothing but our entities. @throws CliError */
-export const connect: Connect = async ({ isReadOnly, logger, ...which }) => {
-  const configuration = await withoutStdout(() => findConfiguration(which, process.cwd()));
+export async function connect(
+  { isReadOnly, logger, ...which }: Connection,
+  folder = process.cwd(),
+): Promise<Connected> {
+  const configuration = await withoutStdout(() => findConfiguration(which, folder));
+  refusePglite(configuration);
+
   const isPostgresql = isOnPostgresql(configuration);
-  const options = withoutHosts(configuration);
-  const orm = isPostgresql
-    ? await openOnServer(configuration, options, isReadOnly)
-    : await openFile(configuration.get('dbName') ?? '', options, isReadOnly);
+  const open = isPostgresql ? openOnServer : openSqlite;
+  const orm = await open(configuration, optionsOf(configuration), isReadOnly);
   const jobs = new Jobs({
     orm,
     logger,
@@ -45,41 +49,31 @@ export const connect: Connect = async ({ isReadOnly, logger, ...which }) => {
     jobs,
     orm,
     isPostgresql,
-    database: databaseOf(orm, isPostgresql, os.hostname()),
+    database: isPostgresql ? await postgresqlDatabaseOf(orm, os.hostname()) : sqliteDatabaseOf(orm, os.hostname()),
     close: () => orm.close(true),
   };
-};
+}
+
+/** PGlite doesn't lock its data directory, so the CLI can neither detect the application nor keep it from starting later. */
+function refusePglite(configuration: Configuration): void {
+  if (configuration.getDriver().getDependencies().includes('@electric-sql/pglite')) {
+    throw noDatabase(
+      "The CLI doesn't support PGlite: a second process on its data directory makes the application lose commits.\n" +
+        'Mount the dashboard in the application instead: createDashboard() of mikro-orm-jobs/dashboard.',
+    );
+  }
+}
 
 function isOnPostgresql(configuration: Configuration): boolean {
   return configuration.getPlatform().getDefaultSchemaName() === 'public';
 }
 
-/** The host's options without its entities, and without what writes by itself or to the console. */
-function withoutHosts(configuration: Configuration): Options {
-  return {
-    ...(configuration.getAll() as Options),
-    ...ownEntities(),
-    subscribers: [],
-    filters: {},
-    metadataCache: { enabled: false },
-    debug: false,
-    ensureDatabase: false,
-    preferReadReplicas: false,
-    allowGlobalContext: true,
-  };
-}
-
-async function openFile(dbName: string, options: Options, isReadOnly: boolean): Promise<MikroORM> {
-  const isFile = dbName !== '' && dbName !== ':memory:' && !/^\w{2,}:/.test(dbName);
-  if (isFile && !fs.existsSync(dbName)) {
-    // SQLite would make an empty one.
-    throw noDatabase(`There is no database file ${dbName}.`);
+function optionsOf(configuration: Configuration): Options {
+  if (isOnPostgresql(configuration)) {
+    // This call copies `?schema=` from `clientUrl` into the configuration. Without it, the default schema would win.
+    configuration.getDriver().getConnection().getConnectionOptions();
   }
 
-  const orm = await opened(options);
-  if (isReadOnly) {
-    await orm.em.fork().getConnection().execute('pragma query_only = on');
-  }
-
-  return orm;
+  // The environment is merged already, and must not replace the overrides.
+  return { ...configuration.getAll(), ...ownOptions(), preferEnvVars: false } as Options;
 }

@@ -1,7 +1,9 @@
 import type { MikroORM } from '@mikro-orm/core';
 import path from 'node:path';
+import { sqliteLocationOf } from './open-sqlite.ts';
+import { withClient } from './with-client.ts';
 
-/** The database that a command works on, as people know it. */
+/** The database that a command works on. It never contains a user name, a password or a token. */
 export interface Database {
   /** What one types to confirm: `shop`, or the file `shop.db`. */
   readonly name: string;
@@ -11,17 +13,43 @@ export interface Database {
   readonly isHere: boolean;
 }
 
-/** Never with a user or a password. */
-export function databaseOf(orm: MikroORM, isPostgresql: boolean, ownHost: string): Database {
-  const dbName = orm.config.get('dbName') ?? '';
-  if (!isPostgresql) {
-    return { name: path.basename(dbName), host: null, isHere: true };
+interface Address {
+  readonly database: string;
+  readonly host?: string | null;
+}
+
+export function sqliteDatabaseOf(orm: MikroORM, ownHost: string): Database {
+  const { location, server } = sqliteLocationOf(orm.config);
+  if (server === null) {
+    return { name: path.basename(location), host: null, isHere: true };
   }
 
-  const { host } = orm.em.getConnection().getConnectionOptions() as { readonly host?: string };
-  const isSocket = host === undefined || host === '' || host.startsWith('/');
+  const name = location.includes('://') ? server.host + server.pathname : location;
+  return { name: path.basename(name), host: server.hostname, isHere: isThisMachine(server.hostname, ownHost) };
+}
 
-  return { name: dbName, host: isSocket ? 'localhost' : host, isHere: isSocket || isThisMachine(host, ownHost) };
+/** Asks the connection, because `driverOptions` override the ORM's `dbName` and `host`. */
+export async function postgresqlDatabaseOf(orm: MikroORM, ownHost: string): Promise<Database> {
+  const ofClient = await withClient(orm, async ({ database, host }): Promise<Address> => ({ database, host }));
+  const { database: name, host } = ofClient ?? (await addressWithoutClient(orm));
+  const isSocket = !host || host.startsWith('/');
+
+  return { name, host: isSocket ? 'localhost' : host, isHere: isSocket || isThisMachine(host, ownHost) };
+}
+
+/** The server is the last resort: behind a pooler, it has another name and address than those in the configuration. */
+async function addressWithoutClient(orm: MikroORM): Promise<Address> {
+  const connection = orm.em.getConnection();
+  const given = orm.config.get('driverOptions') as object;
+  const overridesAddress = ['connectionString', 'host', 'database', 'createDriver', 'selectFrom'].some(
+    key => key in given,
+  );
+  if (typeof given !== 'function' && !overridesAddress) {
+    return connection.getConnectionOptions() as Address;
+  }
+
+  const sql = 'select current_database() as database, host(inet_server_addr()) as host';
+  return (await connection.execute(sql, [], 'get')) as unknown as Address;
 }
 
 function isThisMachine(host: string, ownHost: string): boolean {

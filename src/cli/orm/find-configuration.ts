@@ -1,12 +1,12 @@
-import { Configuration } from '@mikro-orm/core';
+import { MikroORM, type Configuration, type Options } from '@mikro-orm/core';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { CliError } from '../cli-error.ts';
-import { jobEntities } from '../../index.ts';
 import { configurationByOurselves } from './configuration-by-ourselves.ts';
 import { importFile } from './import-file.ts';
 import { noConfiguration, nothingFound } from './no-configuration.ts';
+import { ownEntities, ownOptions } from './own-options.ts';
 import { withWarningsKept } from './with-warnings-kept.ts';
 
 /** Which of the ORMs of an application. */
@@ -43,7 +43,7 @@ export async function findConfiguration(which: WhichOrm, folder: string): Promis
 
   try {
     return entry === null
-      ? new Configuration({ ...(await configurationByOurselves(which, folder)), ...ownEntities() })
+      ? await resolved(await configurationByOurselves(which, folder))
       : await configurationOf(await importCli(entry), which);
   } catch (error) {
     if (error instanceof CliError) {
@@ -54,9 +54,9 @@ export async function findConfiguration(which: WhichOrm, folder: string): Promis
   }
 }
 
-/** Only these are discovered, however many the host has. */
-export function ownEntities() {
-  return { entities: [...jobEntities], entitiesTs: [...jobEntities] };
+/** Leaves it to `MikroORM.init()` to merge `MIKRO_ORM_*` variables and `.env`, whose precedence differs between the majors. */
+async function resolved(options: object): Promise<Configuration> {
+  return (await MikroORM.init({ ...options, ...ownOptions() } as Options)).config;
 }
 
 /** The file that an import of the host's would get; null: the package isn't installed there. */

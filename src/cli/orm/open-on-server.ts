@@ -2,6 +2,12 @@ import { MikroORM, type Configuration, type Options } from '@mikro-orm/core';
 import { opened } from './opened.ts';
 import { beginReadOnlyWithKnex, readOnlyOptions } from './read-only-transactions.ts';
 
+interface ClientOptions {
+  readonly options?: string;
+  readonly connectionString?: string;
+}
+
+const isOf6 = 'initSync' in MikroORM;
 const patienceMs = 10_000;
 const readOnly = `-c default_transaction_read_only=on -c statement_timeout=${patienceMs}`;
 
@@ -15,12 +21,14 @@ export async function openOnServer(
     return opened({ ...options, ...serverOptions(configuration) });
   }
 
-  try {
-    return await opened({ ...options, ...serverOptions(configuration, readOnly) });
-  } catch (error) {
-    // PgBouncer takes only the settings that it knows.
-    if (!(error as Error).message.includes('unsupported startup parameter')) {
-      throw error;
+  if (acceptsStartupOptions(configuration)) {
+    try {
+      return await opened({ ...options, ...serverOptions(configuration, readOnly) });
+    } catch (error) {
+      // PgBouncer takes only the settings that it knows.
+      if (!(error as Error).message.includes('unsupported startup parameter')) {
+        throw error;
+      }
     }
   }
   const orm = await opened({ ...options, ...serverOptions(configuration), ...readOnlyOptions(configuration) });
@@ -29,24 +37,35 @@ export async function openOnServer(
   return orm;
 }
 
-/** Both majors hand these to the client of `pg`, but take them in other places. */
+/** In `pg`, `options` in a connection string replace those beside it. */
+function acceptsStartupOptions(configuration: Configuration): boolean {
+  const own = clientOptionsOf(configuration);
+  return own !== null && !/[?&]options=/.test(own.connectionString ?? '');
+}
+
 function serverOptions(configuration: Configuration, startup = ''): Partial<Options> {
-  const given: unknown = configuration.get('driverOptions');
+  const own = clientOptionsOf(configuration);
   const pool = { min: 0, max: 2 };
-  if (!isPlain(given)) {
-    // A client or a dialect that the host has made itself.
+  if (own === null) {
     return { pool };
   }
 
-  const isOf6 = 'initSync' in MikroORM;
-  const own = (isOf6 ? ((given as { connection?: object }).connection ?? {}) : given) as { readonly options?: string };
   const settings = {
     ...own,
     connectionTimeoutMillis: patienceMs,
-    ...(startup !== '' && { options: `${own.options ?? ''} ${startup}`.trim() }),
+    // `pg` reads PGOPTIONS only if it gets no `options`.
+    ...(startup !== '' && { options: `${own.options || process.env.PGOPTIONS || ''} ${startup}`.trim() }),
   };
 
-  return { pool, driverOptions: isOf6 ? { ...given, connection: settings } : settings };
+  return { pool, driverOptions: isOf6 ? { ...configuration.get('driverOptions'), connection: settings } : settings };
+}
+
+/** What the application passes to the `pg` client. Null if that can't be extended: a function, a string, a client or a dialect. */
+function clientOptionsOf(configuration: Configuration): ClientOptions | null {
+  const given: unknown = configuration.get('driverOptions');
+  const own = isOf6 && isPlain(given) ? ((given as { readonly connection?: unknown }).connection ?? {}) : given;
+
+  return isPlain(own) ? own : null;
 }
 
 function isPlain(value: unknown): value is object {

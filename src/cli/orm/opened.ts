@@ -4,7 +4,7 @@ import { reasonOf } from './reason-of.ts';
 
 /** An ORM whose database has answered. @throws CliError */
 export async function opened(options: Options): Promise<MikroORM> {
-  const orm = await MikroORM.init({ ...options, connect: false } as Options);
+  const orm = await MikroORM.init(options);
 
   try {
     await orm.connect();

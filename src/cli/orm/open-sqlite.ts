@@ -1,0 +1,49 @@
+import type { Configuration, MikroORM, Options } from '@mikro-orm/core';
+import fs from 'node:fs';
+import { noDatabase, opened } from './opened.ts';
+
+/** Where a SQLite or libSQL database is. */
+export interface SqliteLocation {
+  /** A path or a URL. */
+  readonly location: string;
+  /** The libSQL server of a remote database or of an embedded replica; null for a local database. */
+  readonly server: URL | null;
+}
+
+/** The options of libSQL that hold an address. MikroORM 6 takes them under `connection`. */
+interface LibSqlOptions {
+  readonly url?: string;
+  readonly syncUrl?: string;
+  readonly connection?: { readonly filename?: string; readonly syncUrl?: string };
+}
+
+/** Opens a SQLite or libSQL database, with a connection that can't write if requested and the database is local. @throws CliError */
+export async function openSqlite(
+  configuration: Configuration,
+  options: Options,
+  isReadOnly: boolean,
+): Promise<MikroORM> {
+  const { location, server } = sqliteLocationOf(configuration);
+  const isFile = server === null && location !== '' && location !== ':memory:' && !/^\w{2,}:/.test(location);
+  if (isFile && !fs.existsSync(location)) {
+    // SQLite would create an empty one.
+    throw noDatabase(`There is no database file ${location}.`);
+  }
+
+  const orm = await opened(options);
+  // The libSQL server rejects this pragma.
+  if (isReadOnly && server === null) {
+    await orm.em.fork().getConnection().execute('pragma query_only = on');
+  }
+
+  return orm;
+}
+
+export function sqliteLocationOf(configuration: Configuration): SqliteLocation {
+  const { url, syncUrl, connection } = configuration.get('driverOptions') as LibSqlOptions;
+  const location = url ?? connection?.filename ?? configuration.get('dbName') ?? '';
+  const address = syncUrl ?? connection?.syncUrl ?? location;
+  const isRemote = /^(libsql|https?|wss?):\/\//.test(address) && URL.canParse(address);
+
+  return { location, server: isRemote ? new URL(address) : null };
+}

@@ -1,0 +1,183 @@
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { PostgreSqlDriver } from '@mikro-orm/postgresql';
+import { SqliteDriver } from '@mikro-orm/sqlite';
+import { randomUUID } from 'node:crypto';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { tables } from '../../src/cli/doctor/tables.ts';
+import type { Call } from '../../src/cli/commands/command.ts';
+import { connect, type Connected } from '../../src/cli/orm/connect.ts';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { aSubmission } from '../support/builders.ts';
+import {
+  createOrm,
+  createTables,
+  dbNameOf,
+  drivers,
+  dropOrm,
+  mikroOrmMajor,
+  openOrm,
+  postgresUrl,
+  type TestOrm,
+} from '../support/orm.ts';
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-configuration-'));
+const connections: Connected[] = [];
+
+afterEach(async () => {
+  await Promise.all(connections.splice(0).map(({ close }) => close()));
+});
+afterAll(() => fs.rmSync(folder, { recursive: true }));
+
+/** Connects as a read-only command does in a folder without `@mikro-orm/cli`, whose configuration file exports `options`. */
+async function connectWith(options: object, variables: Readonly<Record<string, string>> = {}): Promise<Connected> {
+  const config = path.join(folder, `${randomUUID()}.cjs`);
+  fs.writeFileSync(config, 'module.exports = () => globalThis.ormOptions;');
+  Object.assign(globalThis, { ormOptions: options });
+  const before = { ...process.env };
+  Object.assign(process.env, variables);
+
+  try {
+    const logger = { info: () => {}, warn: () => {}, error: () => {} };
+    const connected = await connect({ config, isReadOnly: true, logger }, folder);
+    connections.push(connected);
+    return connected;
+  } finally {
+    Object.keys(variables).forEach(name => delete process.env[name]);
+    Object.assign(process.env, before);
+  }
+}
+
+/** MikroORM 6 passes the client's options under `connection`. */
+const ofClient = (options: unknown) => ({ driverOptions: mikroOrmMajor === 6 ? { connection: options } : options });
+
+test('PGlite is refused before its data directory is opened', async () => {
+  class PgliteDriver extends PostgreSqlDriver {
+    override getDependencies(): string[] {
+      return ['kysely', '@electric-sql/pglite'];
+    }
+
+    override connect(): never {
+      throw new Error('the data directory was opened');
+    }
+  }
+
+  await expect(connectWith({ driver: PgliteDriver, dbName: './data' })).rejects.toMatchObject({
+    exitCode: 3,
+    message: expect.stringMatching(/doesn't support PGlite.*dashboard/s),
+  });
+});
+
+test('a libSQL server counts as remote, and gets no pragma that it would reject', async () => {
+  const dbName = path.join(folder, 'replica.db');
+  const syncUrl = 'libsql://shop.example.org?authToken=secret';
+
+  // The SQLite driver ignores `syncUrl`, so nothing connects to that address.
+  const { database, orm } = await connectWith({ driver: SqliteDriver, dbName, ...ofClient({ syncUrl }) });
+
+  expect(database).toEqual({ name: 'replica.db', host: 'shop.example.org', isHere: false });
+  expect(await orm.em.getConnection().execute('pragma query_only')).toEqual([{ query_only: 0 }]);
+});
+
+if (drivers.includes('postgresql')) {
+  describe('on PostgreSQL', onPostgresql);
+}
+
+function onPostgresql(): void {
+  let shop: TestOrm;
+  let dbName: string;
+  const server = () => ({ driver: PostgreSqlDriver, clientUrl: postgresUrl() });
+  const urlWith = (search = '') => Object.assign(new URL(postgresUrl()), { pathname: dbName, search }).href;
+  const searchPath = '-c search_path=staging';
+
+  beforeAll(async () => {
+    shop = await createOrm('postgresql', jobEntities);
+    dbName = dbNameOf(shop);
+    await new Jobs({ orm: shop }).submit(aSubmission({ id: 'public' }));
+    const staging = await openOrm('postgresql', jobEntities, { dbName, schema: 'staging' });
+    await createTables(staging);
+    await new Jobs({ orm: staging }).submit(aSubmission({ id: 'staging' }));
+  });
+  afterAll(() => dropOrm(shop));
+
+  const cases: ReadonlyArray<readonly [string, string, () => Parameters<typeof connectWith>]> = [
+    ['MIKRO_ORM_DB_NAME', 'public', () => [server(), { MIKRO_ORM_DB_NAME: dbName }]],
+    ['MIKRO_ORM_CLIENT_URL', 'public', () => [{ driver: PostgreSqlDriver }, { MIKRO_ORM_CLIENT_URL: urlWith() }]],
+    ['MIKRO_ORM_SCHEMA', 'staging', () => [{ ...server(), dbName }, { MIKRO_ORM_SCHEMA: 'staging' }]],
+    [
+      'both a variable and an option',
+      mikroOrmMajor === 6 ? 'staging' : 'public',
+      () => [{ ...server(), dbName, schema: 'public' }, { MIKRO_ORM_SCHEMA: 'staging' }],
+    ],
+    [
+      'preferEnvVars',
+      'staging',
+      () => [{ ...server(), dbName, schema: 'public', preferEnvVars: true }, { MIKRO_ORM_SCHEMA: 'staging' }],
+    ],
+    ['a schema in clientUrl', 'staging', () => [{ ...server(), clientUrl: urlWith('schema=staging') }]],
+    ['a metadata cache', 'public', () => [{ ...server(), dbName, metadataCache: { enabled: true } }]],
+    ['PGOPTIONS', 'staging', () => [{ ...server(), dbName }, { PGOPTIONS: searchPath }]],
+    [
+      'a connection string',
+      'public',
+      () => [{ ...server(), dbName: 'unused', ...ofClient({ connectionString: urlWith() }) }],
+    ],
+    [
+      'a connection string with options',
+      'staging',
+      () => [{ ...server(), dbName, ...ofClient({ connectionString: urlWith(`options=${searchPath}`) }) }],
+    ],
+    [
+      'client options from a function',
+      'public',
+      () => [{ ...server(), dbName: 'unused', ...ofClient(() => ({ connectionString: urlWith() })) }],
+    ],
+  ];
+
+  test.each(cases)('with %s, a command reads the schema %s and cannot write', async (_, schema, given) => {
+    const { jobs, orm, database } = await connectWith(...given());
+
+    expect((await jobs.admin.list()).jobs.map(({ id }) => id)).toEqual([schema]);
+    expect(database.name).toBe(dbName);
+    await expect(orm.em.getConnection().execute('delete from durable_job')).rejects.toThrow('read-only');
+  });
+
+  test('the host is the one that the client connects to', async () => {
+    const options = { ...server(), dbName, host: 'unused.invalid', ...ofClient({ connectionString: urlWith() }) };
+
+    expect((await connectWith(options)).database).toMatchObject({ host: new URL(postgresUrl()).hostname });
+  });
+
+  test('doctor examines the tables that search_path leads to', async () => {
+    const call = (await connectWith({ ...server(), dbName }, { PGOPTIONS: searchPath })) as unknown as Call;
+    expect(await tables.run(call)).toEqual([]);
+
+    await shop.em.fork().execute('drop index staging.durable_job_claim');
+    expect(await tables.run(call)).toMatchObject([
+      { problem: expect.stringContaining('the index durable_job_claim.') },
+    ]);
+  });
+
+  test('doctor reports to a role that does not own the tables only the CHECK constraints that are missing', async () => {
+    const user = `reader_${randomUUID().replaceAll('-', '')}`;
+    const run = (sql: string) => shop.em.fork().execute(sql);
+    await run(`create role ${user} login password 'secret'`);
+    await run(`grant select, insert, update, delete on all tables in schema public to ${user}`);
+
+    try {
+      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Call;
+      expect(await tables.run(call)).toEqual([]);
+
+      const [check] = await run(`select conrelid::regclass::text as owner, conname as name from pg_constraint
+        where contype = 'c' and connamespace = 'public'::regnamespace order by 1, 2`);
+      await run(`alter table ${check!.owner} drop constraint ${check!.name}`);
+      const [finding] = await tables.run(call);
+      expect(finding!.problem.replaceAll('"', '').match(/add constraint \w+/g)).toEqual([
+        `add constraint ${check!.name}`,
+      ]);
+    } finally {
+      await run(`drop owned by ${user}; drop role ${user}`);
+    }
+  });
+}
