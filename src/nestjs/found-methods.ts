@@ -1,4 +1,5 @@
-import { ContextIdFactory, ModuleRef, type ModulesContainer } from '@nestjs/core';
+import { ModuleRef, type ModulesContainer } from '@nestjs/core';
+import { contextIdFor, requestValueFor } from './context-id.ts';
 import { notedMethods, type Note } from './noted-methods.ts';
 
 type NestModule = ModulesContainer extends Map<string, infer M> ? M : never;
@@ -19,7 +20,7 @@ export function findMethods(modules: ModulesContainer): FoundMethod[] {
 
   return [...modules.values()].flatMap(module =>
     [...module.providers.values(), ...module.controllers.values()]
-      .filter(wrapper => !wrapper.isAlias && isObject(wrapper.instance) && !seen.has(wrapper.instance))
+      .filter(wrapper => !wrapper.isAlias && !(isObject(wrapper.instance) && seen.has(wrapper.instance)))
       .flatMap(wrapper => {
         seen.add(wrapper.instance);
         return methodsOf(module, wrapper as Wrapper);
@@ -28,16 +29,24 @@ export function findMethods(modules: ModulesContainer): FoundMethod[] {
 }
 
 function methodsOf(module: NestModule, wrapper: Wrapper): FoundMethod[] {
-  // Of a class that is made for each request, Nest keeps an instance without a constructor's work.
-  const prototype = Object.getPrototypeOf(wrapper.instance) as object | null;
-
-  return notedMethods(prototype).map(({ name, note }) => ({
-    name: `${wrapper.name}.${String(name)} (${module.metatype.name})`,
+  return notedMethods(prototypeOf(wrapper)).map(({ name, note }) => ({
+    name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`,
     note,
     call: isShared(wrapper)
       ? (_request, ...given) => callOn(wrapper.instance, name, given)
       : async (request, ...given) => callOn(await instanceFor(request, module, wrapper), name, given),
   }));
+}
+
+function prototypeOf(wrapper: Wrapper): object | null {
+  // For a request-scoped class, Nest keeps a placeholder instance whose constructor hasn't run.
+  if (isObject(wrapper.instance)) {
+    return Object.getPrototypeOf(wrapper.instance) as object | null;
+  }
+
+  // A request-scoped or transient factory has no instance yet, so only a class as its token tells what it returns.
+  const { token } = wrapper;
+  return typeof token === 'function' && !isShared(wrapper) ? ((token.prototype as object | undefined) ?? null) : null;
 }
 
 function isShared(wrapper: Wrapper): boolean {
@@ -46,8 +55,8 @@ function isShared(wrapper: Wrapper): boolean {
 
 function instanceFor(request: object, module: NestModule, wrapper: Wrapper): Promise<unknown> {
   const reference = module.providers.get(ModuleRef)!.instance as ModuleRef;
-  const context = ContextIdFactory.create();
-  reference.registerRequestByContextId(request, context);
+  const context = contextIdFor(request);
+  reference.registerRequestByContextId(requestValueFor(request, context, wrapper.isDependencyTreeDurable()), context);
 
   return reference.resolve(wrapper.token as string, context, { strict: true });
 }

@@ -95,9 +95,11 @@ export class JobsRunner {
     if (this.#startables.length === 0) {
       return;
     }
-    if (!this.#options.start) {
+    if (this.#options.isOffForTest) {
       const why = 'jobs are only added and not run, because this is a test: `start: true` runs them';
       this.#logger.warn({ event: 'not_started' }, why);
+    }
+    if (!this.#options.start) {
       return;
     }
 

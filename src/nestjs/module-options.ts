@@ -23,7 +23,8 @@ export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm
    */
   readonly executor?: boolean | OwnExecutorOptions | readonly OwnExecutorOptions[];
   /**
-   * Whether executors, relay and consumers start with the application.
+   * Whether executors, relay and consumers start with the application. They also start in `createApplicationContext()`, so set
+   * `false` in one-off commands, seeders and the REPL.
    * @default true; false in tests, where `NODE_ENV` is `test` or Node's test runner is at work
    */
   readonly start?: boolean;
@@ -58,14 +59,22 @@ export function resolveModuleOptions(options: JobsModuleOptions) {
   const ofJobs = knownJobsOptions.filter(option => option !== 'orm' && option !== 'context');
   const {
     executor = true,
-    start = !isTest(),
+    start,
     definitions = [],
     broker,
     contextName: _,
     ...others
   } = checkKnown(options, [...known, ...ofJobs]);
+  const isOffForTest = start === undefined && isTest();
 
-  return { executors: executorsOf(executor), start, definitions, broker, ofJobs: others };
+  return {
+    executors: executorsOf(executor),
+    start: start === undefined ? !isOffForTest : start,
+    isOffForTest,
+    definitions,
+    broker,
+    ofJobs: others,
+  };
 }
 
 function executorsOf(executor: NonNullable<JobsModuleOptions['executor']>): OwnExecutorOptions[] {

@@ -1,7 +1,7 @@
-import { expect, test } from '@jest/globals';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import { EntityManager } from '@mikro-orm/core';
-import { Inject, Injectable, Scope } from '@nestjs/common';
-import { REQUEST } from '@nestjs/core';
+import { Inject, Injectable, Scope, type Provider } from '@nestjs/common';
+import { ContextIdFactory, REQUEST, type ContextId, type ContextIdStrategy } from '@nestjs/core';
 import { defineJob, Jobs, type JobOf } from '../../src/index.ts';
 import { getJobsToken, HandleJob, handlersOf, InjectJobs, JobsModule } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
@@ -188,4 +188,90 @@ test('a method keeps its definitions when it is replaced, inherited, or has seve
   await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true });
 
   expect(module.get(Cards).ran).toEqual(['wrapped', '1', 'wrapped', '0']);
+});
+
+describe('a handler is found on', () => {
+  class Receipts {
+    send(): string {
+      return 'sent';
+    }
+  }
+  decorate(Receipts, 'send', HandleJob(receipt));
+  const useFactory = () => new Receipts();
+
+  test.each<[string, Provider]>([
+    ['a request-scoped factory', { provide: Receipts, useFactory, scope: Scope.REQUEST }],
+    ['a factory that injects the request', { provide: Receipts, useFactory, inject: [REQUEST] }],
+    ['a transient factory', { provide: Receipts, useFactory, scope: Scope.TRANSIENT }],
+    ['a value with a symbol token', { provide: Symbol('receipts'), useValue: new Receipts() }],
+    ['a factory with a symbol token', { provide: Symbol('receipts'), useFactory }],
+  ])('%s', async (_, provider) => {
+    const module = await shop.compile({ providers: [provider] });
+    const jobs = module.get(Jobs);
+    const { job } = await jobs.submit(receipt.create({ orderId: '' }));
+    await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true });
+
+    expect(await jobs.get(job.id)).toMatchObject({ state: 'succeeded', resultRef: 'sent' });
+  });
+});
+
+describe('with a ContextIdStrategy', () => {
+  interface Request {
+    readonly scope: string;
+    readonly headers?: Readonly<Record<string, string>>;
+  }
+  const scopes = ['acme', 'globex', 'acme', 'globex'];
+
+  afterEach(() => ContextIdFactory.apply(undefined as never));
+
+  /** Runs a job in each of `scopes`, and returns what each instance of the provider got as its request. */
+  async function requestsWith(tenantOf: (request: Request) => string | undefined, durable = true): Promise<unknown[]> {
+    const subtrees = new Map<string | undefined, ContextId>();
+    ContextIdFactory.apply({
+      attach: (contextId, request) => {
+        const tenant = tenantOf(request);
+        const subtree = subtrees.get(tenant) ?? ContextIdFactory.create();
+        subtrees.set(tenant, subtree);
+        return { resolve: ({ isTreeDurable }) => (isTreeDurable ? subtree : contextId), payload: { tenant } };
+      },
+    } satisfies ContextIdStrategy<Request>);
+
+    const requests: unknown[] = [];
+    class Receipts {
+      constructor(request: unknown) {
+        requests.push(request);
+      }
+
+      send(): void {}
+    }
+    Injectable({ scope: Scope.REQUEST, durable })(Receipts);
+    Inject(REQUEST)(Receipts, undefined, 0);
+    decorate(Receipts, 'send', HandleJob(receipt));
+
+    const module = await shop.compile({ providers: [Receipts] });
+    const jobs = module.get(Jobs);
+    await jobs.submit(scopes.map((scope, index) => receipt.create({ orderId: '' }, { scope, priority: -index })));
+    await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true });
+
+    return requests;
+  }
+
+  test('a durable provider is created once per tenant, with the payload of the strategy', async () => {
+    const requests = await requestsWith(({ headers, scope }) => headers?.['x-tenant'] ?? scope);
+
+    expect(requests).toEqual([{ tenant: 'acme' }, { tenant: 'globex' }]);
+  });
+
+  test('any other provider gets the job with that payload merged in', async () => {
+    const requests = await requestsWith(({ scope }) => scope, false);
+
+    expect(requests).toMatchObject(scopes.map(scope => ({ scope, tenant: scope })));
+  });
+
+  test.each<[string, (request: Request) => string | undefined]>([
+    ['throws without them', ({ headers }) => headers!['x-tenant']],
+    ['finds no tenant without them', ({ headers }) => headers?.['x-tenant']],
+  ])('that reads only HTTP headers and %s, jobs share no instance', async (_, tenantOf) => {
+    expect(await requestsWith(tenantOf)).toMatchObject(scopes.map(scope => ({ scope })));
+  });
 });

@@ -114,6 +114,14 @@ test('in a test, nothing starts unless it is told to', async () => {
   expect(shop.log.of('not_started')).toHaveLength(before + 1);
 });
 
+test('`start: false` starts nothing and logs no warning', async () => {
+  const before = shop.log.of('not_started').length;
+  const app = await shop.start([Billing], { start: false });
+
+  expect(await app.get(Jobs).admin.executors()).toEqual([]);
+  expect(shop.log.of('not_started')).toHaveLength(before);
+});
+
 /** Compiled, never run: what `@HandleJob` accepts. */
 export function types(): void {
   class Typed {
