@@ -121,6 +121,32 @@ test('a job of another scope answers as one that doesn’t exist', async () => {
   expect(foreign).toEqual(missing);
 });
 
+test.each(['bulk-retry', 'bulk-cancel', 'bulk-purge'])(
+  'a preview of %s doesn’t reveal a job of another scope',
+  async action => {
+    await failJob(on, aSubmission({ scope: 'acme', id: 'failed' }));
+    await on.jobs.submit(aSubmission({ scope: 'acme', id: 'queued' }));
+    const eve: DashboardAccess = { actor: 'eve', may: 'act', scopes: ['globex'] };
+    const statusOf = async (id: string) => {
+      return (await visitor.post({ page: 'jobs' }, { action, job: JSON.stringify(['acme', id]) }, eve)).status;
+    };
+
+    expect([await statusOf('failed'), await statusOf('queued'), await statusOf('missing')]).toEqual([404, 404, 404]);
+  },
+);
+
+test('the page of a job shows no audit entry of a job with the same id in another scope', async () => {
+  for (const scope of ['acme', 'globex']) {
+    await on.jobs.submit(aSubmission({ scope, id: 'order-1' }));
+    await on.jobs.scope(scope).cancel('order-1', { actor: `operator-of-${scope}` });
+  }
+
+  const { text } = await visitor.get(address, { actor: 'eve', may: 'read', scopes: ['acme'] });
+
+  expect(text).toMatch(/Done to it.*operator-of-acme/s);
+  expect(text).not.toContain('operator-of-globex');
+});
+
 test('who sees some scopes only has no way to what belongs to none', () => {
   const reach = new Reach(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
 
