@@ -11,6 +11,7 @@ import type { Context, Page, View } from './pages/page.ts';
 import { notice, type Notice } from './parts/notice.ts';
 import { numberText } from './parts/number.ts';
 import { Reach } from './reach.ts';
+import { readForm } from './read-form.ts';
 import { BadRequestError, ForbiddenError, NotFoundError, Refusal } from './refusals.ts';
 import { pageResponse, redirectTo } from './responses.ts';
 import type { ActionName, PageName } from './rules.ts';
@@ -82,7 +83,7 @@ async function act(context: Context, request: Request): Promise<Done | View> {
     );
   }
 
-  const form = new URLSearchParams(await request.text());
+  const form = await readForm(request);
   const name = form.get('action') ?? '';
   if (!Object.hasOwn(actions, name)) {
     throw new BadRequestError('There is no such action.');

@@ -1,12 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { InvalidOptionError } from '../index.ts';
 import { checkedAccess, type Access, type DashboardAccess } from './access.ts';
 import { answerTo } from './answer.ts';
 import { barePage } from './layout.ts';
-import { requestOf, send } from './node-adapter.ts';
+import { requestOf, send, type NodeRequest, type NodeResponse } from './node-adapter.ts';
 import { checkedOptions, type DashboardOptions } from './options.ts';
-import { BadRequestError } from './refusals.ts';
 import { assetResponse, pageResponse } from './responses.ts';
 import { Turns } from './turns.ts';
 
@@ -19,11 +17,12 @@ export interface Dashboard {
    */
   fetch(request: Request, access: DashboardAccess | null): Promise<Response>;
   /**
-   * Answers a request of Node, as Express, Nest and `node:http` have it. Never rejects.
+   * Answers a request of `node:http`, Express or Fastify. Pass Fastify's `request` and `reply` themselves, so that its hooks run.
+   * Never rejects.
    *
    * @param access what this person may see and do; null: nothing
    */
-  node(request: IncomingMessage, response: ServerResponse, access: DashboardAccess | null): Promise<void>;
+  node(request: NodeRequest, response: NodeResponse, access: DashboardAccess | null): Promise<void>;
 }
 
 /**
@@ -63,13 +62,12 @@ export function createDashboard(options: DashboardOptions): Dashboard {
 
   return Object.freeze({
     fetch: answer,
-    node: async (request: IncomingMessage, response: ServerResponse, access: DashboardAccess | null) => {
+    node: async (request: NodeRequest, response: NodeResponse, access: DashboardAccess | null) => {
       try {
-        await send(await answer(await requestOf(request), access), response);
+        await send(await answer(requestOf(request), access), response);
       } catch (error) {
         // Express 4 would leave the request open.
-        response.statusCode = error instanceof BadRequestError ? error.status : 500;
-        response.end(error instanceof BadRequestError ? error.message : undefined);
+        await send(new Response(null, { status: 500 }), response);
         checked.logger.error({ event: 'dashboard_failed', error }, "a request of the dashboard couldn't be answered");
       }
     },

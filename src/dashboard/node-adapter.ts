@@ -1,12 +1,24 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { BadRequestError } from './refusals.ts';
 
-/** A payload has up to 1 MB, and a form may need three characters for one. */
-const maxBody = 4_000_000;
+/** A request of `node:http` or Express, or one of Fastify, which wraps it. */
+export type NodeRequest =
+  (IncomingMessage & { readonly body?: unknown }) | { readonly raw: IncomingMessage; readonly body?: unknown };
+
+/** A response of `node:http` or Express, or a reply of Fastify. */
+export type NodeResponse = ServerResponse | FastifyReply;
+
+interface FastifyReply {
+  readonly raw: ServerResponse;
+  code(status: number): unknown;
+  header(name: string, value: string): unknown;
+  send(payload?: unknown): unknown;
+}
+
 const headersRead = ['host', 'origin', 'sec-fetch-site', 'content-type'] as const;
 
-/** A request of Node as `fetch` has it. Of the address only the query is used. @throws BadRequestError */
-export async function requestOf(incoming: IncomingMessage & { readonly body?: unknown }): Promise<Request> {
+/** Converts a request to one of `fetch`. Only the query of its URL is kept. */
+export function requestOf(request: NodeRequest): Request {
+  const incoming = isWrapper(request) ? request.raw : request;
   const { method = 'GET', url = '', headers } = incoming;
   const [, query = ''] = url.split(/\?(.*)/s);
   const given = headersRead.flatMap(name => {
@@ -18,37 +30,60 @@ export async function requestOf(incoming: IncomingMessage & { readonly body?: un
   return new Request(`http://dashboard.invalid/?${query}`, {
     method,
     headers: given,
-    ...(hasBody && { body: await bodyOf(incoming) }),
+    ...(hasBody && { body: bodyOf(incoming, request.body), duplex: 'half' }),
   });
 }
 
-export async function send(response: Response, to: ServerResponse): Promise<void> {
+export async function send(response: Response, to: NodeResponse): Promise<void> {
+  const body = Buffer.from(await response.arrayBuffer());
+  if (isWrapper(to)) {
+    // Not through `raw`: that would skip the hooks in which plugins add their cookies and headers.
+    to.code(response.status);
+    response.headers.forEach((value, name) => void to.header(name, value));
+    // A reply is thenable. Fastify sends a second one if the route returns before the first is written.
+    await to.send(body.length === 0 ? undefined : body);
+    return;
+  }
+
   to.statusCode = response.status;
   response.headers.forEach((value, name) => void to.setHeader(name, value));
-  to.end(Buffer.from(await response.arrayBuffer()));
+  to.end(body);
 }
 
-/** What a body parser has read already, or the stream. */
-async function bodyOf(incoming: IncomingMessage & { readonly body?: unknown }): Promise<string> {
-  const { body } = incoming;
-  if (typeof body === 'string' || Buffer.isBuffer(body)) {
-    return body.toString();
+/** Fastify's request and reply keep those of Node in `raw`. */
+function isWrapper<T extends object>(value: T): value is Extract<T, { readonly raw: object }> {
+  return 'raw' in value && !('pipe' in value);
+}
+
+/** What a body parser has read already, or else the stream. */
+function bodyOf(incoming: IncomingMessage, parsed: unknown): string | ReadableStream<Uint8Array> {
+  if (typeof parsed === 'string' || Buffer.isBuffer(parsed)) {
+    return parsed.toString();
   }
-  if (typeof body === 'object' && body !== null && incoming.readableEnded) {
-    return new URLSearchParams(fieldsOf(body)).toString();
+  if (typeof parsed === 'object' && parsed !== null && incoming.readableEnded) {
+    return new URLSearchParams(fieldsOf(parsed)).toString();
   }
 
-  const parts: Buffer[] = [];
-  let length = 0;
-  for await (const part of incoming as AsyncIterable<Buffer>) {
-    length += part.length;
-    if (length > maxBody) {
-      throw new BadRequestError('The form is too big.');
-    }
-    parts.push(part);
-  }
+  return streamOf(incoming);
+}
 
-  return Buffer.concat(parts).toString();
+/** Reads on demand. On cancellation it discards the rest, because destroying the request could cost the client its response. */
+function streamOf(incoming: IncomingMessage): ReadableStream<Uint8Array> {
+  const chunks = incoming.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
+
+  return new ReadableStream(
+    {
+      pull: async stream => {
+        const next = await chunks.next();
+        return next.done ? stream.close() : stream.enqueue(next.value);
+      },
+      cancel: async () => {
+        await chunks.return?.();
+        incoming.resume();
+      },
+    },
+    { highWaterMark: 0 },
+  );
 }
 
 /** A field that was sent several times is a list. */

@@ -1,5 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { once } from 'node:events';
+import {
+  createServer,
+  request as httpRequest,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createDashboard, type DashboardAccess } from '../../src/dashboard/index.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
@@ -55,13 +62,23 @@ describe('a server of Node', () => {
     expect([status, headers.get('location')]).toEqual([303, '?page=job&scope=&id=a%252F%3F%26%3Db&told=retry.queued']);
   });
 
-  test('answers whatever goes wrong', async () => {
-    const tooBig = await send('', { action: 'x'.repeat(5_000_000) }).then(
-      ({ status }) => status,
-      () => 400, // the connection was closed before all of it was sent
-    );
-    expect(tooBig).toBe(400);
+  test('refuses a form above 4 MB without waiting for its end', async () => {
+    await failJob(on, aSubmission({ id: 'order-1' }));
+    const request = httpRequest(address('?page=job&scope=&id=order-1'), {
+      method: 'POST',
+      headers: { 'sec-fetch-site': 'same-origin' },
+    });
 
+    request.write('action=retry&note='.padEnd(4_000_001, 'x'));
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+
+    expect(response.statusCode).toBe(400);
+    expect(await textOf(response)).toContain('The form is too big: the limit is 4 MB.');
+    expect(await on.jobs.get('order-1')).toMatchObject({ state: 'failed' });
+    request.destroy();
+  });
+
+  test('answers whatever goes wrong', async () => {
     before = async (_, response) => void response.writeHead(200);
     expect((await fetch(address(''), { headers: { connection: 'close' } })).status).toBe(200);
   });

@@ -153,3 +153,38 @@ test.each([{}, { jobs: {} }, { jobs: on, titel: 'x' }])('wrong options are refus
 test('script and styles together are small', () => {
   expect(Buffer.byteLength(script) + Buffer.byteLength(styles)).toBeLessThan(30_000);
 });
+
+describe('a form', () => {
+  /** Sends a valid action, padded to this many megabytes, and counts those that were read. */
+  async function cancelWith(megabytes: number) {
+    await on.jobs.submit(aSubmission({ id: 'order-1' }));
+    let read = 0;
+    const body = new ReadableStream<Uint8Array>(
+      {
+        pull: stream =>
+          read === megabytes
+            ? stream.close()
+            : stream.enqueue(Buffer.from((read++ === 0 ? 'action=cancel&note=' : '').padEnd(1e6, 'x'))),
+      },
+      { highWaterMark: 0 },
+    );
+    const init = { method: 'POST', headers: { 'sec-fetch-site': 'same-origin' }, body, duplex: 'half' } as const;
+    const answer = await visitor.request(
+      new Request('https://shop.example.org/?page=job&scope=&id=order-1', init),
+      everything,
+    );
+
+    return { ...answer, read, state: (await on.jobs.get('order-1'))!.state };
+  }
+
+  test('of 4 MB is accepted', async () => {
+    expect(await cancelWith(4)).toMatchObject({ status: 303, state: 'cancelled' });
+  });
+
+  test('above 4 MB is refused, and the rest of it is not read', async () => {
+    const { text, ...others } = await cancelWith(50);
+
+    expect(others).toMatchObject({ status: 400, read: 5, state: 'queued' });
+    expect(text).toContain('The form is too big: the limit is 4 MB.');
+  });
+});

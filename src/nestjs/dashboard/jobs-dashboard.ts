@@ -1,8 +1,8 @@
 import { All, Inject, Req, Res, type OnModuleInit } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { createDashboard, type Dashboard, type DashboardAccess, type DashboardOptions } from '../../dashboard/index.ts';
+import type { NodeRequest, NodeResponse } from '../../dashboard/node-adapter.ts';
 import { runnerIn } from '../jobs-runner.ts';
-import { nodePairOf } from './node-pair.ts';
 
 /** Those of `createDashboard()`. It knows the jobs and definitions of the application, its clock and its logger. */
 export interface JobsDashboardOptions extends Partial<Omit<DashboardOptions, 'jobs' | 'clock'>> {
@@ -45,7 +45,7 @@ export abstract class JobsDashboard implements OnModuleInit {
     // Nest calls no hooks of controllers that are made for each request.
     this.onModuleInit();
 
-    await this.jobsDashboard!.node(...nodePairOf(request, response), access);
+    await this.jobsDashboard!.node(request as NodeRequest, response as NodeResponse, access);
   }
 
   private makeJobsDashboard(): Dashboard {

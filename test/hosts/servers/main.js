@@ -1,4 +1,5 @@
 // The dashboard in the servers that docs/dashboard.md names, mounted as it says: each shows a job and takes a form.
+import formbody from '@fastify/formbody';
 import { serve } from '@hono/node-server';
 import { MikroORM } from '@mikro-orm/sqlite';
 import express from 'express';
@@ -31,19 +32,36 @@ function onExpress(make, ...parsers) {
   return createServer(app);
 }
 
-async function onFastify() {
-  const app = fastify({ forceCloseConnections: true });
-  app.decorateRequest('user', null);
-  app.addHook('onRequest', async request => void (request.user = 'ann'));
+async function onFastify(...plugins) {
+  const app = fastifyWithLogin();
+  for (const plugin of plugins) app.register(plugin);
   app.register(async scope => {
-    scope.addContentTypeParser('application/x-www-form-urlencoded', (_request, _body, done) => done(null));
-    scope.all('/admin/jobs', (request, reply) => {
-      reply.hijack();
-      return dashboard.node(request.raw, reply.raw, accessOf(request.user));
-    });
+    const form = 'application/x-www-form-urlencoded';
+    if (!scope.hasContentTypeParser(form)) scope.addContentTypeParser(form, (_request, _body, done) => done(null));
+    scope.all('/admin/jobs', { bodyLimit: 4_000_000 }, (request, reply) =>
+      dashboard.node(request, reply, accessOf(request.user)),
+    );
   });
   await app.ready();
   return app.server;
+}
+
+async function onHijackedFastify() {
+  const app = fastifyWithLogin();
+  app.addContentTypeParser('application/x-www-form-urlencoded', (_request, _body, done) => done(null));
+  app.all('/admin/jobs', (request, reply) => {
+    reply.hijack();
+    return dashboard.node(request.raw, reply.raw, accessOf(request.user));
+  });
+  await app.ready();
+  return app.server;
+}
+
+function fastifyWithLogin() {
+  const app = fastify({ forceCloseConnections: true });
+  app.decorateRequest('user', null);
+  app.addHook('onRequest', async request => void (request.user = 'ann'));
+  return app;
 }
 
 function onHono() {
@@ -61,6 +79,8 @@ const servers = {
   'Express 4': () => onExpress(express4),
   'Express with helmet and a body parser': () => onExpress(express, helmet(), express.urlencoded({ extended: true })),
   Fastify: onFastify,
+  'Fastify with formbody': () => onFastify(formbody),
+  'Fastify with a hijacked reply': onHijackedFastify,
   Hono: onHono,
   'node:http': () => createServer((req, res) => dashboard.node(req, res, accessOf('ann'))),
 };
