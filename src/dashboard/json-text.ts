@@ -66,9 +66,13 @@ export function* valuesIn(text: string): Generator<JsonValue> {
   }
 }
 
-/** Each value on a line of its own. What stands in the text isn't changed, only the space between. */
-export function indented(text: string): string {
-  const parts: string[] = [];
+/**
+ * Each value on a line of its own. Only whitespace between tokens changes.
+ *
+ * @param maxLength indentation can multiply the length by 80, so it stops at the first token that exceeds this length
+ */
+export function indented(text: string, maxLength = Infinity): string {
+  let result = '';
   let depth = 0;
   let previous = '';
 
@@ -77,19 +81,28 @@ export function indented(text: string): string {
     depth -= isEnd ? 1 : 0;
     if (previous === ',' || (isEnd ? !isStart(previous) : isStart(previous))) {
       // Deeper ones stay there, or a text of nothing but brackets would fill the memory.
-      parts.push('\n', '  '.repeat(Math.min(depth, 40)));
+      result += `\n${'  '.repeat(Math.min(depth, 40))}`;
     }
-    parts.push(token === ':' ? ': ' : token);
+    result += token === ':' ? ': ' : token;
+    if (result.length > maxLength) {
+      break;
+    }
     depth += isStart(token) ? 1 : 0;
     previous = token;
   }
 
-  return parts.join('');
+  return result;
+}
+
+/** Indented, unless that would be longer than `maxLength`. */
+export function indentedWithin(text: string, maxLength: number): string {
+  const result = indented(text, maxLength);
+  return result.length > maxLength ? text : result;
 }
 
 /** Without any space between the values. */
 export function compacted(text: string): string {
-  return [...tokensOf(text)].map(({ text }) => text).join('');
+  return text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1');
 }
 
 function* tokensOf(text: string): Generator<Token> {

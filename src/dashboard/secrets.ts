@@ -23,10 +23,11 @@ export interface Redacted {
 export function redacted(text: string, redact: CheckedOptions['redact'], job: JobDetails): Redacted {
   const hidden = new Map<string, string>();
   const parts: string[] = [];
+  const repeats = new Map<string, number>();
   let done = 0;
-  for (const { path, start, end } of outermost(valuesIn(text), text, redact, job)) {
+  for (const { path, start, end } of hiddenValues(text, redact, job)) {
     const stored = text.slice(start, end);
-    const placeholder = placeholderFor(path, hidden);
+    const placeholder = placeholderFor(path, repeats);
     hidden.set(placeholder, stored);
     parts.push(text.slice(done, start), JSON.stringify(placeholder));
     done = end;
@@ -61,7 +62,8 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
   parts.push(edited.slice(done));
 
   const whole = parts.join('');
-  const left = [...hidden.keys()].find(placeholder => whole.includes(JSON.stringify(placeholder).slice(1, -1)));
+  const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
+  const left = candidates.find(placeholder => whole.includes(JSON.stringify(placeholder).slice(1, -1)));
   if (left !== undefined) {
     throw new BadRequestError(`${left} may stand only where it was. Put it back there, or write a value of your own.`);
   }
@@ -120,15 +122,27 @@ const mark = '‹hidden›';
 /** `token=abc`, `"apiKey": "abc"`, `Authorization: Bearer abc` */
 const assignment = /([\w-]{3,64})(["']?\s*[:=]\s*)(?:bearer\s+|basic\s+)?(?:"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/gi;
 
-/** Those values that are hidden and stand in no other hidden one, from left to right. */
-function outermost(
-  values: Iterable<JsonValue>,
-  text: string,
-  redact: CheckedOptions['redact'],
-  job: JobDetails,
-): readonly JsonValue[] {
+/** Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders. */
+const maxExamined = 20_000_000;
+const maxPaths = 4_000_000;
+
+/**
+ * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's length, so a
+ * payload beyond the limits is hidden whole.
+ */
+function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly JsonValue[] {
+  const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
+  if (redact === 'none' || redact === 'all') {
+    return redact === 'all' ? whole : [];
+  }
+
   const found: JsonValue[] = [];
-  for (const value of values) {
+  let examined = 0;
+  for (const value of valuesIn(text)) {
+    examined += redact === 'secrets' ? 0 : value.path.length + value.end - value.start;
+    if (examined > maxExamined) {
+      return whole;
+    }
     if (isHidden(value, text, redact, job)) {
       // An outer value comes after what is in it.
       while (found.length > 0 && found.at(-1)!.start >= value.start) {
@@ -138,36 +152,26 @@ function outermost(
     }
   }
 
-  return found;
+  return found.reduce((sum, { path }) => sum + path.length, 0) > maxPaths ? whole : found;
 }
 
 function isHidden(
   { path, key, start, end }: JsonValue,
   text: string,
-  redact: CheckedOptions['redact'],
+  redact: Redact | 'secrets',
   job: JobDetails,
 ): boolean {
-  switch (redact) {
-    case 'none':
-      return false;
-    case 'all':
-      return path === '';
-    case 'secrets':
-      return key !== null && isSecretKey(key);
-    default:
-      return (redact satisfies Redact)(path, JSON.parse(text.slice(start, end)), job);
-  }
+  return redact === 'secrets'
+    ? key !== null && isSecretKey(key)
+    : redact(path, JSON.parse(text.slice(start, end)), job);
 }
 
 /** Of a repeated key, the second value has a number. */
-function placeholderFor(path: string, hidden: ReadonlyMap<string, string>): string {
-  const name = path === '' ? 'payload' : path;
-  let placeholder = `‹hidden ${name}›`;
-  for (let n = 2; hidden.has(placeholder); n++) {
-    placeholder = `‹hidden ${name}›${n}`;
-  }
+function placeholderFor(path: string, repeats: Map<string, number>): string {
+  const count = (repeats.get(path) ?? 0) + 1;
+  repeats.set(path, count);
 
-  return placeholder;
+  return `‹hidden ${path === '' ? 'payload' : path}›${count === 1 ? '' : count}`;
 }
 
 function pathOf(placeholder: string): string {
@@ -177,9 +181,13 @@ function pathOf(placeholder: string): string {
 
 /** The strings and numbers of a JSON text, without those that stand in any sentence. */
 function scalarsOf(stored: string): string[] {
-  return [...valuesIn(stored)]
-    .map(({ start, end }) => stored.slice(start, end))
-    .filter(text => /^["\d-]/.test(text))
-    .map(text => (text.startsWith('"') ? (JSON.parse(text) as string) : text))
-    .filter(text => text.length >= 4);
+  const scalars: string[] = [];
+  for (const { start, end } of valuesIn(stored)) {
+    if (/["\d-]/.test(stored[start]!)) {
+      const text = stored.slice(start, end);
+      scalars.push(text.startsWith('"') ? (JSON.parse(text) as string) : text);
+    }
+  }
+
+  return scalars.filter(text => text.length >= 4);
 }

@@ -56,6 +56,25 @@ describe('secrets', () => {
     expect(restored(shown, hidden)).toBe(twice);
   });
 
+  test('of 50,000 repeated keys stay apart', () => {
+    const many = `{${Array.from({ length: 50_000 }, (_, index) => `"token":${index}`).join()}}`;
+    const { text: shown, hidden } = redacted(many, 'secrets', job);
+
+    expect(hidden.size).toBe(50_000);
+    expect(restored(shown, hidden)).toBe(many);
+  });
+
+  test.each([
+    ['a secret on each of 3,000 levels', '{"token":1,"next":'.repeat(3000) + '0' + '}'.repeat(3000), 'secrets'],
+    ['secrets under a very long key', `{"${'k'.repeat(100_000)}":[${'{"token":1},'.repeat(100)}0]}`, 'secrets'],
+    ['5,000 levels for a function to examine', '['.repeat(5000) + ']'.repeat(5000), () => false],
+  ] as const)('a payload with %s is hidden whole', (_, payload, redact) => {
+    const { text: shown, hidden } = redacted(payload, redact, job);
+
+    expect(shown.slice(0, 100)).toBe('"‹hidden payload›"');
+    expect(restored(shown, hidden)).toBe(payload);
+  });
+
   test.each([
     '{"note":"‹hidden /card›"}',
     '{"card":"see ‹hidden /card›"}',

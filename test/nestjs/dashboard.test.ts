@@ -75,6 +75,30 @@ test('the dashboard shows and changes jobs, and leaves the rest of the applicati
   await app.close();
 });
 
+test('the priority of a job with a large payload is saved behind the default body parser', async () => {
+  const [app, ask] = await serve(JobsPage);
+  const lines = Array.from({ length: 1500 }, (_, index) => ({ sku: `sku-${index}`, amount: 1 }));
+  await app.get(Jobs).submit(charge.create({ orderId: '', lines } as never, { id: 'large' }));
+  const path = 'admin/jobs?page=edit&scope=&id=large';
+
+  const form = /<form method="post".*<\/form>/s.exec(await (await ask(path)).text())![0];
+  const saved = await ask(path, [
+    ['action', 'repair'],
+    ['queue', 'default'],
+    ['priority', '7'],
+  ]);
+
+  expect([...form.matchAll(/ name="(\w+)"/g)].map(([, name]) => name)).toEqual([
+    'action',
+    'revision',
+    'queue',
+    'priority',
+  ]);
+  expect(saved.status).toBe(303);
+  expect(await app.get(Jobs).get('large')).toMatchObject({ priority: 7, isRepaired: false });
+  await app.close();
+});
+
 test('the dashboard may be a controller that is made for each request', async () => {
   class PageOfRequest extends JobsPage {}
   Controller({ path: 'admin/jobs', scope: Scope.REQUEST })(PageOfRequest);

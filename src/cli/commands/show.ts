@@ -1,5 +1,5 @@
 import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily, JobSnapshot, WhyWaiting } from '../../index.ts';
-import { indented } from '../../dashboard/json-text.ts';
+import { indentedWithin } from '../../dashboard/json-text.ts';
 import { redacted, withoutSecrets } from '../../dashboard/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
@@ -81,6 +81,9 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Sho
   };
 }
 
+/** A payload that would be longer with indentation is printed as it is stored. */
+const maxIndentedLength = 4_000_000;
+
 function showAll(call: Call, { job, why, attempts, family, audit }: Shown): void {
   const { screen, terminal } = call;
   const now = terminal.now();
@@ -113,7 +116,7 @@ function showAll(call: Call, { job, why, attempts, family, audit }: Shown): void
     );
   }
   heading(job.isRepaired ? 'PAYLOAD (repaired)' : 'PAYLOAD');
-  screen.text(indented(job.payload), '  ');
+  screen.text(indentedWithin(job.payload, maxIndentedLength), '  ');
   showLabels(call, job);
   showFamily(call, family);
   if (audit.length > 0) {

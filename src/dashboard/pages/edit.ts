@@ -1,12 +1,13 @@
 import type { AnyDefinition, JobDetails } from '../../index.ts';
 import { html, shown, type Content, type Html } from '../html.ts';
 import { keyOf } from '../job-in-address.ts';
-import { compacted, indented } from '../json-text.ts';
+import { compacted, indentedWithin } from '../json-text.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { actionForm, field } from '../parts/form.ts';
 import { notice } from '../parts/notice.ts';
 import { age } from '../parts/time.ts';
+import { maxFormBytes } from '../read-form.ts';
 import { ForbiddenError, NotFoundError } from '../refusals.ts';
 import { redacted } from '../secrets.ts';
 import type { Context, Page, View } from './page.ts';
@@ -56,7 +57,7 @@ export function editView(context: Context, job: JobDetails, refused?: Refused): 
         action: 'repair',
         className: 'card stack',
         fields: { revision: job.revision },
-        content: html` ${payloadField(context.options, job, refused)}
+        content: html` ${payloadField(context, job, refused)}
           <div class="fields">
             ${field({ label: 'Queue', error: errorAt('queue', refused), input: html`<input name="queue" value="${given('queue', job.queue)}" required maxlength="255" ${marked('queue', refused)} />` })}
             ${field({ label: 'Priority', error: errorAt('priority', refused), hint: 'Higher first', input: html`<input name="priority" type="number" value="${given('priority', job.priority)}" required ${marked('priority', refused)} />` })}
@@ -97,7 +98,7 @@ function marked(name: Mistake['field'], refused?: Refused): Content {
   return refused?.mistake?.field === name && html`aria-invalid="true" autofocus`;
 }
 
-function payloadField(options: CheckedOptions, job: JobDetails, refused?: Refused): Html {
+function payloadField({ options, query }: Context, job: JobDetails, refused?: Refused): Html {
   if (definitionOf(options, job) === undefined) {
     const text = html`${errorAt('payload', refused)} To edit its payload, name the definition of
       <code>${shown(job.name)}</code> (version ${shown(job.version)}) in the <code>definitions</code> of
@@ -106,8 +107,11 @@ function payloadField(options: CheckedOptions, job: JobDetails, refused?: Refuse
   }
 
   const { text, hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
-  // What has spaces of its own is shown, and stored, with them.
-  const value = refused?.form.get('payload') ?? (text === compacted(text) ? indented(text) : text);
+  const value = refused?.form.get('payload') ?? editable(text);
+  if (formBytesOf(value) > usualFormBytes && query.get('payload') !== 'edit' && !refused?.form.has('payload')) {
+    return largePayloadNotice(job);
+  }
+
   const rows = Math.min(30, Math.max(6, value.split('\n').length + 1));
 
   return field({
@@ -117,4 +121,28 @@ function payloadField(options: CheckedOptions, job: JobDetails, refused?: Refuse
     // Browsers drop the first line end.
     input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${marked('payload', refused)}>${'\n'}${value}</textarea>`,
   }); // prettier-ignore
+}
+
+/** A payload with whitespace of its own is shown, and stored, with it. Indentation is left out if the form would get too big. */
+function editable(text: string): string {
+  const formatted = text === compacted(text) ? indentedWithin(text, maxFormBytes) : text;
+  return formBytesOf(formatted) > maxFormBytes - otherFieldsBytes ? text : formatted;
+}
+
+/** Browsers send each line end as CRLF. */
+function formBytesOf(value: string): number {
+  return new URLSearchParams({ value: value.replaceAll('\n', '\r\n') }).toString().length;
+}
+
+const otherFieldsBytes = 10_000;
+/** The body parser of Express, and so of Nest, takes 100 kB by default. */
+const usualFormBytes = 100_000 - otherFieldsBytes;
+
+/** Without the payload in the form, queue and priority can be saved behind any body parser. */
+function largePayloadNotice({ scope, id }: JobDetails): Html {
+  const text = html`The payload is large, so this form leaves it unchanged.
+    <a href="${linkTo({ page: 'edit', scope, id, payload: 'edit' })}">Edit the payload too</a>: the application’s body
+    parser must then accept more than 100 kB, which is the default of Express.`;
+
+  return notice({ kind: 'plain', text });
 }

@@ -8,6 +8,7 @@ import { redacted, type Redacted } from '../secrets.ts';
 import { auditWords } from './audit-words.ts';
 import { stateBadge } from './badge.ts';
 import { reasonText } from './job-note.ts';
+import { numberText } from './number.ts';
 import { table } from './table.ts';
 import { duration, time } from './time.ts';
 
@@ -80,9 +81,17 @@ export function payloadCard(job: JobDetails, { text }: Redacted, { redact }: Che
   </section>`;
 }
 
+const maxShownLength = 200_000;
+
 function jsonOf(text: string): Html {
-  return html`<pre class="json" tabindex="0" data-text>
-${shown(text === compacted(text) ? indented(text) : text)}</pre>`;
+  const formatted = text === compacted(text) ? indented(text, maxShownLength) : text;
+  const note = html`<p class="quiet">
+    Only the first ${numberText(maxShownLength)} characters are shown. <code>mikro-orm-jobs show --json</code> prints
+    the whole payload.
+  </p>`;
+
+  return html`${formatted.length > maxShownLength && note}<pre class="json" tabindex="0" data-text>
+${shown(formatted.slice(0, maxShownLength))}</pre>`; // prettier-ignore
 }
 
 export function familyCard(job: JobDetails, { jobs, edges, isMore }: JobFamily): Html {
