@@ -147,7 +147,7 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core', '@nestjs/common', '@nestjs/core'],
   ),
-  room('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core', 'type node:http']),
+  room('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
   // Another user, who measures what the others do.
   room('opentelemetry', ['index.ts'], ['@mikro-orm/core', '@opentelemetry/api']),
   // The command line: a program of its own, which nothing imports.
