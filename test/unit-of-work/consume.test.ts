@@ -447,13 +447,16 @@ forEachDriver(driver => {
         expect(await stored(world)).toMatchObject({ payments: ['second'], inbox: ['m-1/billing: processed'] });
       });
 
-      test('that another delivery took over lets the first one record no failure', async () => {
+      test.each([
+        ['record no failure', new Error('no')],
+        ['postpone nothing', new SnoozeError('1m')],
+      ])('that another delivery took over lets the first one %s', async (_, error) => {
         const consumed = await consume(async () => {
           const other = { token: '3f0c7c0e-5a53-4a1c-8f0e-0a4d3f6f2f11' };
           await world.orm.em
             .fork({ disableContextResolution: true })
             .nativeUpdate(InboxMessage, { messageId: 'm-1' }, other);
-          throw new Error('no');
+          throw error;
         });
 
         expect(consumed).toEqual({ outcome: 'lost', reply: 'requeue' });

@@ -78,6 +78,7 @@ export const scopes = group('Scopes', [
       assert.deepEqual(await on.store.attempts(elsewhere), []);
       assert.equal(await on.store.cancel(elsewhere, {}), 'not_found');
       assert.equal(await on.store.retry(elsewhere, {}), 'not_found');
+      assert.equal(await on.store.resurrect(elsewhere, {}), 'not_found');
       assert.equal(await on.store.runNow(elsewhere), 'not_found');
       assert.equal(await on.store.markSucceeded(elsewhere, { resultRef: null }), 'not_found');
       assert.equal(await on.store.tryStart(elsewhere, 'executor-1'), null);
