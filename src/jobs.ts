@@ -284,7 +284,8 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   #withStores(more = ''): WithStores<ControlStores & { readonly inbox: InboxQueries; readonly outbox: OutboxQueries }> {
     return async (operation, work) => {
       this.#refuseTransaction(operation, `Call it before or after the transaction.${more}`);
-      return work({ ...this.#adapter.storesFor(operation), events: this.#executorHost.events });
+      const { events, logger } = this.#executorHost;
+      return work({ ...this.#adapter.storesFor(operation), events, logger });
     };
   }
 

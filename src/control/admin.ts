@@ -18,6 +18,7 @@ import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import { unservedJobs, type UnknownJobs } from '../core/contracts/unserved-jobs.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { statisticsOf, type StatisticsOptions } from './statistics.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
 import type { WithStores } from './with-stores.ts';
 
 /** Reads and actions for operators. Reaches all scopes; for a single tenant use `jobs.scope(s)`. */
@@ -106,7 +107,10 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
       return withStores('admin.unknown()', ({ jobs }) => unservedJobs(jobs));
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
-      return withStores('admin.cancelAll()', async stores => cancelAll(stores, checkedFilter(filter), options));
+      return withStores('admin.cancelAll()', async stores => {
+        warnOfUndefined(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
+        return cancelAll(stores, filter, options);
+      });
     },
   });
 }

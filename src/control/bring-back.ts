@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import type { FamilyAnswer, FamilyReturn } from '../core/contracts/bulk-changes.ts';
+import type { Conditional, FamilyAnswer, FamilyReturn } from '../core/contracts/bulk-changes.ts';
 import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import { tellResurrected, tellRetried, type EventEmitter } from '../core/events/emit-job-events.ts';
@@ -10,7 +10,7 @@ export async function bringFamilyBack(
   store: JobStore,
   events: EventEmitter,
   key: JobKey,
-  how: FamilyReturn,
+  how: FamilyReturn & Conditional,
 ): Promise<FamilyAnswer> {
   if (store.returnFamily === undefined) {
     throw new InvalidOptionError('children', "be left out, as this store can't bring them back", true);

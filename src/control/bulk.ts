@@ -35,7 +35,8 @@ export const bulkBatch = 250;
 export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'preview', 'actor', 'onProgress'];
 
 /**
- * Changes what matches, choosing the newest, until so many are changed or there are no more.
+ * Changes what matches, choosing the newest, until so many are changed or there are no more. Each write checks the filter again, so
+ * a job that has left it since its page was read stays unchanged.
  *
  * @param isOpen whether a job, as it was read, can be changed; the others are passed over
  */
@@ -53,7 +54,7 @@ export async function bulk(
 
   const act = async (keys: readonly JobKey[]) => {
     const { affected, unchanged } =
-      preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys);
+      preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
     soFar.affected += affected;
     onProgress?.({ ...soFar });
     // On SQLite no statement gives way to timers.

@@ -2,7 +2,8 @@ import type { BulkDoer } from './bulk-doer.ts';
 import { bringFamilyBack } from './bring-back.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
+import type { Conditional } from '../core/contracts/bulk-changes.ts';
+import type { JobFilter, JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { FinishedState } from '../core/job/states.ts';
 import {
@@ -14,8 +15,11 @@ import {
   type EventEmitter,
 } from '../core/events/emit-job-events.ts';
 
-/** Changes those of the jobs that it can. */
-export type ChangeMany = (keys: readonly JobKey[]) => Promise<{
+/** Changes those of the jobs that can be changed and still match the filter. */
+export type ChangeMany = (
+  keys: readonly JobKey[],
+  onlyIf: JobFilter,
+) => Promise<{
   readonly affected: number;
   /** Those that might be changed later, because of others. */
   readonly unchanged: readonly JobKey[];
@@ -37,7 +41,10 @@ export function cancelMany(
 
 /** Deletes them. Whoever waits for one of them, or holds it, keeps it. */
 export function purgeMany(store: JobStore, states: readonly FinishedState[], doer: BulkDoer): ChangeMany {
-  return async keys => ({ affected: await store.purge(keys, states, await doer()), unchanged: [] });
+  return async (keys, onlyIf) => ({
+    affected: await store.purge(keys, states, { ...(await doer()), onlyIf }),
+    unchanged: [],
+  });
 }
 
 export function retryMany(store: JobStore, events: EventEmitter, doer: BulkDoer): ChangeMany {
@@ -70,8 +77,8 @@ export function returnFamilies(
   const nameOf = ({ scope, id }: JobKey) => JSON.stringify([scope, id]);
   const isLeft = (key: JobKey) => !returned.has(nameOf(key));
 
-  return async keys => {
-    const how = { budget, ...(await doer()) };
+  return async (keys, onlyIf) => {
+    const how = { budget, ...(await doer()), onlyIf };
     const childless: JobKey[] = [];
     const left = keys.filter(isLeft);
     const areParents = await store.areParents?.(left);
@@ -87,7 +94,7 @@ export function returnFamilies(
     // One that came before its parent has come back with it.
     const alone = childless.filter(isLeft);
     if (alone.length > 0) {
-      const unchanged = new Set((await returnTogether(alone)).unchanged);
+      const unchanged = new Set((await returnTogether(alone, onlyIf)).unchanged);
       alone.filter(key => !unchanged.has(key)).forEach(key => returned.add(nameOf(key)));
     }
     const unchanged = keys.filter(isLeft);
@@ -98,15 +105,15 @@ export function returnFamilies(
 
 interface Change<Answer> {
   /** Undefined: the store can't. */
-  readonly together: (keys: readonly JobKey[], by: DoneBy) => Promise<readonly Answer[]> | undefined;
-  readonly alone: (key: JobKey, by: DoneBy) => Promise<Answer>;
+  readonly together: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]> | undefined;
+  readonly alone: (key: JobKey, by: DoneBy & Conditional) => Promise<Answer>;
   readonly isChanged: (answer: Answer) => boolean;
   readonly tell: (key: JobKey, answer: Answer, by: DoneBy) => void;
 }
 
 function changeMany<Answer>(doer: BulkDoer, { together, alone, isChanged, tell }: Change<Answer>): ChangeMany {
-  return async keys => {
-    const by = await doer();
+  return async (keys, onlyIf) => {
+    const by = { ...(await doer()), onlyIf };
     const answers = await together(keys, by);
     const unchanged: JobKey[] = [];
 

@@ -16,6 +16,7 @@ import { jobControlOf, type JobControl, type SingleJobs } from './job-control.ts
 import type { JobFamily } from '../core/job/job-details.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedId } from '../core/job/submission-checks.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
 import { waitForEnd } from './wait.ts';
 import { whyWaiting, type WhyWaiting } from './why-waiting.ts';
 import type { WithStores } from './with-stores.ts';
@@ -111,12 +112,18 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
       });
     },
     cancelAll: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }) => {
-      return withStores('cancelAll()', async stores => cancelAll(stores, inScope(filter), options));
+      return withStores('cancelAll()', async stores => {
+        const scoped = inScope(filter);
+        warnOfUndefined(stores.logger, 'cancelAll()', filter);
+        return cancelAll(stores, scoped, options);
+      });
     },
     purge: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions) => {
       return withStores('purge()', async stores => {
         const { scope } = control;
-        return purgeFinished(stores, inScope(filter), options, done => ({ event: 'jobs_purged', scope, ...done }));
+        const scoped = inScope(filter);
+        warnOfUndefined(stores.logger, 'purge()', filter);
+        return purgeFinished(stores, scoped, options, done => ({ event: 'jobs_purged', scope, ...done }));
       });
     },
     wait: (id: string, options: { readonly timeout: Duration }) => {

@@ -13,6 +13,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobFilter, ListedQueries } from '../core/contracts/job-queries.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
 /**
@@ -78,12 +79,15 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
 /** @param scope whose they are; left out: those of all scopes */
 export function deadLettersOf(withStores: WithStores, scope?: string): DeadLetters {
   const on = <T>(
-    operation: string,
+    operation: keyof DeadLetters,
     filter: DeadLetterFilter,
     work: (found: JobFilter, stores: Found) => Promise<T>,
   ) => {
-    return withStores(`deadLetters.${operation}()`, async ({ jobs, events }) => {
+    return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
       const found = readableBy(jobs, filterOf(filter, scope));
+      if (changing.includes(operation)) {
+        warnOfUndefined(logger, `deadLetters.${operation}()`, filter);
+      }
       if (filter.group === undefined) {
         return work(found, { jobs, events, listed: jobs, noted: found });
       }
@@ -147,6 +151,7 @@ interface Found extends Pick<ControlStores, 'jobs' | 'events'> {
   readonly noted: object;
 }
 
+const changing: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];
 const defaultNewest = 1000;
 const maxNewest = 10_000;
 const knownOfReturn = [...knownBulkOptions, 'children'] as const;

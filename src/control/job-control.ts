@@ -4,6 +4,10 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedScope } from '../core/job/scope.ts';
 import type { JobDetails } from '../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { Conditional } from '../core/contracts/bulk-changes.ts';
+import type { JobFilter } from '../core/contracts/job-queries.ts';
+import { checkedFilter } from './job-filter.ts';
 import { getJob, type GetOptions } from './find-jobs.ts';
 import { checkedActor, type ActorOption } from './queue-control.ts';
 import type {
@@ -18,6 +22,7 @@ import { checkedId, checkedPriority } from '../core/job/submission-checks.ts';
 import { cancelAndTell, markSucceededAndTell, resurrectAndTell, retryAndTell } from '../core/events/emit-job-events.ts';
 import type { Repair, RepairAnswer } from '../core/contracts/repair.ts';
 import { supported } from './supported.ts';
+import { undefinedKeysOf } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
 /** Reads and controls single jobs, by their ids. */
@@ -64,7 +69,7 @@ export interface SingleJobs {
    */
   markSucceeded(
     id: string,
-    options?: { readonly resultRef?: string | null } & ActorOption,
+    options?: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption,
   ): Promise<MarkSucceededAnswer>;
 
   /**
@@ -76,12 +81,18 @@ export interface SingleJobs {
   repair(id: string, options: RepairOptions): Promise<RepairAnswer>;
 
   /** Starts a queued job early, also one that waits for a retry. `not_queued`: it is running, awaiting or finished. */
-  runNow(id: string, options?: ActorOption): Promise<RunNowAnswer>;
+  runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
 }
 
 /** Single jobs of one scope. */
 export interface JobControl extends SingleJobs {
   readonly scope: string;
+}
+
+/** For the calls that have no bulk form, so that a loop over a list can't change a job that has left the list. */
+interface OnlyIfOption {
+  /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
+  readonly onlyIf?: JobFilter;
 }
 
 export interface ChildrenOption {
@@ -155,11 +166,11 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
           : bringBackAlone(jobs, events, key, () => resurrectAndTell(jobs, events, key, how));
       });
     },
-    markSucceeded: (id: string, options: { readonly resultRef?: string | null } & ActorOption = {}) => {
+    markSucceeded: (id: string, options: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption = {}) => {
       return withStores('markSucceeded()', async ({ jobs, events }) => {
         const key = keyOf(id);
-        const { resultRef, actor } = checkKnown(options, ['resultRef', 'actor']);
-        const how = { resultRef: checkedResultRef(resultRef), ...actorOf(actor) };
+        const { resultRef, actor, onlyIf } = checkKnown(options, ['resultRef', 'actor', 'onlyIf']);
+        const how = { resultRef: checkedResultRef(resultRef), ...actorOf(actor), ...conditionOf(onlyIf) };
         return bringBackAlone(jobs, events, key, () => markSucceededAndTell(jobs, events, key, how));
       });
     },
@@ -168,9 +179,11 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         return supported(jobs.repair?.(keyOf(id), checkedRepair(checkKnown(options, knownOfRepair))), 'id');
       });
     },
-    runNow: (id: string, options: ActorOption = {}) => {
+    runNow: (id: string, options: ActorOption & OnlyIfOption = {}) => {
       return withStores('runNow()', async ({ jobs }) => {
-        return jobs.runNow(keyOf(id), actorOf(checkKnown(options, ['actor']).actor));
+        const key = keyOf(id);
+        const { actor, onlyIf } = checkKnown(options, ['actor', 'onlyIf']);
+        return jobs.runNow(key, { ...actorOf(actor), ...conditionOf(onlyIf) });
       });
     },
   });
@@ -191,6 +204,19 @@ function checkedRepair({ repaired, priority, queue, actor }: RepairOptions): Rep
 function repairOf(repaired: Submission): Pick<Submission, 'name' | 'version' | 'payload'> {
   const { name, version, payload } = asOption('repaired', repaired, checkedSubmission);
   return { name, version, payload };
+}
+
+/** @throws InvalidOptionError, also for an undefined value, which would widen the condition */
+function conditionOf(onlyIf: JobFilter | undefined): Conditional {
+  if (onlyIf === undefined) {
+    return {};
+  }
+
+  const [unset] = undefinedKeysOf(checkedFilter(onlyIf));
+  if (unset !== undefined) {
+    throw new InvalidOptionError(`onlyIf.${unset}`, 'have a value or be omitted', undefined);
+  }
+  return { onlyIf };
 }
 
 function actorOf(actor: string | undefined): ActorOption {

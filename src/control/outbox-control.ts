@@ -1,4 +1,5 @@
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Logger } from '../core/basics/logger.ts';
 import type {
   OutboxCounts,
   OutboxFilter,
@@ -14,6 +15,7 @@ import { outboxStates, stopCodes } from '../core/messages/outbox-states.ts';
 import { bulkDoer } from './bulk-doer.ts';
 import { bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './bulk.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
 
 export interface OutboxPage {
   /** Newest first. */
@@ -47,13 +49,17 @@ type WithOutbox = <T>(
     readonly outbox: OutboxQueries;
     readonly jobs: Pick<AuditQueries, 'noteCall'>;
     readonly events: EventEmitter;
+    readonly logger: Logger;
   }) => Promise<T>,
 ) => Promise<T>;
 
 export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
   const change = (to: 'resent' | 'discarded', filter: OutboxFilter, options: BulkOptions) => {
-    return withOutbox(`outbox.${to === 'resent' ? 'resend' : 'discard'}()`, async ({ outbox, jobs, events }) => {
+    const operation = `outbox.${to === 'resent' ? 'resend' : 'discard'}()`;
+
+    return withOutbox(operation, async ({ outbox, jobs, events, logger }) => {
       const found = checkedFilter(filter, knownOfChanges);
+      warnOfUndefined(logger, operation, filter);
       const { limit, preview, actor = null, onProgress } = checkedBulk(options);
       const { matched, affected: open } = await outbox.changeable(found, to);
       if (preview) {
@@ -62,6 +68,7 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
       const doer = bulkDoer(jobs, to === 'resent' ? 'resend_message' : 'discard_message', found, options);
       const affected = await inBatches(
         open === 0 ? 0 : limit,
+        open,
         async some => outbox.change(found, { to, ...(await doer()), limit: some }),
         soFar => onProgress?.({ matched, affected: soFar }),
       );
@@ -91,9 +98,14 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
   });
 }
 
-/** Until so many are changed, or nothing that can be is left. Answers how many were. */
+/**
+ * Changes messages until the limit is reached or none is left, and returns how many it changed.
+ *
+ * @param expected how many could be changed at the start
+ */
 async function inBatches(
   limit: number,
+  expected: number,
   change: (limit: number) => Promise<number>,
   tell: (soFar: number) => void,
 ): Promise<number> {
@@ -103,7 +115,8 @@ async function inBatches(
     const changed = await change(most);
     soFar += changed;
     tell(soFar);
-    if (changed < most) {
+    // A batch is also short when one of its messages left the filter during the statement.
+    if (changed === 0 || (changed < most && soFar >= expected)) {
       break;
     }
     // On SQLite no statement gives way to timers.

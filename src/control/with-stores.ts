@@ -1,3 +1,4 @@
+import type { Logger } from '../core/basics/logger.ts';
 import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { LaneQueries } from '../core/contracts/lane-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
@@ -11,6 +12,7 @@ export interface ControlStores {
   readonly queues: QueueStore;
   readonly recurring: RecurringStore;
   readonly events: EventEmitter;
+  readonly logger: Logger;
 }
 
 /**

@@ -5,7 +5,7 @@ import type { Clock, CreationClock } from '../core/basics/clock.ts';
 import type { PruneAnswer, PrunePolicy } from '../core/contracts/prune-policy.ts';
 import { recoveredOf } from '../core/contracts/recovered-of.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import type { FamilyAnswer } from '../core/contracts/bulk-changes.ts';
+import type { Conditional, FamilyAnswer } from '../core/contracts/bulk-changes.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { noteOf } from '../core/contracts/audit-note.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
@@ -43,6 +43,7 @@ import { deleteFinishedJobs } from './moves/delete-finished-jobs.ts';
 import { deleteExecutors, isActive, lapseExecutors } from './moves/executors.ts';
 import { insertOrGet } from './moves/insert-or-get.ts';
 import { markJobSucceeded } from './moves/mark-job-succeeded.ts';
+import { matcherOf } from './moves/matcher-of.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryJobQueries } from './memory-job-queries.ts';
 import { pruneJobs } from './moves/prune-jobs.ts';
@@ -224,7 +225,7 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
 
   async cancel(key: JobKey, how: Parameters<JobStore['cancel']>[1]): Promise<CancelAnswer> {
     const marked = this.#database.jobs.get(key)?.cancelRequestedAt;
-    const answer = this.#change(key, (database, job, now) => cancelJob(database, job, how, now));
+    const answer = this.#change(key, how, (database, job, now) => cancelJob(database, job, how, now));
 
     if (answer === 'requested' && marked === null) {
       this.#database.hints.send({ kind: 'cancel', key: { scope: key.scope, id: key.id } });
@@ -239,17 +240,17 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
   }
 
   async retry(key: JobKey, how: Parameters<JobStore['retry']>[1]): Promise<RetryAnswer> {
-    return this.#change(key, (database, job, now) => returnJob(database, job, { budget: 'rest', ...how }, now));
+    return this.#change(key, how, (database, job, now) => returnJob(database, job, { budget: 'rest', ...how }, now));
   }
 
-  async resurrect(key: JobKey, how: Resurrection): Promise<ResurrectAnswer> {
-    return this.#change(key, (database, job, now) => {
+  async resurrect(key: JobKey, how: Resurrection & Conditional): Promise<ResurrectAnswer> {
+    return this.#change(key, how, (database, job, now) => {
       return returnJob(database, job, { budget: 'fresh', ...how }, now) as ResurrectAnswer;
     });
   }
 
   async markSucceeded(...[key, how]: Parameters<JobStore['markSucceeded']>): ReturnType<JobStore['markSucceeded']> {
-    return this.#change(key, (database, job, now) => markJobSucceeded(database, job, how, now));
+    return this.#change(key, how, (database, job, now) => markJobSucceeded(database, job, how, now));
   }
 
   async returnFamily(...[key, how]: Parameters<Required<JobStore>['returnFamily']>): Promise<FamilyAnswer> {
@@ -257,11 +258,11 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
   }
 
   async repair(key: JobKey, how: Repair): Promise<RepairAnswer> {
-    return this.#change(key, (database, job, now) => repairJob(database, job, how, now));
+    return this.#change(key, {}, (database, job, now) => repairJob(database, job, how, now));
   }
 
-  async runNow(key: JobKey, by: DoneBy = {}): Promise<RunNowAnswer> {
-    return this.#change(key, (database, job, now) => runJobNow(database, job, by, now));
+  async runNow(key: JobKey, by: DoneBy & Conditional = {}): Promise<RunNowAnswer> {
+    return this.#change(key, by, (database, job, now) => runJobNow(database, job, by, now));
   }
 
   async prune(policy: PrunePolicy): Promise<PruneAnswer> {
@@ -271,12 +272,16 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     }));
   }
 
-  async purge(keys: readonly JobKey[], states: readonly FinishedState[], by: DoneBy = {}): Promise<number> {
+  async purge(
+    keys: readonly JobKey[],
+    states: readonly FinishedState[],
+    by: DoneBy & Conditional = {},
+  ): Promise<number> {
     return this.#atomically((database, now) => {
       const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
       const inState = jobs.filter(({ state }) => (states as readonly JobState[]).includes(state));
 
-      const deleted = deleteFinishedJobs(database, inState, Infinity);
+      const deleted = deleteFinishedJobs(database, inState.filter(matcherOf(by.onlyIf ?? {})), Infinity);
       deleted.forEach(job => database.audit.note(by, noteOf('purge', job, 'deleted'), now));
       return deleted.length;
     });
@@ -286,14 +291,15 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     return this.#database.hints.subscribe(ofJobs(listener));
   }
 
-  /** One job, if it is there. */
+  /** Changes one job, if it exists and matches `onlyIf`. */
   #change<Answer>(
     key: JobKey,
+    { onlyIf = {} }: Conditional,
     change: (database: MemoryDatabase, job: StoredJob, now: Micros) => Answer,
   ): Answer | 'not_found' {
     return this.#atomically((database, now) => {
       const job = database.jobs.get(key);
-      return job === undefined ? 'not_found' : change(database, job, now);
+      return job === undefined || !matcherOf(onlyIf)(job) ? 'not_found' : change(database, job, now);
     });
   }
 

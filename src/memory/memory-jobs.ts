@@ -111,7 +111,7 @@ export class MemoryJobs extends WithoutScope {
     this.#accepted = acceptedBy(clock);
     this[testBench] = new MemoryTestBench(database, stores, environment, clock, logger);
     this.store = jobs;
-    this.#withStores = async (_, work) => work({ jobs, queues, recurring, events });
+    this.#withStores = async (_, work) => work({ jobs, queues, recurring, events, logger });
     this.queues = queueControlOf(this.#withStores);
     this.admin = adminOf(this.#withStores, clock);
     this.deadLetters = deadLettersOf(this.#withStores);

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
+import { ended } from '../adapter/store/given.ts';
 import { aSubmission, buildReport, useJobs } from '../support/builders.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { Operator } from './support/operator.ts';
@@ -64,6 +65,31 @@ test('jobs without a bulk call are changed one by one', async () => {
   expect((await operator.types('mark-succeeded', '--state', 'failed', '--yes')).out).toContain('3 have succeeded.');
   expect(await on.jobs.get('x')).toMatchObject({ nextRunAt: new Date('2030-01-01T00:00:00Z') });
 });
+
+test.each([
+  ['run-now', 'report', () => on.jobs.repair('report', { queue: 'other' })],
+  ['mark-succeeded', 'a', () => on.jobs.resurrect('a', { queue: 'other' }).then(() => failAgain('a'))],
+])('%s leaves a job alone that has left the filter since it was listed', async (command, id, leave) => {
+  let isConfirmed = false;
+  const list: typeof on.jobs.admin.list = async (...given) => {
+    const page = await on.jobs.admin.list(...given);
+    if (isConfirmed) await leave();
+    return page;
+  };
+  const jobs = { admin: { ...on.jobs.admin, list }, scope: (scope: string) => on.jobs.scope(scope) } as typeof on.jobs;
+  const { driver, orm, store, clock } = on;
+  // The examples are the last thing that is shown before the change.
+  const onWrite = (text: string) => void (isConfirmed ||= text.includes('STATE'));
+  const state = command === 'run-now' ? 'queued' : 'failed';
+
+  await new Operator({ driver, orm, store, clock, jobs }, { onWrite }).types(command, '--state', state, '--queue', 'default', '--yes'); // prettier-ignore
+
+  expect(await on.jobs.get(id)).toMatchObject({ state, queue: 'other', changedBy: null });
+});
+
+async function failAgain(id: string): Promise<void> {
+  await on.store.settle([ended((await on.store.tryStart({ scope: '', id }, 'executor-1'))!, 'failed')]);
+}
 
 test('with --json, stdout is one document', async () => {
   const { out, err } = await operator.types('cancel', '--name', 'report.build', '--yes', '--json');

@@ -26,7 +26,13 @@ function world() {
 
   const withStores: WithStores = (operation, work) => {
     entered.push(operation);
-    return work({ jobs: store, queues: {} as QueueStore, recurring: {} as RecurringStore, events: silence });
+    return work({
+      jobs: store,
+      queues: {} as QueueStore,
+      recurring: {} as RecurringStore,
+      events: silence,
+      logger: consoleLogger,
+    });
   };
 
   return { asked, entered, control: (scope: string) => controlOf(scope, withStores, systemClock) };

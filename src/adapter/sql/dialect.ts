@@ -163,6 +163,8 @@ export type Doomed =
       readonly of: 'keys';
       readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]>;
       readonly states: readonly FinishedState[];
+      /** Further conditions on the job, each beginning with `and`. */
+      readonly condition?: Statement;
     };
 
 /** A job that was moved, and the state that it has now. */

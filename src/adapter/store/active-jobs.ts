@@ -2,6 +2,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { noteOf } from '../../core/contracts/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { Hints } from '../../core/contracts/hint-channel.ts';
 import type { CancelAnswer, RunNowAnswer } from '../../core/contracts/job-store.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
@@ -12,13 +13,15 @@ import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { Row, Run, Session } from '../sql/session.ts';
 import { cancelJob, cancelJobs, type CancelledRow, type Cancelling } from '../sql/shared/cancel-job.ts';
+import { conditionOf } from '../sql/shared/only-if.ts';
 import { repairJob } from '../sql/shared/repair-job.ts';
 import { runJobNow } from '../sql/shared/run-job-now.ts';
 import type { Statement } from '../sql/statement.ts';
+import { getMatching, type GetMatching } from './matching-job.ts';
 import type { StoreParts } from './store-parts.ts';
 import { whyNotCancelled, whyNotDue, whyNotRepaired, writeOrTell } from './write-or-tell.ts';
 
-type CancellingBy = Cancelling & DoneBy;
+type CancellingBy = Cancelling & DoneBy & Conditional;
 
 /** Jobs that have not ended: cancels or repairs them, or makes them due. */
 export class ActiveJobs {
@@ -28,7 +31,7 @@ export class ActiveJobs {
   readonly #clock: Clock;
   readonly #hints: Hints;
   readonly #continuations: Continuations;
-  readonly #get: (key: JobKey) => Promise<JobSnapshot | null>;
+  readonly #get: GetMatching;
 
   constructor(
     { session, dialect, clock, hints, ...others }: StoreParts,
@@ -41,12 +44,13 @@ export class ActiveJobs {
     this.#clock = clock;
     this.#hints = hints;
     this.#continuations = continuations;
-    this.#get = get;
+    this.#get = getMatching({ session, dialect }, get);
   }
 
   async cancel(key: JobKey, how: CancellingBy): Promise<CancelAnswer> {
-    const cancel = () => cancelJob(this.#session.tables, ...hashedKey(key), how, this.#clock.now());
-    const answer = await this.#writeOrTell(key, cancel, whyNotCancelled, this.#noting(how));
+    const condition = conditionOf(how.onlyIf, this.#dialect);
+    const cancel = () => cancelJob(this.#session.tables, ...hashedKey(key), how, this.#clock.now(), condition);
+    const answer = await this.#writeOrTell(key, cancel, whyNotCancelled, this.#noting(how), how);
     if (typeof answer === 'string') {
       return answer;
     }
@@ -65,7 +69,8 @@ export class ActiveJobs {
     const { tables } = this.#session;
     const write = this.#noting(how);
     const free = this.#dialect.freeJobs(tables, keys.map(hashedKey));
-    const rows = (await write(cancelJobs(tables, free, how, this.#clock.now()))) as CancelledRow[];
+    const condition = conditionOf(how.onlyIf, this.#dialect);
+    const rows = (await write(cancelJobs(tables, free, how, this.#clock.now(), condition))) as CancelledRow[];
     await this.#afterCancel(rows);
 
     const written = new Map(rows.map(row => [rowKey(row), answerOf(row)]));
@@ -76,10 +81,12 @@ export class ActiveJobs {
     return answers;
   }
 
-  async runNow(key: JobKey, by: DoneBy): Promise<RunNowAnswer> {
-    const runNow = () => runJobNow(this.#session.tables, ...hashedKey(key), by.actor ?? null, this.#clock.now());
+  async runNow(key: JobKey, by: DoneBy & Conditional): Promise<RunNowAnswer> {
+    const condition = conditionOf(by.onlyIf, this.#dialect);
+    const runNow = () =>
+      runJobNow(this.#session.tables, ...hashedKey(key), by.actor ?? null, this.#clock.now(), condition);
     const write = this.#audit.write(by, () => noteOf('run_now', key, 'due'));
-    const answer = await this.#writeOrTell(key, runNow, whyNotDue, write);
+    const answer = await this.#writeOrTell(key, runNow, whyNotDue, write, by);
     if (typeof answer === 'string') {
       return answer;
     }
@@ -116,11 +123,12 @@ export class ActiveJobs {
     update: () => Statement,
     whyNot: (job: JobSnapshot) => Reason | null,
     write: Run,
+    how: Conditional = {},
   ): Promise<Row | Reason | 'not_found'> {
     return writeOrTell(
       key,
       () => write(update()),
-      () => this.#get(key),
+      () => this.#get(key, how),
       whyNot,
     );
   }

@@ -2,7 +2,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { noteOf } from '../../core/contracts/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { FamilyAnswer, FamilyReturn, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
+import type { Conditional, FamilyAnswer, FamilyReturn, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
 import { isBack } from '../../core/events/emit-job-events.ts';
 import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
 import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.ts';
@@ -17,11 +17,13 @@ import { sessionWithin, type Row, type Run, type Session } from '../sql/session.
 import type { Doomed, JobKeyRow, MovedRow, RowKey, SqlDialect } from '../sql/dialect.ts';
 import { bringJobsBack, returnableJobs, type Budget } from '../sql/shared/bring-jobs-back.ts';
 import { markJobSucceeded } from '../sql/shared/mark-job-succeeded.ts';
+import { conditionOf } from '../sql/shared/only-if.ts';
 import { deadParents } from '../sql/shared/parents-of.ts';
 import { returnChildren } from '../sql/shared/return-children.ts';
 import { resurrectJob } from '../sql/shared/resurrect-job.ts';
 import { retryJob } from '../sql/shared/retry-job.ts';
 import type { Statement } from '../sql/statement.ts';
+import { getMatching, type GetMatching } from './matching-job.ts';
 import type { StoreParts } from './store-parts.ts';
 import { whyNotMarked, whyNotResurrected, whyNotRetried, writeOrTell } from './write-or-tell.ts';
 
@@ -36,7 +38,7 @@ export class FinishedJobs {
   readonly #clock: Clock;
   readonly #hints: Hints;
   readonly #continuations: Continuations;
-  readonly #get: (key: JobKey) => Promise<JobSnapshot | null>;
+  readonly #get: GetMatching;
 
   constructor(
     { session, dialect, clock, hints, ...others }: StoreParts,
@@ -49,7 +51,7 @@ export class FinishedJobs {
     this.#clock = clock;
     this.#hints = hints;
     this.#continuations = continuations;
-    this.#get = get;
+    this.#get = getMatching({ session, dialect }, get);
   }
 
   retry(
@@ -58,20 +60,23 @@ export class FinishedJobs {
     write = this.#audit.write(how, row => noteOf('retry', key, row.state as string, how)),
   ): Promise<RetryAnswer> {
     const { at, actor = null } = how;
-    const retry = () => retryJob(this.#session.tables, ...hashedKey(key), actor, at ?? this.#clock.now());
+    const condition = conditionOf(how.onlyIf, this.#dialect);
+    const retry = () => retryJob(this.#session.tables, ...hashedKey(key), actor, at ?? this.#clock.now(), condition);
 
-    return this.#bringBack<RetryAnswer>(key, () => write(retry()), whyNotRetried);
+    return this.#bringBack<RetryAnswer>(key, how, () => write(retry()), whyNotRetried);
   }
 
   resurrect(
     key: JobKey,
-    how: Resurrection,
+    how: Resurrection & Conditional,
     write = this.#audit.write(how, row => noteOf('resurrect', key, row.state as string, how)),
   ): Promise<ResurrectAnswer> {
-    const resurrect = () => resurrectJob(this.#session.tables, ...hashedKey(key), how, this.#clock.now());
+    const condition = conditionOf(how.onlyIf, this.#dialect);
+    const resurrect = () => resurrectJob(this.#session.tables, ...hashedKey(key), how, this.#clock.now(), condition);
 
     return this.#bringBack<ResurrectAnswer>(
       key,
+      how,
       () => write(resurrect()),
       job => {
         refuseForeignRepair(job, how.repair);
@@ -80,13 +85,13 @@ export class FinishedJobs {
     );
   }
 
-  async returnFamily(key: JobKey, how: FamilyReturn): Promise<FamilyAnswer> {
+  async returnFamily(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer> {
     const children: MovedRow[] = [];
     const write = async (update: Statement) => {
       const { rows, below } = await this.#session.atomically(async run => {
         const rows = await run(update);
-        // A repair is for this job alone: where it can't be used, nothing else is to happen.
-        const isMeant = rows.length > 0 || !('repair' in how);
+        // A repair or a condition is about this job: if the job isn't written, its children stay as they are.
+        const isMeant = rows.length > 0 || !('repair' in how || how.onlyIf !== undefined);
         const below = isMeant ? await this.#returnBelow(run, hashedKey(key), how) : [];
         await this.#noteFamily(run, key, how, [
           ...(rows as MovedRow[]).map(({ state }) => ({ id: key.id, state })),
@@ -102,21 +107,22 @@ export class FinishedJobs {
     return { answer, children: await this.#broughtBackBelow(key, children) };
   }
 
-  retryAll(keys: readonly JobKey[], by: DoneBy): Promise<ReturnAnswer[]> {
+  retryAll(keys: readonly JobKey[], by: DoneBy & Conditional): Promise<ReturnAnswer[]> {
     return this.#bringAllBack(keys, 'rest', by, key => this.retry(key, by));
   }
 
-  resurrectAll(keys: readonly JobKey[], by: DoneBy): Promise<ReturnAnswer[]> {
+  resurrectAll(keys: readonly JobKey[], by: DoneBy & Conditional): Promise<ReturnAnswer[]> {
     return this.#bringAllBack(keys, 'fresh', by, key => this.resurrect(key, by));
   }
 
   async markSucceeded(...[key, how]: Parameters<JobStore['markSucceeded']>): ReturnType<JobStore['markSucceeded']> {
     const [hash, id] = hashedKey(key);
+    const condition = conditionOf(how.onlyIf, this.#dialect);
     const write = this.#audit.write(how, () => noteOf('mark_succeeded', key, 'succeeded', how));
     const answer = await writeOrTell(
       key,
-      () => write(markJobSucceeded(this.#session.tables, hash, id, how, this.#clock.now())),
-      () => this.#get(key),
+      () => write(markJobSucceeded(this.#session.tables, hash, id, how, this.#clock.now(), condition)),
+      () => this.#get(key, how),
       whyNotMarked,
     );
     if (typeof answer === 'string') {
@@ -141,11 +147,16 @@ export class FinishedJobs {
   }
 
   /** @returns how many were deleted */
-  async purge(keys: readonly JobKey[], states: readonly FinishedState[], by: DoneBy = {}): Promise<number> {
+  async purge(
+    keys: readonly JobKey[],
+    states: readonly FinishedState[],
+    by: DoneBy & Conditional = {},
+  ): Promise<number> {
     if (keys.length === 0 || states.length === 0) {
       return 0;
     }
-    const doomed: Doomed = { of: 'keys', keys: keys.map(hashedKey), states };
+    const condition = conditionOf(by.onlyIf, this.#dialect);
+    const doomed: Doomed = { of: 'keys', keys: keys.map(hashedKey), states, condition };
     if (!by.actor) {
       return this.#delete(doomed);
     }
@@ -168,13 +179,14 @@ export class FinishedJobs {
 
   async #bringBack<Answer extends RetryAnswer>(
     key: JobKey,
+    how: Conditional,
     update: () => Promise<Row[]>,
     whyNot: (job: JobSnapshot) => Answer | null,
   ): Promise<Answer | ResurrectAnswer> {
     const answer = await writeOrTell(
       key,
       update,
-      () => this.#get(key),
+      () => this.#get(key, how),
       async job => whyNot(job) ?? (await this.#whyNotReady(job)),
     );
 
@@ -185,19 +197,20 @@ export class FinishedJobs {
   async #bringAllBack(
     keys: readonly JobKey[],
     budget: Budget,
-    by: DoneBy,
+    by: DoneBy & Conditional,
     bringBack: (key: JobKey) => Promise<RetryAnswer>,
   ): Promise<ReturnAnswer[]> {
     const { read, tables } = this.#session;
     const left = new Map(keys.map(key => [rowKeyOf(key), key]));
     const action = budget === 'rest' ? 'retry' : 'resurrect';
     const write = this.#audit.write(by, (row: MovedRow) => noteOf(action, left.get(rowKey(row))!, row.state));
+    const condition = conditionOf(by.onlyIf, this.#dialect);
     const states = new Map<string, ReturnAnswer>();
 
     for (let hasMoved = true; hasMoved && left.size > 0;) {
       const free = this.#dialect.freeJobs(tables, [...left.values()].map(hashedKey));
       const moved = (await write(
-        bringJobsBack(tables, free, budget, by.actor ?? null, this.#clock.now()),
+        bringJobsBack(tables, free, budget, by.actor ?? null, this.#clock.now(), condition),
       )) as MovedRow[];
       moved.forEach(row => states.set(rowKey(row), row.state as ReturnAnswer) && left.delete(rowKey(row)));
       hasMoved = moved.length > 0;
@@ -209,7 +222,8 @@ export class FinishedJobs {
 
     // What somebody else holds is waited for by itself.
     const rest = [...left.values()].map(hashedKey);
-    const held = rest.length === 0 ? [] : ((await read(returnableJobs(tables, rest, budget))) as JobKeyRow[]);
+    const held =
+      rest.length === 0 ? [] : ((await read(returnableJobs(tables, rest, budget, condition))) as JobKeyRow[]);
     for (const row of held) {
       const answer = await bringBack(left.get(rowKey(row))!);
       states.set(rowKey(row), isBack(answer) ? answer : null);

@@ -10,6 +10,7 @@ export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer
 interface How extends DoneBy, Pick<Resurrection, 'repair'> {
   readonly at?: Micros | undefined;
   readonly budget?: unknown;
+  readonly onlyIf?: unknown;
 }
 
 /** A note of a change. @param how what was asked for: all but the payload is in `details` */
@@ -19,7 +20,7 @@ export function noteOf(
   answer: string,
   how: object = {},
 ): AuditNote {
-  const { actor: _, callId: __, budget: ___, repair, at, ...others } = how as How;
+  const { actor: _, callId: __, budget: ___, onlyIf: ____, repair, at, ...others } = how as How;
   const asked = Object.entries(others).filter(([, value]) => value !== undefined && value !== null);
   const details = {
     ...Object.fromEntries(asked),

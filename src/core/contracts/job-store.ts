@@ -1,6 +1,6 @@
 import type { Attempt, AttemptRef, Progress, RunningAttempt, Settlement } from './attempt.ts';
 import type { DoneBy } from './audit-queries.ts';
-import type { BulkChanges } from './bulk-changes.ts';
+import type { BulkChanges, Conditional } from './bulk-changes.ts';
 import type { Repair, Repairs } from './repair.ts';
 import type { DueLane } from './due-lane.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
@@ -110,7 +110,7 @@ export interface JobStore extends BulkChanges, Repairs {
    * Cancels a job. One that hasn't started is cancelled at once; a running one gets a mark, which its executor sees and
    * its settlement obeys. Cancelling again changes nothing and gets the same answer.
    */
-  cancel(key: JobKey, options: { readonly reason?: string } & DoneBy): Promise<CancelAnswer>;
+  cancel(key: JobKey, options: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer>;
 
   /**
    * Moves awaiting jobs whose parents have finished: to queued if all have succeeded; to cancelled, with everything
@@ -124,7 +124,7 @@ export interface JobStore extends BulkChanges, Repairs {
    * Queues a failed, cancelled or interrupted job again if it has starts left, due at `at` or now. Clears progress,
    * error, mark and result, and keeps the attempts. If it has parents that are still active, it waits for them.
    */
-  retry(key: JobKey, options: { readonly at?: Micros } & DoneBy): Promise<RetryAnswer>;
+  retry(key: JobKey, options: { readonly at?: Micros } & DoneBy & Conditional): Promise<RetryAnswer>;
 
   /**
    * Like `retry`, due now and with a fresh budget: as many starts as were submitted, no failures counted, no retry
@@ -133,7 +133,7 @@ export interface JobStore extends BulkChanges, Repairs {
    *
    * @throws RepairMismatchError if the repair is of another definition than the job; nothing was changed
    */
-  resurrect(key: JobKey, how: Resurrection): Promise<ResurrectAnswer>;
+  resurrect(key: JobKey, how: Resurrection & Conditional): Promise<ResurrectAnswer>;
 
   /**
    * Makes a failed or interrupted job succeed, because a person knows that its work was done. It finishes now, with the
@@ -142,11 +142,11 @@ export interface JobStore extends BulkChanges, Repairs {
    */
   markSucceeded(
     key: JobKey,
-    how: { readonly resultRef: string | null } & DoneBy,
+    how: { readonly resultRef: string | null } & DoneBy & Conditional,
   ): Promise<'marked' | MarkSucceededAnswer>;
 
   /** Makes a queued job due now, also one that waits for a retry. Uses up nothing. */
-  runNow(key: JobKey, options?: DoneBy): Promise<RunNowAnswer>;
+  runNow(key: JobKey, options?: DoneBy & Conditional): Promise<RunNowAnswer>;
 
   /** The job, or null. */
   get(key: JobKey): Promise<JobSnapshot | null>;
@@ -163,7 +163,7 @@ export interface JobStore extends BulkChanges, Repairs {
    *
    * @returns how many it has deleted
    */
-  purge(keys: readonly JobKey[], states: readonly FinishedState[], by?: DoneBy): Promise<number>;
+  purge(keys: readonly JobKey[], states: readonly FinishedState[], by?: DoneBy & Conditional): Promise<number>;
 
   /**
    * Calls the listener when something was committed that an executor should know at once. Hints may get lost.

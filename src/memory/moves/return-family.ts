@@ -1,22 +1,28 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { FamilyAnswer, FamilyReturn } from '../../core/contracts/bulk-changes.ts';
+import type { Conditional, FamilyAnswer, FamilyReturn } from '../../core/contracts/bulk-changes.ts';
 import { isBack } from '../../core/events/emit-job-events.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
+import { matcherOf } from './matcher-of.ts';
 import { returnJob } from './retry-job.ts';
 import { withoutWait } from './resolve-jobs.ts';
 
 /** Brings back a job, and what was cancelled because of it. A child is looked at again whenever a parent of its has come back. */
-export function returnFamily(database: MemoryDatabase, key: JobKey, how: FamilyReturn, now: Micros): FamilyAnswer {
+export function returnFamily(
+  database: MemoryDatabase,
+  key: JobKey,
+  how: FamilyReturn & Conditional,
+  now: Micros,
+): FamilyAnswer {
   const job = database.jobs.get(key);
-  if (job === undefined) {
+  if (job === undefined || !matcherOf(how.onlyIf ?? {})(job)) {
     return { answer: 'not_found', children: [] };
   }
 
   const answer = returnJob(database, job, { ...how, children: true }, now);
-  // A repair is for this job alone: where it can't be used, nothing else is to happen.
-  if ('repair' in how && !isBack(answer)) {
+  // A repair or a condition is about this job: if the job isn't written, its children stay as they are.
+  if (('repair' in how || how.onlyIf !== undefined) && !isBack(answer)) {
     return { answer, children: [] };
   }
 

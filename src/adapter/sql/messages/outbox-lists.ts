@@ -92,7 +92,8 @@ export function resendMessages(
   return sql`
     update ${outbox}
     set state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}
-    where id in (select id from ${outbox} where ${isStopped} ${matching(filter)} limit ${limit}) and ${isStopped}
+    where id in (select id from ${outbox} where ${isStopped} ${matching(filter)} limit ${limit})
+      and ${isStopped} ${stillMatching(filter)}
     returning id
   `;
 }
@@ -106,7 +107,8 @@ export function discardMessages(
   return sql`
     update ${outbox}
     set state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}
-    where id in (select id from ${outbox} where ${isWaiting} ${matching(filter)} limit ${limit}) and ${isWaiting}
+    where id in (select id from ${outbox} where ${isWaiting} ${matching(filter)} limit ${limit})
+      and ${isWaiting} ${stillMatching(filter)}
     returning id
   `;
 }
@@ -126,6 +128,14 @@ export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit
     with old as (${finished('sent')} union all ${finished('review')})
     delete from ${outbox} where id in (select id from old limit ${limit}) returning id
   `;
+}
+
+/**
+ * After waiting for a row lock, PostgreSQL evaluates only the outer conditions again, so they repeat the filter. `is true` keeps the
+ * plan on the primary key.
+ */
+function stillMatching(filter: OutboxFilter): Statement {
+  return sql`and (1 = 1 ${matching(filter)}) is true`;
 }
 
 function matching(filter: OutboxFilter): Statement {

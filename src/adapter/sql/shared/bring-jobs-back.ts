@@ -14,6 +14,7 @@ export function bringJobsBack(
   budget: Budget,
   actor: string | null,
   now: Micros,
+  condition: Statement,
 ): Statement {
   return sql`
     with free(scope_hash, id) as materialized (${free})
@@ -22,7 +23,7 @@ export function bringJobsBack(
         next_run_at = ${now},
         ${budget === 'fresh' ? afresh : sql``}
         ${clearedOf(actor)}
-    where (scope_hash, id) in (select scope_hash, id from free) and ${canComeBack(t, budget)}
+    where (scope_hash, id) in (select scope_hash, id from free) and ${canComeBack(t, budget)} ${condition}
     returning scope_hash, id, state
   `;
 }
@@ -43,11 +44,11 @@ export function clearedOf(actor: string | null): Statement {
 }
 
 /** Those of the jobs that could come back. */
-export function returnableJobs(t: Tables, keys: readonly RowKey[], budget: Budget): Statement {
+export function returnableJobs(t: Tables, keys: readonly RowKey[], budget: Budget, condition: Statement): Statement {
   return sql`
     with wanted(scope_hash, id) as (${values(keys)})
     select scope_hash, id from ${t.job} j
-    where (scope_hash, id) in (select scope_hash, id from wanted) and ${canComeBack(t, budget)}
+    where (scope_hash, id) in (select scope_hash, id from wanted) and ${canComeBack(t, budget)} ${condition}
   `;
 }
 

@@ -17,22 +17,29 @@ export interface CancelledRow extends MovedRow {
  * Cancels in one statement over all active states: two of them would miss a job that starts between. A running job that has the
  * mark is not written again.
  */
-export function cancelJob(t: Tables, scopeHash: string, id: string, how: Cancelling, now: Micros): Statement {
+export function cancelJob(
+  t: Tables,
+  scopeHash: string,
+  id: string,
+  how: Cancelling,
+  now: Micros,
+  condition: Statement,
+): Statement {
   return sql`
     update ${t.job}
     set ${cancelled(how, now)}
-    where scope_hash = ${scopeHash} and id = ${id} and ${isOpen}
+    where scope_hash = ${scopeHash} and id = ${id} and ${isOpen} ${condition}
     returning scope_hash, id, scope, state
   `;
 }
 
 /** The same for many. @param free the first step, which says what may be written */
-export function cancelJobs(t: Tables, free: Statement, how: Cancelling, now: Micros): Statement {
+export function cancelJobs(t: Tables, free: Statement, how: Cancelling, now: Micros, condition: Statement): Statement {
   return sql`
     with free(scope_hash, id) as materialized (${free})
     update ${t.job}
     set ${cancelled(how, now)}
-    where (scope_hash, id) in (select scope_hash, id from free) and ${isOpen}
+    where (scope_hash, id) in (select scope_hash, id from free) and ${isOpen} ${condition}
     returning scope_hash, id, scope, state
   `;
 }

@@ -32,6 +32,7 @@ export function doomedJobs(t: Tables, doomed: Doomed): Statement {
         cross join ${t.job} j
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
           and j.state in (${list(doomed.states)}) and j.finished_at is not null and ${hasNoAwaitingChild}
+          ${doomed.condition ?? sql``}
       `;
   }
 }

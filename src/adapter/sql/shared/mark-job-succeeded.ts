@@ -9,6 +9,7 @@ export function markJobSucceeded(
   id: string,
   { resultRef, actor = null }: { readonly resultRef: string | null; readonly actor?: string | null },
   now: Micros,
+  condition: Statement,
 ): Statement {
   return sql`
     update ${t.job}
@@ -18,7 +19,7 @@ export function markJobSucceeded(
         finished_at = ${now},
         changed_by = ${actor},
         revision = revision + 1
-    where scope_hash = ${scopeHash} and id = ${id} and state in ('failed', 'interrupted')
+    where scope_hash = ${scopeHash} and id = ${id} and state in ('failed', 'interrupted') ${condition}
     returning state
   `;
 }

@@ -7,7 +7,14 @@ import { deadParents, stateByParents } from './parents-of.ts';
 import { isSameDefinition, repairedColumns } from './repair-job.ts';
 
 /** Queues a finished job again with a fresh budget, or lets it wait for its parents again. */
-export function resurrectJob(t: Tables, scopeHash: string, id: string, how: Resurrection, now: Micros): Statement {
+export function resurrectJob(
+  t: Tables,
+  scopeHash: string,
+  id: string,
+  how: Resurrection,
+  now: Micros,
+  condition: Statement,
+): Statement {
   return sql`
     update ${t.job}
     set state = ${stateByParents(t, scopeHash, id)},
@@ -15,7 +22,7 @@ export function resurrectJob(t: Tables, scopeHash: string, id: string, how: Resu
         ${afresh}
         ${repairedColumns(how)}
         ${clearedOf(how.actor ?? null)}
-    where scope_hash = ${scopeHash} and id = ${id}
+    where scope_hash = ${scopeHash} and id = ${id} ${condition}
       and state in ('failed', 'cancelled', 'interrupted')
       and ${isSameDefinition(how)}
       and not exists (${deadParents(t, scopeHash, id)})

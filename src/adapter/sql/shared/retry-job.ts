@@ -5,13 +5,20 @@ import { clearedOf } from './bring-jobs-back.ts';
 import { deadParents, stateByParents } from './parents-of.ts';
 
 /** Queues a finished job again, or lets it wait for its parents again; the budget and the old attempts stay, what the last run left on the job is cleared. */
-export function retryJob(t: Tables, scopeHash: string, id: string, actor: string | null, at: Micros): Statement {
+export function retryJob(
+  t: Tables,
+  scopeHash: string,
+  id: string,
+  actor: string | null,
+  at: Micros,
+  condition: Statement,
+): Statement {
   return sql`
     update ${t.job}
     set state = ${stateByParents(t, scopeHash, id)},
         next_run_at = ${at},
         ${clearedOf(actor)}
-    where scope_hash = ${scopeHash} and id = ${id}
+    where scope_hash = ${scopeHash} and id = ${id} ${condition}
       and state in ('failed', 'cancelled', 'interrupted') and attempt_count < attempt_limit
       and not exists (${deadParents(t, scopeHash, id)})
     returning state

@@ -96,7 +96,7 @@ const markSucceeded: Change = {
   },
   many: (jobs, filter, options, given) => {
     return oneByOne(jobs, filter, options, async (ofScope, id) => {
-      const how = { resultRef: given.text('result') ?? null, ...actorOf(options) };
+      const how = { resultRef: given.text('result') ?? null, ...actorOf(options), onlyIf: filter };
       return (await ofScope.markSucceeded(id, how)) === 'succeeded';
     });
   },
@@ -146,7 +146,7 @@ const runNow: Change = {
       jobs,
       filter,
       options,
-      async (ofScope, id) => (await ofScope.runNow(id, actorOf(options))) === 'due',
+      async (ofScope, id) => (await ofScope.runNow(id, { ...actorOf(options), onlyIf: filter })) === 'due',
     );
   },
   done: 'are due now',
