@@ -102,8 +102,9 @@ export class Executor<Em = any> {
   /**
    * Calls `stop()` when the process gets one of these signals. Then the process exits with the usual code for the
    * signal (143 for SIGTERM). If other code listens for the signal too, it doesn't exit: that is left to the other
-   * code, which can await `stop()`. A second signal makes the process exit at once, and its jobs are recovered later.
-   * The listeners don't keep the process alive.
+   * code, which can await `stop()`. A repeated signal doesn't shorten the drain, except for a SIGINT (Ctrl-C) a second
+   * or more after the first signal: then the process exits at once, and its jobs are recovered later. The listeners
+   * don't keep the process alive.
    *
    * @returns a function that removes the listeners
    * @throws InvalidOptionError for an unknown signal, or one that can't be listened for

@@ -38,14 +38,27 @@ forEachDriver(driver => {
     expect(said(child, 'aborted')).toBe(1);
   });
 
-  test('a second signal does not wait: what ran is left to recovery', async () => {
+  test('a repeated SIGTERM does not shorten the drain', async () => {
+    const child = await program('graceful');
+
+    child.process.kill('SIGTERM');
+    await child.line('stopping');
+    child.process.kill('SIGTERM');
+    await child.line('signal 2');
+    child.process.stdin!.write('finish\n');
+
+    expect(await child.exited).toEqual({ code: 143, signal: null });
+    expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
+  });
+
+  test('a later Ctrl-C does not wait: what ran is left to recovery', async () => {
     const child = await program('impatient');
 
     child.process.kill('SIGTERM');
     await child.line('stopping');
-    child.process.kill('SIGINT');
+    const pressing = setInterval(() => child.process.kill('SIGINT'), 100);
 
-    expect(await child.exited).toEqual({ code: 130, signal: null });
+    expect(await child.exited.finally(() => clearInterval(pressing))).toEqual({ code: 130, signal: null });
     expect(await world.job('a')).toMatchObject({ state: 'running' });
     await world.executor([world.jobs.handler(work, () => {})]).start();
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'instance_restart' });
@@ -64,6 +77,29 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
+    test('one Ctrl-C that is delivered twice does not shorten the drain', async () => {
+      const child = await program('graceful');
+
+      child.process.stdin!.write('interrupt twice\n');
+      await child.line('signal 2');
+      child.process.stdin!.write('finish\n');
+
+      expect(await child.exited).toEqual({ code: 130, signal: null });
+      expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
+    });
+
+    test('with signal-exit 3 and 4 loaded, the process drains, runs their callbacks and ends by the signal', async () => {
+      const child = await program('signal-exit');
+
+      child.process.kill('SIGTERM');
+      await child.line('stopping');
+      child.process.stdin!.write('finish\n');
+
+      expect(await child.exited).toEqual({ code: null, signal: 'SIGTERM' });
+      expect(said(child, 'exit by SIGTERM')).toBe(2);
+      expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
+    });
+
     test('once it is taken back, a signal does what it did before', async () => {
       const child = await program('taken back');
 

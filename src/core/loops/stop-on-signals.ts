@@ -6,11 +6,24 @@ interface Stoppable {
   stop(): Promise<void>;
 }
 
+interface Shutdown {
+  readonly beganAt: number;
+  readonly signals: Set<NodeJS.Signals>;
+  /** How many of the signals have executors that are still stopping. */
+  pending: number;
+  /** The first signal that would have ended the process without this module. */
+  fatal: NodeJS.Signals | null;
+}
+
 /** One listener a signal for all executors and relays of the process: how it ends is decided once. */
 const stoppables = new Map<NodeJS.Signals, Set<Stoppable>>();
-let stopping: Promise<void> | null = null;
+let shutdown: Shutdown | null = null;
+/** A terminal and a wrapper such as npm both deliver one Ctrl-C. A person's second one comes later than this. */
+const duplicateWithinMs = 1000;
 /** Nobody can listen for these. */
 const deaf: readonly NodeJS.Signals[] = ['SIGKILL', 'SIGSTOP'];
+/** The signals used for a shutdown that `signal-exit` listens for. */
+const signalExitSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
 
 /** @returns takes it back */
 export function stopOnSignals(executor: Stoppable, signals: readonly NodeJS.Signals[]): () => void {
@@ -41,29 +54,61 @@ function remove(signal: NodeJS.Signals, entry: Stoppable): void {
   }
 }
 
+/** Supervisors signal a whole process group and wrappers forward the signal too, so a repeated one doesn't end the drain. */
 function onSignal(signal: NodeJS.Signals): void {
-  const isOurs = process.listenerCount(signal) === 1;
+  const current = (shutdown ??= { beganAt: performance.now(), signals: new Set(), pending: 0, fatal: null });
+  // If the application listens too, it decides how the process ends.
+  const isFatal = process.listenerCount(signal) - signalExitListeners(signal) === 1;
 
-  if (stopping === null) {
-    stopping = stopAll(signal).then(() => {
-      stopping = null;
-      // Without us the signal would have ended the process. Where the host listens too, how it ends is the host's matter.
-      if (isOurs) {
-        exit(signal);
-      }
-    });
-  } else if (isOurs) {
-    exit(signal);
+  if (isFatal && signal === 'SIGINT' && performance.now() - current.beganAt >= duplicateWithinMs) {
+    return exit(signal);
+  }
+  if (isFatal) {
+    current.fatal ??= signal;
+  }
+  if (!current.signals.has(signal)) {
+    void drain(current, signal);
   }
 }
 
-async function stopAll(signal: NodeJS.Signals): Promise<void> {
+async function drain(current: Shutdown, signal: NodeJS.Signals): Promise<void> {
+  current.signals.add(signal);
+  current.pending++;
   await Promise.all([...stoppables.get(signal)!].map(executor => executor.stop()));
+
+  if (--current.pending === 0) {
+    shutdown = null;
+    if (current.fatal !== null) {
+      exit(current.fatal);
+    }
+  }
 }
 
-/** As a shell says it of a process that a signal has ended. Not by the signal itself, which the first process of a container ignores. */
 function exit(signal: NodeJS.Signals): void {
-  process.exit(128 + constants.signals[signal]);
+  process.removeListener(signal, onSignal);
+  const yielding = signalExitListeners(signal);
+  const isLeftToSignalExit = yielding > 0 && yielding === process.listenerCount(signal);
+  if (isLeftToSignalExit) {
+    process.emit(signal, signal);
+  }
+
+  // `signal-exit` raises the signal again, which the first process of a container ignores. The exit code is the one a shell reports.
+  if (!isLeftToSignalExit || process.pid === 1) {
+    process.exit(128 + constants.signals[signal]);
+  }
+}
+
+/**
+ * The package `signal-exit` (used by execa, ora and others) ends the process only if nobody else listens, so its listeners don't
+ * count as the application's. Versions 3 and 4 each publish how many copies are loaded.
+ */
+function signalExitListeners(signal: NodeJS.Signals): number {
+  const emitters = [
+    Reflect.get(process, '__signal_exit_emitter__'),
+    Reflect.get(globalThis, Symbol.for('signal-exit emitter')),
+  ] as Array<{ readonly count?: number } | undefined>;
+
+  return signalExitSignals.includes(signal) ? emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0) : 0;
 }
 
 function checkedSignals(signals: readonly NodeJS.Signals[]): readonly NodeJS.Signals[] {

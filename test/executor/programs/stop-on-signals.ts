@@ -1,3 +1,5 @@
+import { writeSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { systemClock } from '../../../src/core/basics/clock.ts';
 import { defineJob } from '../../../src/core/job/definition.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
@@ -47,5 +49,32 @@ if (mode === 'host') {
   });
 }
 
-process.stdin.on('data', () => finish());
+if (mode === 'signal-exit') {
+  type OnExit = (callback: (code: number | null, signal: string | null) => void) => void;
+  const require = createRequire(import.meta.url);
+  const version3 = require('signal-exit') as OnExit;
+  const version4 = createRequire(require.resolve('write-file-atomic'))('signal-exit') as { onExit: OnExit };
+  [version3, version4.onExit].forEach(onExit => onExit((_, signal) => void writeSync(1, `exit by ${signal}\n`)));
+}
+
+// Counts signals without a listener of its own, which would count as the application's.
+let signals = 0;
+for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+  for (const listener of mode === 'graceful' ? process.listeners(signal) : []) {
+    process.on(signal, () => {
+      listener(signal);
+      console.log(`signal ${++signals}`);
+    });
+    process.removeListener(signal, listener);
+  }
+}
+
+process.stdin.on('data', line => {
+  if (String(line).startsWith('interrupt twice')) {
+    process.emit('SIGINT', 'SIGINT');
+    process.emit('SIGINT', 'SIGINT');
+  } else {
+    finish();
+  }
+});
 console.log('ready');
