@@ -8,7 +8,7 @@ import type { ControlStores } from './with-stores.ts';
 
 /** Why a job doesn't run, and what to do about it. */
 export type WhyWaiting = WaitingReason & {
-  /** The same for people, in one or two sentences. */
+  /** The same for people, in a few sentences. */
   readonly text: string;
 };
 
@@ -49,7 +49,7 @@ async function reasonFor(
   }
 
   const servers = serversOf(job, executors, now);
-  return turnFor(await jobs.countBefore(key, isBeforeIn(job, servers, allSettings), maxCount), servers);
+  return turnFor(job, await jobs.countBefore(key, isBeforeIn(job, servers, allSettings), maxCount), servers);
 }
 
 async function runningIn(jobs: Stores['jobs'], queue: string, maxRunning: number): Promise<number> {

@@ -1,14 +1,14 @@
 import type { Attempt } from '../core/contracts/attempt.ts';
-import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
+import type { DueLane } from '../core/contracts/due-lane.ts';
 import { longestTimerMs } from '../core/basics/duration.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
-import type { ClaimAnswer } from '../core/contracts/job-store.ts';
 import { AttemptRunner } from './attempts/attempt-runner.ts';
 import { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { RunningHost } from './executor-host.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
 import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
+import { Claimer } from './claimer.ts';
 import { ClockCheck } from './maintenance/clock-check.ts';
 import { LeaseKeeper } from './maintenance/lease-keeper.ts';
 import type { Maintenance } from './maintenance/maintenance.ts';
@@ -29,6 +29,7 @@ import { SchedulesAhead } from './maintenance/schedules-ahead.ts';
 import { Scheduler } from './maintenance/scheduler.ts';
 import { maintenanceOf } from './maintenance/shared-work.ts';
 import { Settler } from './attempts/settler.ts';
+import { StallWatch } from './attempts/stall-watch.ts';
 import { UnservedWarning } from './maintenance/unserved-warning.ts';
 import { tellStarted } from './attempts/tell-started.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
@@ -39,7 +40,6 @@ export const lastTryMs = 2000;
 /** An executor from its start to its stop: one registration, one poller, the attempts that it holds. */
 export class StartedExecutor<Em> {
   readonly #host: RunningHost<Em>;
-  readonly #handlers: HandlerList<Em>;
   readonly #options: ResolvedExecutorOptions;
   readonly #running = new RunningAttempts(() => this.#poller.slotFreed());
   /** Attempts that the stop interrupted: neither running nor to be settled. */
@@ -49,6 +49,8 @@ export class StartedExecutor<Em> {
   readonly #statistics: AttemptStatistics;
   readonly #settler: Settler;
   readonly #watcher: AttemptWatcher;
+  readonly #stalls: StallWatch;
+  readonly #claimer: Claimer<Em>;
   readonly #runner: AttemptRunner<Em>;
   readonly #poller: Poller;
   readonly #stopping = new AbortController();
@@ -73,7 +75,6 @@ export class StartedExecutor<Em> {
   ) {
     const { store, events, logger } = host;
     this.#host = host;
-    this.#handlers = handlers;
     this.#options = options;
     const metadata = { definitions: handlers.definitions, queues: options.queues, concurrency: options.concurrency };
     const executorId = () => this.#lease.executorId;
@@ -90,12 +91,14 @@ export class StartedExecutor<Em> {
       },
       this.#problems,
     );
-    this.#watcher = new AttemptWatcher(store, this.#running, options, events);
+    this.#watcher = new AttemptWatcher(store, this.#running, options, events, this.#problems);
+    const shared = { ...host, options, handlers, running: this.#running, problems: this.#problems };
+    this.#stalls = new StallWatch({ ...shared, nextDueAt: () => this.#claimer.nextDueAt() });
     this.#runner = new AttemptRunner({
-      ...host,
-      handlers,
+      ...shared,
       middleware,
-      running: this.#running,
+      abortGraceMs: options.abortGraceMs,
+      abandon: (attempt, handler) => this.#claimer.abandoned.add(attempt, handler),
       settle: ended => this.#settler.settle(ended),
       interrupt: run => this.#interrupted.set(run.token, run),
     });
@@ -118,17 +121,16 @@ export class StartedExecutor<Em> {
         this.#publisher.republish();
       },
     });
+    this.#claimer = new Claimer({ ...shared, lease: this.#lease, wake: () => this.#poller.wake('anywhere') });
     this.#clockCheck = new ClockCheck({ ...host, leaseMs: options.leaseMs });
     this.#unserved = new UnservedWarning({ ...host, patienceMs: options.maintenanceIntervalMs / 3 });
     this.#maintenance = maintenanceOf(
       {
-        ...host,
-        options,
+        ...shared,
         clockCheck: this.#clockCheck,
         schedulesAhead,
         unserved: this.#unserved,
         statistics: this.#statistics,
-        problems: this.#problems,
       },
       this.#stopping.signal,
     );
@@ -139,7 +141,7 @@ export class StartedExecutor<Em> {
       problems: this.#problems,
     });
     this.#poller = new Poller({
-      claim: (limit, lanes) => this.#claim(limit, lanes),
+      claim: (limit, lanes) => this.#claimer.claim(limit, lanes),
       begin: attempt => this.#begin(attempt),
       release: attempts => release(store, attempts, events),
       releaseForgotten: () =>
@@ -188,7 +190,7 @@ export class StartedExecutor<Em> {
       maintenance: this.#maintenance,
       watcher: this.#watcher,
       unserved: this.#unserved,
-      serves: (lane: DueLane) => this.#serves(lane),
+      serves: (lane: DueLane) => this.#claimer.serves(lane),
     };
     this.#unsubscribe = store.subscribe(hint => outside(() => heedHint(hinted, hint)));
     this.#loops = Promise.all([
@@ -242,6 +244,7 @@ export class StartedExecutor<Em> {
   async #writeWhatIsLeft(): Promise<void> {
     // First, as it cuts their transactions: those may have all connections, and what follows needs one.
     this.#giveUpRunning();
+    await this.#stalls.close();
     await this.#watcher.close([...this.#interrupted.values()]);
 
     await this.#loops;
@@ -257,18 +260,6 @@ export class StartedExecutor<Em> {
     this.#host.events.emit({ event: 'executor_stopped', executorId: this.#lease.executorId, recovered, unsettled });
   }
 
-  async #claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
-    return this.#lease.isHeld
-      ? this.#host.store.claim({
-          executorId: this.#lease.executorId,
-          definitions: this.#handlers.definitions,
-          queues: this.#options.queues,
-          limit,
-          ...(lanes !== 'anywhere' && { lanes }),
-        })
-      : null;
-  }
-
   #begin(attempt: Attempt): void {
     const { events, logger } = this.#host;
     tellStarted(events, attempt, this.#lease.executorId);
@@ -278,10 +269,7 @@ export class StartedExecutor<Em> {
       (error: unknown) => logUndecided(logger, attempt, error),
     );
     this.#watcher.watch();
-  }
-
-  #serves({ queue, ...definition }: Pick<DueLane, 'queue' | 'name' | 'version'>): boolean {
-    return this.#handlers.has(definition) && (this.#options.queues?.includes(queue) ?? true);
+    this.#stalls.watch();
   }
 
   get #freeSlots(): number {

@@ -1,5 +1,6 @@
 import type { Attempt, Settlement } from '../core/contracts/attempt.ts';
 import { EventStream } from '../core/events/event-stream.ts';
+import { defaultAbortGraceMs } from '../core/attempts/executor-options.ts';
 import type { Outcome } from '../core/attempts/outcome.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { TestBench, TestPlace } from '../core/contracts/test-bench.ts';
@@ -34,6 +35,9 @@ export async function runAttempt(
     settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
     // Only a stop interrupts, and a drain has none.
     interrupt: () => {},
+    abortGraceMs: defaultAbortGraceMs,
+    // A drain runs one job at a time and has a limit of its own, so abandoned handlers need none.
+    abandon: () => {},
     clock,
     // In the middle of the jitter, so that it moves nothing.
     random: () => 0.5,

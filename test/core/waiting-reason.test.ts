@@ -109,13 +109,25 @@ test.each(cases)('$title', ({ job: its, facts: given, expected, text }) => {
 describe('when nothing holds a job back', () => {
   const none = { count: 0, isMore: false };
   const busy = { ...worker, running: 10 };
+  const stall = { code: 'slots_stalled', message: 'All 10 slots are held.' };
+  const stalled = { ...busy, problems: [stall] };
+  const suspension = { code: 'definition_suspended', message: 'It claims no jobs of report.build@2 because of this.' };
+  const unrelated = { ...worker, problems: [{ ...suspension, message: 'It claims no jobs of mail@1.' }, { code: 'prune_failed', message: '' }] }; // prettier-ignore
+  const crashed = (attemptCount: number) =>
+    ({ ...job, failureReason: 'lease_lapsed', attemptCount, maxAttempts: 8, failureCount: 0 }) as JobSnapshot;
   const turns: Array<[title: string, WaitingReason, expected: WaitingReason, text: string]> = [
-    ['others come first', turnFor({ count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are started before it'],
-    ['one comes first', turnFor({ count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is started before it'],
-    ['thousands come first', turnFor({ count: 10_000, isMore: true }, [worker]), { reason: 'others_first', count: 10_000, isMore: true }, 'More than 10,000 due jobs'],
-    ['all executors are busy', turnFor(none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that serve it (2)'],
-    ['one executor has room', turnFor(none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing holds it back'],
-    ['an executor doesn’t say how many it runs', turnFor(none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['others come first', turnFor(job, { count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are started before it'],
+    ['one comes first', turnFor(job, { count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is started before it'],
+    ['thousands come first', turnFor(job, { count: 10_000, isMore: true }, [worker]), { reason: 'others_first', count: 10_000, isMore: true }, 'More than 10,000 due jobs'],
+    ['all executors are busy', turnFor(job, none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that serve it (2)'],
+    ['all executors are stalled', turnFor(job, { count: 5, isMore: false }, [stalled, stalled]), { reason: 'executors_busy', executors: 2, running: 20, problems: [stall] }, stall.message],
+    ['one executor is stalled', turnFor(job, { count: 5, isMore: false }, [stalled, busy]), { reason: 'others_first', count: 5, isMore: false, problems: [stall] }, stall.message],
+    ['its definition is suspended', turnFor(job, none, [{ ...worker, problems: [suspension] }]), { reason: 'about_to_start', problems: [suspension] }, suspension.message],
+    ['an executor has other problems', turnFor(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['it has crashed once', turnFor(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['it has crashed twice', turnFor(crashed(2), none, [worker]), { reason: 'about_to_start', isCrashSuspect: true }, 'one at a time'],
+    ['one executor has room', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['an executor doesn’t say how many it runs', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing holds it back'],
   ]; // prettier-ignore
 
   test.each(turns)('%s', (_, found, expected, text) => {

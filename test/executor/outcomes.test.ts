@@ -220,16 +220,19 @@ forEachDriver(driver => {
     expect(job).toMatchObject({ state: 'failed', failureReason: 'timeout' });
   });
 
-  test('a handler that ignores its timeout is not cut off: its job ends when it does', async () => {
+  test('a handler that ignores its timeout is waited for during `abortGrace`: its job ends when it does', async () => {
     const hasty = defineJob<object>()({ name: 'work', timeout: '20ms' });
     const [timedOut, gate] = [latch(), latch()];
     await world.jobs.submit(hasty.create({}, { id: 'a' }));
-    const executor = world.executor([
-      world.jobs.handler(hasty, async ({ signal }) => {
-        signal.addEventListener('abort', () => timedOut.open());
-        await gate.opened;
-      }),
-    ]);
+    const executor = world.executor(
+      [
+        world.jobs.handler(hasty, async ({ signal }) => {
+          signal.addEventListener('abort', () => timedOut.open());
+          await gate.opened;
+        }),
+      ],
+      { abortGrace: '5m' },
+    );
 
     await executor.start();
     await timedOut.opened;

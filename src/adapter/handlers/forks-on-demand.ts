@@ -1,4 +1,10 @@
-import { RequestContext, TransactionContext, type Configuration, type EntityManager } from '@mikro-orm/core';
+import {
+  RequestContext,
+  TransactionContext,
+  type Configuration,
+  type EntityManager,
+  type EventSubscriber,
+} from '@mikro-orm/core';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import { hasReplicas, OrmOverrides } from './orm-overrides.ts';
 
@@ -16,10 +22,15 @@ const overridesOf = new WeakMap<Configuration, OrmOverrides>();
  */
 export class ForksOnDemand extends Map<string, EntityManager> {
   readonly #origins: readonly EntityManager[];
+  readonly #subscriber: EventSubscriber | undefined;
 
-  /** @param origins the ORMs' own EntityManagers */
-  constructor(origins: readonly EntityManager[]) {
+  /**
+   * @param origins the ORMs' own EntityManagers
+   * @param subscriber gets the events of these forks and their descendants only
+   */
+  constructor(origins: readonly EntityManager[], subscriber?: EventSubscriber) {
     super();
+    this.#subscriber = subscriber;
     this.#origins = origins;
   }
 
@@ -61,10 +72,14 @@ export class ForksOnDemand extends Map<string, EntityManager> {
     }
 
     const overrides = overridesOf.get(origin.config);
-    const make = () => origin.fork({ useContext: true, disableContextResolution: true });
+    const cloneEventManager = this.#subscriber !== undefined;
+    const make = () => origin.fork({ useContext: true, disableContextResolution: true, cloneEventManager });
     const fork = without(TransactionContext, () => {
       return without(RequestContext, () => overrides?.run(() => undefined, make) ?? make());
     });
+    if (this.#subscriber !== undefined) {
+      fork.getEventManager().registerSubscriber(this.#subscriber);
+    }
     this.set(origin.name, fork);
 
     return fork;
@@ -76,8 +91,8 @@ export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implem
   readonly #name: string;
 
   /** @param context further ORMs that the handler may use */
-  constructor(origin: Em, context: readonly EntityManager[]) {
-    super([origin, ...context]);
+  constructor(origin: Em, context: readonly EntityManager[], subscriber?: EventSubscriber) {
+    super([origin, ...context], subscriber);
     this.#name = origin.name;
   }
 

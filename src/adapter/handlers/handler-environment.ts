@@ -6,6 +6,7 @@ import { clientPoolOf } from '../connection/client-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
 import { isClosed } from '../connection/refuse-closed.ts';
+import { AbandonableTransactions } from './abandonable-transactions.ts';
 import { HandlerForks } from './forks-on-demand.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cutBy, settledTransaction } from './settled-transaction.ts';
@@ -73,14 +74,14 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     return em.isInTransaction();
   }
 
-  run<T>(work: (em: Em) => Promise<T>): Promise<T> {
-    return this.runLazily(({ em }) => work(em));
+  run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
+    return this.runLazily(({ em }) => work(em), abandoned);
   }
 
-  runLazily<T>(work: (lazy: LazyEm<Em>) => Promise<T>): Promise<T> {
-    const forks = new HandlerForks(this.#em, this.#context);
+  runLazily<T>(work: (lazy: LazyEm<Em>) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
+    const forks = new HandlerForks(this.#em, this.#context, abandoned && new AbandonableTransactions(abandoned));
 
-    return forks.run(() => this.#runInContext(forks, work));
+    return forks.run(() => this.#runInContext(forks, work, abandoned));
   }
 
   async transactional<T>(
@@ -96,13 +97,17 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), work, settle);
   }
 
-  async #runInContext<T>(forks: HandlerForks<Em>, work: (lazy: LazyEm<Em>) => Promise<T>): Promise<T> {
+  async #runInContext<T>(
+    forks: HandlerForks<Em>,
+    work: (lazy: LazyEm<Em>) => Promise<T>,
+    abandoned?: AbortSignal,
+  ): Promise<T> {
     try {
       return await work(forks);
     } finally {
       // A handler that leaves its begin() open would keep the connection forever: SQLite's only one.
       for (const em of forks.values()) {
-        if (em.isInTransaction()) {
+        if (em.isInTransaction() && !abandoned?.aborted) {
           await em.rollback();
         }
       }

@@ -44,10 +44,10 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     return hasUnflushed(em);
   }
 
-  async run<T>(work: (em: Em) => Promise<T>): Promise<T> {
+  async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
     const clean = this.#em.fork({ keepTransactionContext: true });
     const ended = await clean.transactional(em => {
-      return inSavepoint(em, () => withContext(this.#context, () => work(em as Em)), this.#settled);
+      return inSavepoint(em, () => withContext(this.#context, () => work(em as Em)), this.#settled, abandoned);
     });
 
     if (ended.threw) {
@@ -78,12 +78,17 @@ async function inSavepoint<T>(
   em: EntityManager,
   work: () => Promise<T>,
   settled: WeakSet<EntityManager>,
+  abandoned: AbortSignal | undefined,
 ): Promise<Ended<T>> {
   const ended = await work().then(
     (value): Ended<T> => ({ threw: false, value }),
     (error: unknown): Ended<T> => ({ threw: true, error }),
   );
   em.clear();
+  // A savepoint that the handler left open can only be rolled back together with this one.
+  if (!settled.has(em)) {
+    abandoned?.throwIfAborted();
+  }
 
   // Also if the handler caught the error: the savepoint can't be released then, and MikroORM 6 doesn't roll it back.
   const { read, write } = new TransactionSession(em, null);

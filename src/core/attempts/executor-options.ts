@@ -44,7 +44,12 @@ export interface ExecutorOptions {
   readonly statistics?: boolean;
   /** How long `stop()` waits for handlers before it aborts their signals. @default '30s' */
   readonly drainTimeout?: Duration;
-  /** How long `stop()` then waits for them before it gives up their jobs. Late results are refused. @default '5s' */
+  /**
+   * How long a handler may still run after its signal was aborted by `stop()` or by its `timeout`. Then it is abandoned:
+   * its job is recovered or fails with `timeout`, and a late result is refused. After a cancel the executor keeps waiting,
+   * and reports the handler after this time.
+   * @default '5s'
+   */
   readonly abortGrace?: Duration;
   /** A name for people. 1 to 255 characters. @default the host's name */
   readonly name?: string;
@@ -105,7 +110,7 @@ export function resolveExecutorOptions(
     retention: resolveRetention(options.retention),
     statistics: checkedBoolean('statistics', options.statistics ?? true),
     drainTimeoutMs: durationMs(options.drainTimeout ?? '30s', 'drainTimeout'),
-    abortGraceMs: durationMs(options.abortGrace ?? '5s', 'abortGrace'),
+    abortGraceMs: durationMs(options.abortGrace ?? defaultAbortGraceMs, 'abortGrace'),
     name: checkedText('name', options.name ?? hostname()),
     leaseMs: options.lease === false ? null : durationMs(options.lease ?? '60s', 'lease'),
     clockSkewMs: durationMs(options.clockSkew ?? '5s', 'clockSkew'),
@@ -121,6 +126,7 @@ export function resolveExecutorOptions(
   return Object.freeze(resolved);
 }
 
+export const defaultAbortGraceMs = 5000;
 const defaultPollInterval = { none: '1s', local: '5s', everywhere: '5s' } as const;
 export const knownExecutorOptions: ReadonlyArray<keyof ExecutorOptions> = [
   'concurrency', 'queues', 'pollInterval', 'progressInterval', 'renewEvery', 'maintenanceInterval', 'retention', 'statistics', 'drainTimeout', 'abortGrace', 'name', 'lease', 'clockSkew',

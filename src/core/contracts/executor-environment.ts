@@ -37,11 +37,16 @@ export interface ExecutorEnvironment<Em> {
   /** Whether a transaction that was begun on it is open; `run` rolls that back. @default false */
   hasOpenTransaction?(em: Em): boolean;
 
-  /** Runs a handler with an EntityManager of its own, which is its request context too. */
-  run<T>(work: (em: Em) => Promise<T>): Promise<T>;
+  /**
+   * Runs a handler with an EntityManager of its own, which is its request context too.
+   *
+   * @param abandoned fires when the executor stops waiting for the handler, and `work` rejects. The handler's open transactions
+   *   are then rolled back. Absent if the attempt has no timeout
+   */
+  run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T>;
 
   /** The same for an EntityManager that is made when somebody asks for it. @default `run` is called */
-  runLazily?<T>(work: (lazy: LazyEm<Em>) => Promise<T>): Promise<T>;
+  runLazily?<T>(work: (lazy: LazyEm<Em>) => Promise<T>, abandoned?: AbortSignal): Promise<T>;
 
   /**
    * One READ COMMITTED transaction: runs `work`, flushes what it left in its EntityManager, then runs `settle` with a store

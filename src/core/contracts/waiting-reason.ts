@@ -1,6 +1,8 @@
+import type { ExecutorProblem } from './executor-problem.ts';
 import type { ExecutorSnapshot } from './job-queries.ts';
 import type { AwaitedParent, BoundedCount } from './lane-queries.ts';
 import type { QueueSettings } from './queue-store.ts';
+import { isAtMost, isCrash, suspicionOf } from './suspicion.ts';
 import { serves } from './unserved-jobs.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
@@ -11,7 +13,12 @@ import { microsOf, type Micros } from '../basics/time.ts';
 export type WaitingReason =
   | { readonly reason: 'not_found' }
   /** It is running or has finished. */
-  | { readonly reason: 'not_waiting'; readonly state: Exclude<JobState, 'awaiting' | 'queued'> }
+  | {
+      readonly reason: 'not_waiting';
+      readonly state: Exclude<JobState, 'awaiting' | 'queued'>;
+      /** Only while it is running although it was cancelled: its handler hasn't ended yet. */
+      readonly cancelRequestedAt?: Date;
+    }
   /** It waits for these jobs, which haven't succeeded. */
   | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }
   /** It is scheduled, or was snoozed. */
@@ -34,11 +41,19 @@ export type WaitingReason =
       readonly running: number;
     }
   /** So many due jobs are started before it, or more. Jobs of other queues with a cap aren't counted. */
-  | ({ readonly reason: 'others_first' } & BoundedCount)
-  /** It is the next one, but all executors that serve it run as many jobs as they can. */
-  | { readonly reason: 'executors_busy'; readonly executors: number; readonly running: number }
-  /** Nothing holds it back. */
-  | { readonly reason: 'about_to_start' };
+  | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
+  /** All executors that serve it run as many jobs as they can, and it is the next one or all of them are stalled. */
+  | ({ readonly reason: 'executors_busy'; readonly executors: number; readonly running: number } & Hindrances)
+  /** It is the next one, and an executor has a free slot. */
+  | ({ readonly reason: 'about_to_start' } & Hindrances);
+
+/** What may keep a due job from starting in its turn. Each field is absent unless it applies. */
+export interface Hindrances {
+  /** What the executors that serve it report about their slots and claims, once for each code. */
+  readonly problems?: readonly ExecutorProblem[];
+  /** Its process died during its previous attempt, and it takes turns with other such jobs. */
+  readonly isCrashSuspect?: true;
+}
 
 /** No active executor takes the job. */
 export interface NotServed {
@@ -74,7 +89,8 @@ export function obstacleFor(
     return parents.length > 0 ? { reason: 'parents', parents } : { reason: 'about_to_start' };
   }
   if (job.state !== 'queued') {
-    return { reason: 'not_waiting', state: job.state };
+    const { state, cancelRequestedAt } = job;
+    return { reason: 'not_waiting', state, ...(state === 'running' && cancelRequestedAt && { cancelRequestedAt }) };
   }
 
   if (microsOf(job.nextRunAt) > now) {
@@ -96,18 +112,35 @@ export function obstacleFor(
 }
 
 /** Whose turn it is, when nothing else holds a job back. */
-export function turnFor(before: BoundedCount, servers: readonly ExecutorSnapshot[]): WaitingReason {
-  if (before.count > 0) {
-    return { reason: 'others_first', ...before };
+export function turnFor(job: JobSnapshot, before: BoundedCount, servers: readonly ExecutorSnapshot[]): WaitingReason {
+  const hindrances = hindrancesFor(job, servers);
+  const areStalled = servers.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
+  if (before.count > 0 && !areStalled) {
+    return { reason: 'others_first', ...before, ...hindrances };
   }
 
-  return servers.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
+  return areStalled || servers.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
     ? {
         reason: 'executors_busy',
         executors: servers.length,
         running: servers.reduce((sum, { running }) => sum + running, 0),
+        ...hindrances,
       }
-    : { reason: 'about_to_start' };
+    : { reason: 'about_to_start', ...hindrances };
+}
+
+function hindrancesFor(job: JobSnapshot, servers: readonly ExecutorSnapshot[]): Hindrances {
+  const hinders = ({ code, message }: ExecutorProblem) =>
+    ['slots_stalled', 'cancel_ignored', 'claim_failed'].includes(code) ||
+    (code === 'definition_suspended' && message.includes(` ${job.name}@${job.version}`));
+  const reported = servers.flatMap(({ problems = [] }) => problems.filter(hinders));
+  const problems = [...new Map(reported.map(problem => [problem.code, problem])).values()];
+  const suspicion = suspicionOf({ ...job, isAfterCrash: isCrash(job.failureReason) });
+
+  return {
+    ...(problems.length > 0 && { problems }),
+    ...(!isAtMost(suspicion, 'crashed_once') && { isCrashSuspect: true }),
+  };
 }
 
 /**

@@ -1,14 +1,19 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
-import type { NotServed, WaitingReason } from './waiting-reason.ts';
+import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
 
-/** One or two sentences for people: why a job doesn't run, and what to do about it. */
+/** A few sentences for people: why a job doesn't run, and what to do about it. */
 export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
   if (job === null) {
     return (
       `There is no job "${key.id}" in the scope "${key.scope}". Its transaction was rolled back, it is in another scope, or ` +
       'its retention has ended.'
     );
+  }
+
+  const hindrances = hindranceTexts(found as Hindrances);
+  if (hindrances.length > 0) {
+    return ['It is due.', ...hindrances].join(' ');
   }
 
   switch (found.reason) {
@@ -58,10 +63,24 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
   }
 }
 
-function stateText({ state, failureReason, attemptCount, attemptLimit }: JobSnapshot): string {
+function hindranceTexts({ problems = [], isCrashSuspect }: Hindrances): string[] {
+  const suspect =
+    'Its process died during its previous attempt. Each process runs such jobs one at a time, so that a job that kills its ' +
+    "process doesn't use up the attempts of the others.";
+
+  return [
+    ...(isCrashSuspect ? [suspect] : []),
+    ...problems.map(({ message }) => `An executor that serves it reports: ${message}`),
+  ];
+}
+
+function stateText({ state, failureReason, attemptCount, attemptLimit, cancelRequestedAt }: JobSnapshot): string {
   switch (state) {
     case 'running':
-      return `It is running, in attempt ${attemptCount} of ${attemptLimit}.`;
+      return !cancelRequestedAt
+        ? `It is running, in attempt ${attemptCount} of ${attemptLimit}.`
+        : `It was cancelled at ${cancelRequestedAt.toISOString()}, but its handler hasn't ended. It stays running until the ` +
+            'handler obeys `job.signal`, its `timeout` passes, or its executor stops.';
     case 'failed':
       return `It has failed (${failureReason}), in attempt ${attemptCount} of ${attemptLimit}. To run it again, call \`resurrect()\`.`;
     case 'cancelled':

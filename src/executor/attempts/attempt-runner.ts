@@ -6,7 +6,7 @@ import { throughMiddleware, type JobMiddleware } from '../../core/attempts/middl
 import type { Outcome } from '../../core/attempts/outcome.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import { settlementFor } from '../../core/attempts/settlement.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
+import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import { Completion } from './completion.ts';
 import type { HandlerList } from './handler-list.ts';
@@ -25,6 +25,10 @@ export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
   readonly settle: (ended: Ended, outcome: Outcome) => void;
   /** Takes what a stop interrupted. */
   readonly interrupt: (run: RunningAttempt) => void;
+  /** How long a handler may still run after its timeout. */
+  readonly abortGraceMs: number;
+  /** Takes a handler that is no longer waited for, as a promise that settles if it ends. */
+  readonly abandon: (attempt: Attempt, handler: Promise<unknown>) => void;
   readonly random: () => number;
   readonly events: EventStream;
 }
@@ -38,7 +42,7 @@ export class AttemptRunner<Em> {
   }
 
   /**
-   * Resolves when the handler has ended and its outcome was handed on.
+   * Resolves when the handler has ended or was abandoned, and its outcome was handed on.
    *
    * @returns whether there was nothing to hand on because `job.transactional` had settled it
    */
@@ -55,6 +59,7 @@ export class AttemptRunner<Em> {
 
       return completion.isCommitted;
     } finally {
+      run.end();
       this.#parts.running.remove(run);
     }
   }
@@ -70,10 +75,7 @@ export class AttemptRunner<Em> {
       return { kind: 'payload_invalid', error };
     }
 
-    if (timeoutMs !== null) {
-      run.limitTime(timeoutMs);
-    }
-    return endingIn(this.#parts.environment, async lazy => {
+    const work = async (lazy: LazyEm<Em>) => {
       try {
         const value = await this.#handle(run, handler, payload, completion, lazy);
         if (lazy.isMade) {
@@ -85,7 +87,43 @@ export class AttemptRunner<Em> {
         const ending = completion.handlerEnded();
         if (ending !== null) await ending;
       }
+    };
+    if (timeoutMs === null) {
+      return endingIn(this.#parts.environment, work);
+    }
+
+    const abandoned = run.limitTime(timeoutMs, this.#parts.abortGraceMs);
+    return endingIn(this.#parts.environment, lazy => this.#untilAbandoned(attempt, work(lazy), abandoned), abandoned);
+  }
+
+  /** Settles as the handler does, or rejects when it is abandoned. */
+  #untilAbandoned(attempt: Attempt, handler: Promise<unknown>, abandoned: AbortSignal): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const abandon = () => {
+        this.#abandon(attempt, handler);
+        reject(abandoned.reason as Error);
+      };
+
+      abandoned.addEventListener('abort', abandon);
+      handler.finally(() => abandoned.removeEventListener('abort', abandon)).then(resolve, reject);
     });
+  }
+
+  #abandon(attempt: Attempt, handler: Promise<unknown>): void {
+    const { logger, abandon } = this.#parts;
+    const fields = eventAttempt(attempt);
+
+    logger.error(
+      { event: 'handler_abandoned', ...fields },
+      'a handler is still running `abortGrace` after its timeout; its slot is free, and it can no longer change its job',
+    );
+    void handler.then(returned, threw).then(({ kind }) => {
+      logger.warn(
+        { event: 'abandoned_handler_ended', ...fields, ending: kind },
+        'an abandoned handler has ended; its result was ignored',
+      );
+    });
+    abandon(attempt, handler);
   }
 
   #handle(
@@ -160,6 +198,9 @@ export class AttemptRunner<Em> {
 
   #logLate(run: RunningAttempt, completion: Completion<Em>, ending: Ending): void {
     const fields = attemptFields(run.attempt);
+    if (run.isAbandoned) {
+      return;
+    }
 
     if (!completion.isCommitted) {
       this.#parts.logger.warn(
@@ -179,9 +220,11 @@ export class AttemptRunner<Em> {
 function endingIn<Em>(
   environment: ExecutorEnvironment<Em>,
   work: (lazy: LazyEm<Em>) => Promise<unknown>,
+  abandoned?: AbortSignal,
 ): Ending | Promise<Ending> {
   try {
-    const result = environment.runLazily?.(work) ?? environment.run(em => work({ em, isMade: true }));
+    const result =
+      environment.runLazily?.(work, abandoned) ?? environment.run(em => work({ em, isMade: true }), abandoned);
     return result.then(returned, threw);
   } catch (error) {
     return threw(error);

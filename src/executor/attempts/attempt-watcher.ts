@@ -5,6 +5,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptStatus, JobStore } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
@@ -17,6 +18,7 @@ export class AttemptWatcher {
   readonly #store: Pick<JobStore, 'progress' | 'status'>;
   readonly #running: RunningAttempts;
   readonly #events: Pick<EventStream, 'emit' | 'isHeard'>;
+  readonly #problems: Pick<Problems, 'clear'>;
   readonly #tickMs: number;
   readonly #ticksPerStatus: number;
   readonly #closing = new AbortController();
@@ -33,15 +35,17 @@ export class AttemptWatcher {
     running: RunningAttempts,
     { progressIntervalMs, renewEveryMs, leaseMs }: ResolvedExecutorOptions,
     events: Pick<EventStream, 'emit' | 'isHeard'>,
+    problems: Pick<Problems, 'report' | 'clear'>,
   ) {
     this.#store = store;
     this.#running = running;
     this.#events = events;
+    this.#problems = problems;
     this.#tickMs = progressIntervalMs;
     // With a lease, its renewals tell.
     this.#ticksPerStatus = leaseMs === null ? Math.floor(renewEveryMs / progressIntervalMs) : Infinity;
-    this.#progressHealth = new LoopHealth('progress', events);
-    this.#statusHealth = new LoopHealth('status', events);
+    this.#progressHealth = new LoopHealth('progress', events, problems);
+    this.#statusHealth = new LoopHealth('status', events, problems);
   }
 
   /** To be called when an attempt begins. */
@@ -102,6 +106,9 @@ export class AttemptWatcher {
       }
     }
     this.#watching = null;
+    // With nothing to watch, no later tick would clear them.
+    this.#problems.clear('progress_failed');
+    this.#problems.clear('status_failed');
   }
 
   async #tick(tick: number): Promise<void> {
@@ -123,6 +130,7 @@ export class AttemptWatcher {
       return progress === null ? [] : [{ run, progress }];
     });
     if (changed.length === 0) {
+      this.#problems.clear('progress_failed');
       return;
     }
 

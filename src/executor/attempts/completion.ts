@@ -95,7 +95,7 @@ export class Completion<Em> {
       const settle = (store: Pick<JobStore, 'settle'>, value: T) => this.#settle(store, value, cut);
       const result = await this.#environment.transactional(em, work, settle, cut);
       this.#isCommitted = true;
-      this.#run.end();
+      this.#run.complete();
       this.#tellSettled();
 
       return result;
@@ -140,6 +140,9 @@ export class Completion<Em> {
   #whyTooLate(): string {
     if (this.#isCommitted) {
       return 'was settled';
+    }
+    if (this.#run.isAbandoned) {
+      return 'was abandoned after its timeout';
     }
     if (this.#failure !== null) {
       return 'had failed in its first call';

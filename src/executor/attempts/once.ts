@@ -169,7 +169,8 @@ export class Once<Em> {
     }
     if (this.#run.isOver) {
       const { scope, id, attempt } = this.#run.attempt;
-      throw new AttemptSettledError({ scope, id }, attempt, '`once()`', 'was settled');
+      const why = this.#run.isAbandoned ? 'was abandoned after its timeout' : 'was settled';
+      throw new AttemptSettledError({ scope, id }, attempt, '`once()`', why);
     }
   }
 

@@ -1,6 +1,7 @@
 import { AttemptAbortedError, type AbortWhy } from '../../core/attempts/abort-reason.ts';
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
 import { StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
+import { longestTimerMs } from '../../core/basics/duration.ts';
 import { AttemptProgress } from './attempt-progress.ts';
 
 /** An attempt from its start until its outcome is decided: its signal, its time limit, its progress. */
@@ -13,6 +14,7 @@ export class RunningAttempt {
   #timeout: NodeJS.Timeout | undefined;
   #phase: 'running' | 'completing' | 'settling' | 'over' = 'running';
   #cut: AbortController | null = null;
+  #abandonment: AbortController | null = null;
 
   constructor(attempt: Attempt) {
     this.attempt = attempt;
@@ -50,6 +52,11 @@ export class RunningAttempt {
     return this.#phase === 'settling';
   }
 
+  /** Whether the executor has stopped waiting for its handler. */
+  get isAbandoned(): boolean {
+    return this.#abandonment?.signal.aborted ?? false;
+  }
+
   wasAborted(why: AbortWhy): boolean {
     return this.#aborts.some(reason => reason.why === why);
   }
@@ -80,9 +87,28 @@ export class RunningAttempt {
     return this.abort('lost', cause ?? new StaleAttemptError({ scope, id }, attempt));
   }
 
-  /** @param ms at most 2^31-1, as definitions and submissions guarantee */
-  limitTime(ms: number): void {
-    this.#timeout = setTimeout(() => this.abort('timed_out'), ms);
+  /**
+   * @param ms at most 2^31-1, as definitions and submissions guarantee
+   * @returns fires when the handler is abandoned, because it is still running `graceMs` after the timeout
+   */
+  limitTime(ms: number, graceMs: number): AbortSignal {
+    const abandonment = (this.#abandonment = new AbortController());
+    const afterGrace = (then: () => void) => (this.#timeout = setTimeout(then, Math.min(graceMs, longestTimerMs)));
+    const abandon = () => {
+      const reason = this.abort('timed_out');
+      this.end();
+      abandonment.abort(reason);
+    };
+
+    this.#timeout = setTimeout(() => {
+      // A commit that is under way gets a second grace period, so that its job isn't reported as both failed and succeeded.
+      afterGrace(() => (this.isSettling ? afterGrace(abandon) : abandon()));
+      if (!this.isOver) {
+        this.abort('timed_out');
+      }
+    }, ms);
+
+    return abandonment.signal;
   }
 
   /**
@@ -107,6 +133,11 @@ export class RunningAttempt {
     if (!this.isOver) {
       this.#phase = 'running';
     }
+  }
+
+  /** `job.transactional` has settled it. The time limit stays, because the handler still holds its slot. */
+  complete(): void {
+    this.#phase = 'over';
   }
 
   end(): void {

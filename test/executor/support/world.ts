@@ -78,9 +78,9 @@ export class World {
       hasUnflushed: em => real.hasUnflushed(em),
       hasOpenTransaction: em => real.hasOpenTransaction(em),
       refuseTransaction: (em, operation, advice) => real.refuseTransaction(em, operation, advice),
-      run: work => real.run(work),
-      runLazily: async work => {
-        const result = await real.runLazily(work);
+      run: (work, abandoned) => real.run(work, abandoned),
+      runLazily: async (work, abandoned) => {
+        const result = await real.runLazily(work, abandoned);
         await taps.afterHandler?.();
 
         return result;

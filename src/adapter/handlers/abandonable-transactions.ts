@@ -1,0 +1,121 @@
+import type { EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
+import { noteEnd, type DriverTransaction } from '../transactions/open-transaction.ts';
+
+interface Command {
+  execute(): Promise<unknown>;
+}
+
+/** A transaction or savepoint of MikroORM 7. */
+interface KyselyTransaction {
+  readonly isCommitted: boolean;
+  readonly savepointName?: string;
+  getExecutor(): { provideConnection(work: () => Promise<unknown>): Promise<unknown> };
+  rollback(): Command;
+}
+
+/** A transaction of MikroORM 6. */
+interface KnexTransaction {
+  readonly client: {
+    readonly dialect: string;
+    acquireConnection(): Promise<{ readonly readyForQuery?: boolean }>;
+  };
+  isCompleted(): boolean;
+  raw(sql: string): PromiseLike<unknown>;
+  rollback(): Promise<unknown>;
+}
+
+interface KnexConnection {
+  getKnex(): { readonly client: { cancelQuery(connection: object): Promise<unknown> } };
+}
+
+/**
+ * Rolls back the open transactions of a handler when it is abandoned, and refuses new ones. MikroORM ends a transaction only when
+ * its callback does, so a hung handler would keep its locks and its connection, which on SQLite is the only one.
+ */
+export class AbandonableTransactions implements EventSubscriber {
+  readonly #abandoned: AbortSignal;
+  /** Each with the ORM's connection that it was opened on. */
+  readonly #open = new Map<DriverTransaction, object>();
+
+  constructor(abandoned: AbortSignal) {
+    this.#abandoned = abandoned;
+    abandoned.addEventListener('abort', () => this.#rollBackAll());
+  }
+
+  beforeTransactionStart(): void {
+    this.#abandoned.throwIfAborted();
+  }
+
+  afterTransactionStart({ em, transaction }: TransactionEventArgs): void {
+    this.#open.set(transaction as DriverTransaction, em.getConnection('write'));
+    // The handler was abandoned while it waited for the connection.
+    if (this.#abandoned.aborted) {
+      this.#rollBackAll();
+      throw this.#abandoned.reason;
+    }
+  }
+
+  beforeTransactionCommit(): void {
+    this.#abandoned.throwIfAborted();
+  }
+
+  afterTransactionCommit({ transaction }: TransactionEventArgs): void {
+    this.#open.delete(transaction as DriverTransaction);
+  }
+
+  afterTransactionRollback({ transaction }: TransactionEventArgs): void {
+    this.#open.delete(transaction as DriverTransaction);
+  }
+
+  #rollBackAll(): void {
+    for (const [transaction, connection] of this.#open) {
+      noteEnd(transaction);
+      const rolledBack =
+        transaction.isCompleted === undefined
+          ? rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason)
+          : rollBackKnex(transaction as KnexTransaction, connection as KnexConnection);
+      // A rollback fails if the transaction has just ended or its connection is broken. Either way nothing is held any more.
+      rolledBack.catch(() => {});
+    }
+    this.#open.clear();
+  }
+}
+
+async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): Promise<void> {
+  const rollback = transaction.rollback.bind(transaction);
+  disconnect(transaction, reason);
+
+  if (transaction.savepointName === undefined) {
+    // Kysely sends a rollback past the statements that wait for the connection, which would then run outside the transaction.
+    await transaction.getExecutor().provideConnection(async () => rollback().execute());
+  }
+}
+
+/**
+ * A savepoint of Kysely doesn't know that its transaction has ended. If the handler resumed, it would send statements on a
+ * connection that somebody else uses by then.
+ */
+function disconnect(transaction: KyselyTransaction, reason: unknown): void {
+  const refuse = () => {
+    throw reason;
+  };
+  const skip = (): Command => ({ execute: async () => {} });
+
+  Object.assign(transaction.getExecutor(), { executeQuery: refuse, stream: refuse, withPlugin: refuse });
+  Object.assign(transaction, { savepoint: refuse, releaseSavepoint: refuse, commit: refuse });
+  Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
+  // MikroORM reports success for the commit of a transaction that says it was rolled back.
+  Object.defineProperty(transaction, 'isRolledBack', { value: false });
+}
+
+/** knex waits only five seconds for a rollback, and then returns the connection to the pool even if a statement still runs on it. */
+async function rollBackKnex(transaction: KnexTransaction, orm: KnexConnection): Promise<void> {
+  const connection = await transaction.client.acquireConnection();
+  if (transaction.client.dialect === 'postgresql' && connection.readyForQuery === false) {
+    await Promise.allSettled([orm.getKnex().client.cancelQuery(connection), transaction.raw('select 1')]);
+  }
+
+  if (!transaction.isCompleted()) {
+    await transaction.rollback();
+  }
+}

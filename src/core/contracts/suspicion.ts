@@ -1,0 +1,46 @@
+import type { FailureReason } from '../job/failure-reason.ts';
+
+/**
+ * How much a job's history suggests that it kills its process, and how little it can afford another crash, in rising order.
+ *
+ * - `none`: its previous attempt didn't end in a crash.
+ * - `crashed_once`: it did, for the first time, and the job has a start to spare after the next one.
+ * - `crashed_again`: it did, and an earlier attempt was interrupted too. The job has a start to spare.
+ * - `last_start`: it did, and the next start is the job's last.
+ */
+export const suspicions = ['none', 'crashed_once', 'crashed_again', 'last_start'] as const;
+export type Suspicion = (typeof suspicions)[number];
+
+/** A job as it is before a start. */
+export interface CrashHistory {
+  readonly isAfterCrash: boolean;
+  readonly attemptCount: number;
+  readonly attemptLimit: number;
+  readonly maxAttempts: number;
+  readonly failureCount: number;
+}
+
+/** Whether the attempt was recovered because its executor was gone. */
+export function isCrash(reason: FailureReason | null): boolean {
+  return reason === 'lease_lapsed' || reason === 'instance_restart';
+}
+
+export function suspicionOf(job: CrashHistory): Suspicion {
+  if (!job.isAfterCrash) {
+    return 'none';
+  }
+  if (job.attemptCount + 1 >= job.attemptLimit) {
+    return 'last_start';
+  }
+
+  return interruptionsOf(job) > 1 ? 'crashed_again' : 'crashed_once';
+}
+
+/** The starts that neither failed nor were given back. A snooze and a resurrection give starts back by raising `attemptLimit`. */
+export function interruptionsOf({ attemptCount, attemptLimit, maxAttempts, failureCount }: CrashHistory): number {
+  return attemptCount - (attemptLimit - maxAttempts) - failureCount;
+}
+
+export function isAtMost(suspicion: Suspicion, max: Suspicion): boolean {
+  return suspicions.indexOf(suspicion) <= suspicions.indexOf(max);
+}

@@ -1,0 +1,172 @@
+import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
+import type { Clock } from '../../core/basics/clock.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { msBetween, type Micros } from '../../core/basics/time.ts';
+import type { Progress } from '../../core/contracts/attempt.ts';
+import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import type { Problems } from '../../core/events/problems.ts';
+import type { RunningAttempt } from './running-attempt.ts';
+import type { RunningAttempts } from './running-attempts.ts';
+
+const stalledAfterMs = 60_000;
+/** How many jobs a log entry names. */
+const maxNamed = 10;
+
+interface StallWatchParts {
+  readonly running: RunningAttempts;
+  readonly options: ResolvedExecutorOptions;
+  /** When the next job that this executor serves is due; null: none is queued. */
+  readonly nextDueAt: () => Promise<Micros | null>;
+  readonly problems: Pick<Problems, 'report' | 'clear'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Observation {
+  progress: Progress | null;
+  /** When the attempt began or last reported new progress. */
+  activeAt: Micros;
+  cancelledAt: Micros | null;
+  isCancelLogged: boolean;
+}
+
+/**
+ * Reports handlers that the executor has to keep waiting for: those that ignore a cancel, and those that hold every slot while jobs
+ * are due. It has its own timer, because a hung handler may hold the connection that the other loops wait for.
+ */
+export class StallWatch {
+  readonly #parts: StallWatchParts;
+  readonly #observations = new WeakMap<RunningAttempt, Observation>();
+  #timer: NodeJS.Timeout | undefined;
+  #isStalled = false;
+  #lookedAt: Micros | null = null;
+  #looking: Promise<void> | null = null;
+
+  constructor(parts: StallWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** To be called when an attempt begins. */
+  watch(): void {
+    this.#timer ??= setInterval(() => this.#tick(), this.#parts.options.progressIntervalMs).unref();
+  }
+
+  async close(): Promise<void> {
+    this.#stopTicking();
+    await this.#looking;
+  }
+
+  #stopTicking(): void {
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #tick(): void {
+    const { running, clock } = this.#parts;
+    const now = clock.now();
+
+    this.#checkCancels(now);
+    this.#checkSlots(now);
+    if (running.size === 0) {
+      this.#stopTicking();
+    }
+  }
+
+  #checkCancels(now: Micros): void {
+    const { running, options, problems, logger } = this.#parts;
+    let ignored = 0;
+
+    for (const run of running) {
+      const seen = this.#observe(run, now);
+      if (seen.cancelledAt === null || run.isOver || msBetween(seen.cancelledAt, now) < options.abortGraceMs) {
+        continue;
+      }
+
+      ignored++;
+      if (!seen.isCancelLogged) {
+        seen.isCancelLogged = true;
+        logger.warn(
+          { event: 'cancel_ignored', ...eventAttempt(run.attempt) },
+          'a handler is still running `abortGrace` after its job was cancelled; it keeps its slot until it ends or times out',
+        );
+      }
+    }
+
+    if (ignored === 0) {
+      return problems.clear('cancel_ignored');
+    }
+    problems.report(
+      'cancel_ignored',
+      `Handlers of cancelled jobs are still running (${ignored}). Pass \`job.signal\` to what they wait for, or set a \`timeout\`.`,
+    );
+  }
+
+  #checkSlots(now: Micros): void {
+    if (!this.#areAllSlotsIdle(now)) {
+      this.#lookedAt = null;
+      return this.#setStalled(false);
+    }
+
+    if (this.#lookedAt === null || Math.abs(now - this.#lookedAt) >= 1000 * this.#parts.options.pollIntervalMs) {
+      this.#lookedAt = now;
+      this.#looking ??= this.#lookForDueJobs().finally(() => (this.#looking = null));
+    }
+  }
+
+  #areAllSlotsIdle(now: Micros): boolean {
+    const { running, options } = this.#parts;
+    const isIdle = (run: RunningAttempt) => msBetween(this.#observe(run, now).activeAt, now) >= stalledAfterMs;
+
+    return running.size >= options.concurrency && [...running].every(isIdle);
+  }
+
+  async #lookForDueJobs(): Promise<void> {
+    const { nextDueAt, clock } = this.#parts;
+    // If the look fails, the handlers may hold all connections as well, which is no reason to stay silent.
+    const dueAt = await nextDueAt().catch(() => 0);
+    const now = clock.now();
+
+    this.#setStalled(dueAt !== null && dueAt <= now && this.#areAllSlotsIdle(now));
+  }
+
+  #setStalled(isStalled: boolean): void {
+    const { running, options, problems, logger } = this.#parts;
+    if (isStalled === this.#isStalled) {
+      return;
+    }
+
+    this.#isStalled = isStalled;
+    if (!isStalled) {
+      problems.clear('slots_stalled');
+      return logger.info({ event: 'slots_stalled_ended' }, 'the executor is no longer stalled');
+    }
+
+    const message =
+      `All ${options.concurrency} slots have been held for over a minute without progress, and jobs are due. ` +
+      'Give handlers that can hang a `timeout`; call `job.progress()` in long ones, or raise `concurrency`.';
+    const jobs = [...running].slice(0, maxNamed).map(run => eventAttempt(run.attempt));
+    problems.report('slots_stalled', message);
+    logger.warn({ event: 'slots_stalled', concurrency: options.concurrency, jobs }, message);
+  }
+
+  #observe(run: RunningAttempt, now: Micros): Observation {
+    const progress = run.progress.current;
+    const seen = this.#observations.get(run) ?? {
+      progress: null,
+      activeAt: run.attempt.startedAt,
+      cancelledAt: null,
+      isCancelLogged: false,
+    };
+    this.#observations.set(run, seen);
+
+    if (seen.progress !== progress) {
+      seen.progress = progress;
+      seen.activeAt = now;
+    }
+    if (run.wasAborted('cancelled')) {
+      seen.cancelledAt ??= now;
+    }
+
+    return seen;
+  }
+}
