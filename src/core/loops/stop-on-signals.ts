@@ -1,5 +1,7 @@
 import { constants } from 'node:os';
+import { uptime } from '../basics/clock.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
+import { msBetween, type Micros } from '../basics/time.ts';
 
 /** What runs until a signal stops it. */
 interface Stoppable {
@@ -7,7 +9,7 @@ interface Stoppable {
 }
 
 interface Shutdown {
-  readonly beganAt: number;
+  readonly beganAt: Micros;
   readonly signals: Set<NodeJS.Signals>;
   /** How many of the signals have executors that are still stopping. */
   pending: number;
@@ -56,11 +58,11 @@ function remove(signal: NodeJS.Signals, entry: Stoppable): void {
 
 /** Supervisors signal a whole process group and wrappers forward the signal too, so a repeated one doesn't end the drain. */
 function onSignal(signal: NodeJS.Signals): void {
-  const current = (shutdown ??= { beganAt: performance.now(), signals: new Set(), pending: 0, fatal: null });
+  const current = (shutdown ??= { beganAt: uptime.now(), signals: new Set(), pending: 0, fatal: null });
   // If the application listens too, it decides how the process ends.
   const isFatal = process.listenerCount(signal) - signalExitListeners(signal) === 1;
 
-  if (isFatal && signal === 'SIGINT' && performance.now() - current.beganAt >= duplicateWithinMs) {
+  if (isFatal && signal === 'SIGINT' && msBetween(current.beganAt, uptime.now()) >= duplicateWithinMs) {
     return exit(signal);
   }
   if (isFatal) {
