@@ -1,5 +1,6 @@
-import { MikroORM, StringType, type EntityMetadata, type EntityProperty, type Platform } from '@mikro-orm/core';
+import { MikroORM, type EntityMetadata, type EntityProperty, type Platform } from '@mikro-orm/core';
 import type { Check } from './check-constraint.ts';
+import { FixedStringType } from './column-types.ts';
 import type { Index } from './create-index.ts';
 import { databaseOf } from './database-of.ts';
 
@@ -10,7 +11,7 @@ import { databaseOf } from './database-of.ts';
  * - Where MikroORM can't read CHECKs back (6 on SQLite), the column's type carries them: as constraints of the table, every schema
  *   diff would find them missing and add them with a statement that SQLite doesn't have.
  */
-export class CheckedStringType extends StringType {
+export class CheckedStringType extends FixedStringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
     const type = super.getColumnType(prop, platform);
     if (!this.meta) return type; // first asked before it is part of an entity

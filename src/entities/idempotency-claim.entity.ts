@@ -2,6 +2,7 @@ import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 export const idempotencyStates = ['in_progress', 'completed'] as const;
@@ -41,15 +42,15 @@ export const idempotencyClaimSchema: EntitySchema<DurableIdempotencyClaim> = def
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    keyHash: p.string().fieldName('key_hash').length(64).primary(),
-    scope: p.text().fieldName('scope'),
-    key: p.string().fieldName('key').length(255),
+    keyHash: column.string().fieldName('key_hash').length(64).primary(),
+    scope: column.text().fieldName('scope'),
+    key: column.string().fieldName('key').length(255),
     state: p.type(CheckedStringType).$type<IdempotencyState>().fieldName('state').length(16),
-    ownerJobId: p.string().fieldName('owner_job_id').length(128),
-    ownerToken: p.string().fieldName('owner_token').length(36),
-    claimExpiresAt: p.bigint('number').fieldName('claim_expires_at').nullable(),
-    resultExpiresAt: p.bigint('number').fieldName('result_expires_at').nullable(),
-    value: p.text().fieldName('value').nullable(),
+    ownerJobId: column.string().fieldName('owner_job_id').length(128),
+    ownerToken: column.string().fieldName('owner_token').length(36),
+    claimExpiresAt: column.bigint().fieldName('claim_expires_at').nullable(),
+    resultExpiresAt: column.bigint().fieldName('result_expires_at').nullable(),
+    value: column.text().fieldName('value').nullable(),
   },
   checks: [
     check('durable_idempotency_claim_state_check', isOneOf => isOneOf('state', idempotencyStates)),

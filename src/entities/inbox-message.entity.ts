@@ -1,6 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
@@ -53,21 +54,21 @@ export const inboxMessageSchema: EntitySchema<DurableInboxMessage> = defineEntit
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    messageId: p.string().fieldName('message_id').length(255).primary(),
-    consumer: p.string().fieldName('consumer').length(255).primary(),
+    messageId: column.string().fieldName('message_id').length(255).primary(),
+    consumer: column.string().fieldName('consumer').length(255).primary(),
 
-    name: p.string().fieldName('name').length(255),
-    version: p.string().fieldName('version').length(64),
-    contentHash: p.string().fieldName('content_hash').length(64),
+    name: column.string().fieldName('name').length(255),
+    version: column.string().fieldName('version').length(64),
+    contentHash: column.string().fieldName('content_hash').length(64),
 
     state: p.type(CheckedStringType).$type<InboxState>().fieldName('state').length(16),
-    token: p.string().fieldName('token').length(36).nullable(),
-    leaseUntil: p.bigint('number').fieldName('lease_until').nullable(),
-    failureCount: p.integer().fieldName('failure_count'),
-    nextAttemptAt: p.bigint('number').fieldName('next_attempt_at').nullable(),
-    lastError: p.text().fieldName('last_error').nullable(),
-    receivedAt: p.bigint('number').fieldName('received_at'),
-    finishedAt: p.bigint('number').fieldName('finished_at').nullable(),
+    token: column.string().fieldName('token').length(36).nullable(),
+    leaseUntil: column.bigint().fieldName('lease_until').nullable(),
+    failureCount: column.integer().fieldName('failure_count'),
+    nextAttemptAt: column.bigint().fieldName('next_attempt_at').nullable(),
+    lastError: column.text().fieldName('last_error').nullable(),
+    receivedAt: column.bigint().fieldName('received_at'),
+    finishedAt: column.bigint().fieldName('finished_at').nullable(),
   },
   checks: [
     check('durable_inbox_message_state_check', isOneOf => isOneOf('state', inboxStates)),

@@ -1,6 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { attemptStates, type AttemptState } from '../core/job/states.ts';
 import { check, checksOnSqlite } from './check-constraint.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
@@ -47,20 +48,20 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    scopeHash: p.string().fieldName('scope_hash').length(64).primary(),
-    jobId: p.string().fieldName('job_id').length(128).primary(),
-    ordinal: p.integer().fieldName('ordinal').primary(),
+    scopeHash: column.string().fieldName('scope_hash').length(64).primary(),
+    jobId: column.string().fieldName('job_id').length(128).primary(),
+    ordinal: column.integer().fieldName('ordinal').primary(),
 
-    token: p.string().fieldName('token').length(36),
-    executorId: p.string().fieldName('executor_id').length(128),
+    token: column.string().fieldName('token').length(36),
+    executorId: column.string().fieldName('executor_id').length(128),
     state: p.type(CheckedStringType).$type<AttemptState>().fieldName('state').length(16),
-    progress: p.integer().fieldName('progress'),
-    progressMessage: p.text().fieldName('progress_message').nullable(),
-    failureReason: p.string().fieldName('failure_reason').length(32).nullable(),
-    error: p.text().fieldName('error').nullable(),
-    resultRef: p.text().fieldName('result_ref').nullable(),
-    startedAt: p.bigint('number').fieldName('started_at'),
-    endedAt: p.bigint('number').fieldName('ended_at').nullable(),
+    progress: column.integer().fieldName('progress'),
+    progressMessage: column.text().fieldName('progress_message').nullable(),
+    failureReason: column.string().fieldName('failure_reason').length(32).nullable(),
+    error: column.text().fieldName('error').nullable(),
+    resultRef: column.text().fieldName('result_ref').nullable(),
+    startedAt: column.bigint().fieldName('started_at'),
+    endedAt: column.bigint().fieldName('ended_at').nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_attempt_state_check', isOneOf => isOneOf('state', attemptStates)),

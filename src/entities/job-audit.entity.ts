@@ -1,6 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /** Something that an operator did. Read-only. Instants are microseconds since the Unix epoch, and absent values are null. */
@@ -36,16 +37,16 @@ export const jobAuditSchema: EntitySchema<DurableJobAudit> = defineEntity<Durabl
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    id: p.string().fieldName('id').length(36).primary(),
-    at: p.bigint('number').fieldName('at'),
-    actor: p.string().fieldName('actor').length(255),
+    id: column.string().fieldName('id').length(36).primary(),
+    at: column.bigint().fieldName('at'),
+    actor: column.string().fieldName('actor').length(255),
     action: p.type(CheckedStringType).$type<string>().fieldName('action').length(32),
-    scopeHash: p.string().fieldName('scope_hash').length(64).nullable(),
-    scope: p.text().fieldName('scope').nullable(),
-    target: p.string().fieldName('target').length(255).nullable(),
-    answer: p.string().fieldName('answer').length(32).nullable(),
-    callId: p.string().fieldName('call_id').length(36).nullable(),
-    details: p.text().fieldName('details').nullable(),
+    scopeHash: column.string().fieldName('scope_hash').length(64).nullable(),
+    scope: column.text().fieldName('scope').nullable(),
+    target: column.string().fieldName('target').length(255).nullable(),
+    answer: column.string().fieldName('answer').length(32).nullable(),
+    callId: column.string().fieldName('call_id').length(36).nullable(),
+    details: column.text().fieldName('details').nullable(),
   },
   indexes: [
     // people: what was done to a job

@@ -1,6 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /** One parent that a job waits for, in the same scope. Read-only. */
@@ -26,8 +27,8 @@ export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEnt
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
     scopeHash: p.type(CheckedStringType).$type<string>().fieldName('scope_hash').length(64).primary(),
-    jobId: p.string().fieldName('job_id').length(128).primary(),
-    parentId: p.string().fieldName('parent_id').length(128).primary(),
+    jobId: column.string().fieldName('job_id').length(128).primary(),
+    parentId: column.string().fieldName('parent_id').length(128).primary(),
   },
   indexes: [
     // resolve and prune: the children of a parent. With the child in it, or SQLite prefers the key and reads the whole scope

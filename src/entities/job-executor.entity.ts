@@ -1,5 +1,6 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
@@ -35,13 +36,13 @@ export const jobExecutorSchema: EntitySchema<DurableExecutor> = defineEntity<Dur
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    id: p.string().fieldName('id').length(128).primary(),
-    name: p.string().fieldName('name').length(255),
-    host: p.string().fieldName('host').length(255),
+    id: column.string().fieldName('id').length(128).primary(),
+    name: column.string().fieldName('name').length(255),
+    host: column.string().fieldName('host').length(255),
     state: p.type(CheckedStringType).$type<ExecutorState>().fieldName('state').length(16),
-    leaseUntil: p.bigint('number').fieldName('lease_until').nullable(),
-    startedAt: p.bigint('number').fieldName('started_at'),
-    metadata: p.text().fieldName('metadata').nullable(),
+    leaseUntil: column.bigint().fieldName('lease_until').nullable(),
+    startedAt: column.bigint().fieldName('started_at'),
+    metadata: column.text().fieldName('metadata').nullable(),
   },
   checks: [check('durable_executor_state_check', isOneOf => isOneOf('state', executorStates))],
 });

@@ -1,6 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /**
@@ -31,10 +32,10 @@ export const jobQueueSchema: EntitySchema<DurableJobQueue> = defineEntity<Durabl
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
     name: p.type(CheckedStringType).$type<string>().fieldName('name').length(255).primary(),
-    paused: p.boolean().fieldName('paused'),
-    maxRunning: p.integer().fieldName('max_running').nullable(),
-    changedBy: p.string().fieldName('changed_by').length(255).nullable(),
-    updatedAt: p.bigint('number').fieldName('updated_at'),
+    paused: column.boolean().fieldName('paused'),
+    maxRunning: column.integer().fieldName('max_running').nullable(),
+    changedBy: column.string().fieldName('changed_by').length(255).nullable(),
+    updatedAt: column.bigint().fieldName('updated_at'),
   },
   checks: [check('durable_job_queue_cap_check', 'max_running is null or max_running >= 1')],
 });

@@ -1,4 +1,5 @@
-import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
+import { defineEntity, type EntitySchema } from '@mikro-orm/core';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /** What an executor has done in five minutes. Read-only. */
@@ -20,8 +21,8 @@ export const jobStatisticsSchema: EntitySchema<DurableJobStatistics> = defineEnt
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    since: p.bigint('number').fieldName('since').primary(),
-    executorId: p.string().fieldName('executor_id').length(128).primary(),
-    numbers: p.text().fieldName('numbers'),
+    since: column.bigint().fieldName('since').primary(),
+    executorId: column.string().fieldName('executor_id').length(128).primary(),
+    numbers: column.text().fieldName('numbers'),
   },
 });

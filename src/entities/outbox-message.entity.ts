@@ -2,6 +2,7 @@ import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { outboxStates, type OutboxState } from '../core/messages/outbox-states.ts';
 import { check } from './check-constraint.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
@@ -70,34 +71,34 @@ export const outboxMessageSchema: EntitySchema<DurableOutboxMessage> = defineEnt
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    id: p.string().fieldName('id').length(255).primary(),
-    destination: p.string().fieldName('destination').length(255).nullable(),
+    id: column.string().fieldName('id').length(255).primary(),
+    destination: column.string().fieldName('destination').length(255).nullable(),
 
-    name: p.string().fieldName('name').length(255),
-    version: p.string().fieldName('version').length(64),
-    document: p.text().fieldName('document'),
-    documentSha256: p.string().fieldName('document_sha256').length(64),
+    name: column.string().fieldName('name').length(255),
+    version: column.string().fieldName('version').length(64),
+    document: column.text().fieldName('document'),
+    documentSha256: column.string().fieldName('document_sha256').length(64),
 
     state: p.type(CheckedStringType).$type<OutboxState>().fieldName('state').length(16),
-    lockToken: p.string().fieldName('lock_token').length(36).nullable(),
-    leaseUntil: p.bigint('number').fieldName('lease_until').nullable(),
-    leaseEpoch: p.integer().fieldName('lease_epoch'),
-    sendCount: p.integer().fieldName('send_count'),
-    failureCount: p.integer().fieldName('failure_count'),
-    nextSendAt: p.bigint('number').fieldName('next_send_at'),
-    sendDeadline: p.bigint('number').fieldName('send_deadline').nullable(),
-    stopCode: p.string().fieldName('stop_code').length(32).nullable(),
-    receipt: p.text().fieldName('receipt').nullable(),
+    lockToken: column.string().fieldName('lock_token').length(36).nullable(),
+    leaseUntil: column.bigint().fieldName('lease_until').nullable(),
+    leaseEpoch: column.integer().fieldName('lease_epoch'),
+    sendCount: column.integer().fieldName('send_count'),
+    failureCount: column.integer().fieldName('failure_count'),
+    nextSendAt: column.bigint().fieldName('next_send_at'),
+    sendDeadline: column.bigint().fieldName('send_deadline').nullable(),
+    stopCode: column.string().fieldName('stop_code').length(32).nullable(),
+    receipt: column.text().fieldName('receipt').nullable(),
 
-    correlationId: p.string().fieldName('correlation_id').length(255).nullable(),
-    traceParent: p.string().fieldName('trace_parent').length(128).nullable(),
-    traceState: p.string().fieldName('trace_state').length(512).nullable(),
-    createdAt: p.bigint('number').fieldName('created_at'),
-    finishedAt: p.bigint('number').fieldName('finished_at').nullable(),
+    correlationId: column.string().fieldName('correlation_id').length(255).nullable(),
+    traceParent: column.string().fieldName('trace_parent').length(128).nullable(),
+    traceState: column.string().fieldName('trace_state').length(512).nullable(),
+    createdAt: column.bigint().fieldName('created_at'),
+    finishedAt: column.bigint().fieldName('finished_at').nullable(),
 
-    orderingKey: p.string().fieldName('ordering_key').length(255).nullable(),
-    lastError: p.text().fieldName('last_error').nullable(),
-    changedBy: p.string().fieldName('changed_by').length(255).nullable(),
+    orderingKey: column.string().fieldName('ordering_key').length(255).nullable(),
+    lastError: column.text().fieldName('last_error').nullable(),
+    changedBy: column.string().fieldName('changed_by').length(255).nullable(),
   },
   checks: [
     check('durable_outbox_message_state_check', isOneOf => isOneOf('state', outboxStates)),

@@ -2,6 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
+import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /** What becomes of occurrences that nobody fired in time: one job for them together, none, or one each up to a limit. */
@@ -79,34 +80,34 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
   readonly: true,
   hooks: { beforeDelete: [refuseRemoval] },
   properties: {
-    scopeHash: p.string().fieldName('scope_hash').length(64).primary(),
-    id: p.string().fieldName('id').length(128).primary(),
-    scope: p.text().fieldName('scope'),
+    scopeHash: column.string().fieldName('scope_hash').length(64).primary(),
+    id: column.string().fieldName('id').length(128).primary(),
+    scope: column.text().fieldName('scope'),
 
-    cron: p.string().fieldName('cron').length(255),
-    timeZone: p.string().fieldName('time_zone').length(64),
+    cron: column.string().fieldName('cron').length(255),
+    timeZone: column.string().fieldName('time_zone').length(64),
 
-    name: p.string().fieldName('name').length(255),
-    version: p.string().fieldName('version').length(64),
-    payload: p.text().fieldName('payload'),
-    queue: p.string().fieldName('queue').length(255),
-    priority: p.integer().fieldName('priority'),
-    maxAttempts: p.integer().fieldName('max_attempts'),
-    timeoutMs: p.integer().fieldName('timeout_ms').nullable(),
-    retryPolicy: p.text().fieldName('retry_policy').nullable(),
-    lifetimeMs: p.bigint('number').fieldName('lifetime_ms').nullable(),
-    onInterrupt: p.string().$type<'hold' | 'requeue'>().fieldName('on_interrupt').length(16),
-    metadata: p.text().fieldName('metadata').nullable(),
+    name: column.string().fieldName('name').length(255),
+    version: column.string().fieldName('version').length(64),
+    payload: column.text().fieldName('payload'),
+    queue: column.string().fieldName('queue').length(255),
+    priority: column.integer().fieldName('priority'),
+    maxAttempts: column.integer().fieldName('max_attempts'),
+    timeoutMs: column.integer().fieldName('timeout_ms').nullable(),
+    retryPolicy: column.text().fieldName('retry_policy').nullable(),
+    lifetimeMs: column.bigint().fieldName('lifetime_ms').nullable(),
+    onInterrupt: column.string().$type<'hold' | 'requeue'>().fieldName('on_interrupt').length(16),
+    metadata: column.text().fieldName('metadata').nullable(),
 
     missed: p.type(CheckedStringType).$type<MissedPolicy>().fieldName('missed').length(16),
-    missedLimit: p.integer().fieldName('missed_limit').nullable(),
-    overlap: p.string().$type<OverlapPolicy>().fieldName('overlap').length(16),
+    missedLimit: column.integer().fieldName('missed_limit').nullable(),
+    overlap: column.string().$type<OverlapPolicy>().fieldName('overlap').length(16),
 
-    nextFireAt: p.bigint('number').fieldName('next_fire_at').nullable(),
-    lastFireAt: p.bigint('number').fieldName('last_fire_at').nullable(),
-    paused: p.boolean().fieldName('paused'),
-    createdAt: p.bigint('number').fieldName('created_at'),
-    updatedAt: p.bigint('number').fieldName('updated_at'),
+    nextFireAt: column.bigint().fieldName('next_fire_at').nullable(),
+    lastFireAt: column.bigint().fieldName('last_fire_at').nullable(),
+    paused: column.boolean().fieldName('paused'),
+    createdAt: column.bigint().fieldName('created_at'),
+    updatedAt: column.bigint().fieldName('updated_at'),
   },
   checks: [
     check('durable_recurring_job_interrupt_check', isOneOf => isOneOf('on_interrupt', ['hold', 'requeue'])),

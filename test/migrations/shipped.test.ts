@@ -1,5 +1,13 @@
-import { afterEach, expect, test } from '@jest/globals';
-import { EntityCaseNamingStrategy, MongoNamingStrategy } from '@mikro-orm/core';
+import { afterEach, describe, expect, test } from '@jest/globals';
+import {
+  BigIntType,
+  EntityCaseNamingStrategy,
+  MongoNamingStrategy,
+  SmallIntType,
+  StringType,
+  TextType,
+  Type,
+} from '@mikro-orm/core';
 import * as shipped from '../../migrations/index.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { onMetadata } from '../adapter/tables/schemas.ts';
@@ -7,10 +15,12 @@ import { needsMigration, schemaDiff } from '../entities/schema-diff.ts';
 import { ShoutingNamingStrategy } from '../entities/shouting-naming-strategy.ts';
 import {
   createOrm,
+  dbNameOf,
   drivers,
   dropOrm,
   forEachDriver,
   mikroOrmMajor,
+  openOrm,
   type Driver,
   type TestOrm,
 } from '../support/orm.ts';
@@ -53,6 +63,37 @@ forEachDriver(driver => {
     expect(await schemaDiff(orm)).toBe('');
     expect(await needsMigration(orm)).toBe(false);
   });
+
+  describe.each<[string, Record<string, new () => Type<unknown, unknown>>]>([
+    ['strings to text', { string: TextType }],
+    ['varchar to text', { string: TextType, varchar: TextType }],
+    ['every other type', { text: StringType, integer: BigIntType, boolean: SmallIntType, bigint: SmallIntType }],
+  ])('with a `getMappedType` that maps %s', (_, types) => {
+    const discovery = { getMappedType: (name: string) => types[name] && Type.getType(types[name]) };
+
+    test('the entities describe the shipped tables', async () => {
+      orm = await hostWithList(driver, { discovery });
+      const generated = await createOrm(driver, jobEntities, { discovery });
+
+      await orm.migrator.up();
+
+      expect(await schemaDiff(orm)).toBe('');
+      expect(await catalogOf(generated, driver)).toEqual(await catalogOf(orm, driver));
+      await dropOrm(generated);
+    });
+  });
+
+  if (driver === 'postgresql') {
+    test('columns that a type mapping has made `text` are converted only without the mapping', async () => {
+      const getMappedType = (name: string) => (name === 'string' ? Type.getType(TextType) : undefined);
+      orm = await createOrm(driver, jobEntities, { discovery: { getMappedType } });
+      await orm.em.execute('alter table durable_job alter column id type text, alter column queue type text');
+      await orm.em.execute('alter table durable_job_statistics alter column executor_id type text');
+
+      expect(await schemaDiff(orm)).toBe('');
+      expect(await schemaDiff(await openOrm(driver, jobEntities, { dbName: dbNameOf(orm) }))).toContain('varchar(128)');
+    });
+  }
 
   test('they run once', async () => {
     orm = await hostWithList(driver);

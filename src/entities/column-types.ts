@@ -1,0 +1,39 @@
+import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty, type Platform } from '@mikro-orm/core';
+
+// MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it is.
+
+export class FixedStringType extends StringType {
+  override getColumnType(prop: EntityProperty, platform: Platform): string {
+    if (platform.getConfig().get('discovery').getMappedType !== undefined) {
+      keepExistingTypes(Object.values(this.meta?.properties ?? {}));
+    }
+
+    return super.getColumnType(prop, platform);
+  }
+}
+
+class FixedTextType extends TextType {}
+
+class FixedIntegerType extends IntegerType {}
+
+class FixedBooleanType extends BooleanType {}
+
+/** Properties whose column types are those of the shipped migrations, whatever the application's type mapping is. */
+export const column = {
+  string: () => p.type(FixedStringType).$type<string>(),
+  text: () => p.type(FixedTextType).$type<string>(),
+  integer: () => p.type(FixedIntegerType).$type<number>(),
+  bigint: () => p.bigint('number'),
+  boolean: () => p.type(FixedBooleanType).$type<boolean>(),
+};
+
+/**
+ * Tables that were generated with the application's mapping may have other types, such as `text` for `varchar`. They work,
+ * and converting them would rewrite the tables under an exclusive lock, so the schema diff leaves the types alone. Every
+ * entity has a string column, which does this for all of its columns.
+ */
+function keepExistingTypes(properties: readonly EntityProperty[]): void {
+  for (const property of properties) {
+    property.ignoreSchemaChanges = ['type'];
+  }
+}
