@@ -6,6 +6,7 @@ import { Migration20261130000003_durable_relay } from './migration-0004-durable-
 import { Migration20261130000004_durable_keep } from './migration-0005-durable-keep.ts';
 import { Migration20261130000005_durable_audit } from './migration-0006-durable-audit.ts';
 
+export { lockJobTables } from './lock-job-tables.ts';
 export {
   Migration20261130000000_durable_jobs,
   Migration20261130000001_durable_dependencies_queues_recurring,

@@ -1,12 +1,47 @@
 import { Migration } from '@mikro-orm/migrations';
 import { UnsupportedDriverError } from '../src/core/basics/errors.ts';
+import { lockTablesFor } from './lock-job-tables.ts';
+import { waitForWriteLock } from './wait-for-write-lock.ts';
 
 export type Dialect = 'postgresql' | 'sqlite';
 
 /** A migration with statements of its own for each database. `schema` is set where the host's tables have one. */
 export abstract class JobMigration extends Migration {
+  constructor(...args: ConstructorParameters<typeof Migration>) {
+    super(...args);
+
+    // MikroORM has no asynchronous hook before a migration's statements, but it awaits `up()` and `down()`.
+    for (const direction of ['up', 'down'] as const) {
+      const addStatements = this[direction].bind(this);
+      this[direction] = () => {
+        const added = addStatements();
+
+        return this.ctx !== undefined && this.#dialect() === 'sqlite'
+          ? Promise.resolve(added).then(() => this.#waitForWriteLock())
+          : added;
+      };
+    }
+  }
+
   protected addFor(statements: Record<Dialect, (schema?: string) => string[]>): void {
-    for (const sql of statements[this.#dialect()](this.#schema())) this.addSql(sql);
+    const dialect = this.#dialect();
+    const own = statements[dialect](this.#schema());
+
+    for (const sql of dialect === 'postgresql' ? this.#besideLiveTraffic(own) : own) this.addSql(sql);
+  }
+
+  #besideLiveTraffic(statements: readonly string[]): string[] {
+    const all = [...lockTablesFor(statements, this.#schema()), ...statements.map(skipIfExists)];
+    const isTransactional = this.config.get('migrations').transactional !== false && this.isTransactional();
+
+    // Locks last until the end of the transaction. PostgreSQL runs the statements of one query in one transaction.
+    return isTransactional ? all : [all.join(';\n')];
+  }
+
+  #waitForWriteLock(): Promise<void> {
+    const table = this.driver.getPlatform().quoteIdentifier(this.config.get('migrations').tableName!);
+
+    return waitForWriteLock(sql => this.execute(sql), this.ctx as object, table);
   }
 
   #dialect(): Dialect {
@@ -27,4 +62,9 @@ export abstract class JobMigration extends Migration {
 
     return schema === this.driver.getPlatform().getDefaultSchemaName() ? undefined : schema;
   }
+}
+
+/** To keep the locks short on large tables, an operator may add a column and build its indexes concurrently beforehand. */
+function skipIfExists(statement: string): string {
+  return statement.replaceAll(/\b(add column|create index) "/g, '$1 if not exists "');
 }

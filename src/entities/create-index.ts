@@ -25,7 +25,10 @@ export function createUniqueIndex(name: string, definition: string): Index {
   return statements('unique index', name, definition);
 }
 
-/** The default schema is left out, as in MikroORM's own statements. */
+/**
+ * The default schema is left out, as in MikroORM's own statements. On PostgreSQL the index may exist already: an operator builds
+ * it with `create index concurrently` before the migration.
+ */
 function statements(kind: string, name: string, definition: string): Index {
   const statement = (write: (table: SchemaTable) => string): Expression => {
     return (first, second) =>
@@ -34,7 +37,7 @@ function statements(kind: string, name: string, definition: string): Index {
 
   return {
     name,
-    expression: statement(table => `"${name}" on ${qualified(table.schema, 'public')}"${table.name}"`),
+    expression: statement(table => `if not exists "${name}" on ${qualified(table.schema, 'public')}"${table.name}"`),
     onSqlite: statement(table => `${qualified(table.schema, 'main')}"${name}" on "${table.name}"`),
   };
 }
