@@ -5,6 +5,7 @@
 const rest = [
   'test/processes/', // kills processes, and waits for leases to end
   'test/outages/',
+  'test/matrix/sample.test.ts',
   'test/poolers/',
   'test/brokers/',
   'test/examples/',

@@ -14,14 +14,14 @@ const full = {
   message: expect.stringMatching(/SQLITE_FULL|is full/),
 };
 
-if (drivers.includes('sqlite')) {
+(drivers.includes('sqlite') ? describe : describe.skip)('on SQLite', () => {
   const kinds = [
     { title: 'journal wal', open: () => World.open('sqlite', { file: true }) },
     { title: 'journal delete', open: withJournal },
     ...(mikroOrmMajor === 7 ? [{ title: 'by node:sqlite', open: byNodeSqlite }] : []),
   ];
 
-  describe.each(kinds)('SQLite, $title', ({ open }) => {
+  describe.each(kinds)('$title', ({ open }) => {
     let world: World;
     beforeEach(async () => void (world = await open()));
     afterEach(() => world.close());
@@ -145,9 +145,7 @@ if (drivers.includes('sqlite')) {
       return (await world.orm.em.fork().execute(sql)) as Row[];
     }
   });
-} else {
-  test('a full disk is PostgreSQL’s own matter', () => expect(drivers).toEqual(['postgresql']));
-}
+});
 
 async function withJournal(): Promise<World> {
   const world = await World.open('sqlite', { file: true });

@@ -1,9 +1,9 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import type { Pool, PoolClient } from 'pg';
 import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { aMessage, createWorld, handled, handleOrder, nothingStored, stored } from './world.ts';
 
-if (drivers.includes('postgresql')) {
+(drivers.includes('postgresql') ? describe : describe.skip)('on PostgreSQL', () => {
   test('a connection that is cut before the commit leaves nothing but a counted failure, and the next try handles the message', async () => {
     const world = await createWorld('postgresql');
     await giveBackCutConnections(world.orm);
@@ -22,9 +22,7 @@ if (drivers.includes('postgresql')) {
     expect(await stored(world)).toEqual(handled);
     await dropOrm(world.orm);
   });
-} else {
-  test('SQLite has no connection that could be cut', () => expect(drivers).toEqual(['sqlite']));
-}
+});
 
 /** MikroORM 7 never gives one back to its pool, and waits for it when it is closed. */
 async function giveBackCutConnections(orm: TestOrm): Promise<void> {

@@ -6,16 +6,20 @@ import { postgresUrl } from '../../support/orm.ts';
 export class PostgresProxy {
   /** Connections that were asked for, had or not. */
   asked = 0;
+  /** Asked for each reply that ends a transaction, an implicit one too. If true, the connection is cut instead. */
+  losesCommitReply = () => false;
+  readonly #target: URL;
   readonly #server: net.Server;
   readonly #pairs = new Set<readonly [near: net.Socket, far: net.Socket | null]>();
   #state: 'there' | 'gone' | 'silent' = 'there';
 
-  private constructor() {
-    this.#server = net.createServer(near => this.#accept(near));
+  private constructor(target: URL) {
+    this.#target = target;
+    this.#server = net.createServer({ noDelay: true }, near => this.#accept(near));
   }
 
-  static async start(): Promise<PostgresProxy> {
-    const proxy = new PostgresProxy();
+  static async start(url = postgresUrl()): Promise<PostgresProxy> {
+    const proxy = new PostgresProxy(new URL(url));
     proxy.#server.listen(0, '127.0.0.1');
     await once(proxy.#server, 'listening');
 
@@ -24,6 +28,15 @@ export class PostgresProxy {
 
   get port(): number {
     return (this.#server.address() as net.AddressInfo).port;
+  }
+
+  get state(): 'there' | 'gone' | 'silent' {
+    return this.#state;
+  }
+
+  /** The `client_port` that the server sees for the connection from this port. */
+  serverSidePortOf(clientPort: number): number | undefined {
+    return [...this.#pairs].find(([near]) => near.remotePort === clientPort)?.[1]?.localPort;
   }
 
   /** Cuts every connection, and those that are asked for from now on. */
@@ -68,13 +81,17 @@ export class PostgresProxy {
       return;
     }
 
-    const { hostname, port } = new URL(postgresUrl());
-    const far = net.connect(Number(port), hostname);
+    const { hostname, port } = this.#target;
+    const far = net.connect({ port: Number(port), host: hostname, noDelay: true });
     const pair = [near, far] as const;
     this.#pairs.add(pair);
     far.on('error', () => {});
     near.on('data', data => this.#state === 'there' && far.write(data));
-    far.on('data', data => this.#state === 'there' && near.write(data));
+    far.on('data', (data: Buffer) => {
+      if (this.#state !== 'there') return;
+      if (isCommitReply(data) && this.losesCommitReply()) far.destroy();
+      else near.write(data);
+    });
     for (const socket of pair) {
       socket.on('close', () => {
         near.destroy();
@@ -91,4 +108,9 @@ export class PostgresProxy {
     }
     this.#pairs.clear();
   }
+}
+
+/** Ends with ReadyForQuery outside a transaction, and isn't the reply to the login. */
+function isCommitReply(data: Buffer): boolean {
+  return data.subarray(-6).toString('latin1') === 'Z\0\0\0\x05I' && data.toString('latin1', 0, 1) !== 'R';
 }

@@ -1,0 +1,30 @@
+import pg from 'pg';
+import type { Database, StatementListener } from '../contracts.ts';
+
+export const database: Database = {
+  name: 'postgresql',
+  hasSingleWriter: false,
+  exemptions: {},
+  create: async options => (await import('../harness/postgresql-instance.ts')).PostgresqlInstance.create(options),
+  open: async (clientUrl, options) => (await import('@mikro-orm/postgresql')).MikroORM.init({ ...options, clientUrl }),
+  watch,
+};
+
+function watch(listener: StatementListener): void {
+  const query = Reflect.get(pg.Client.prototype, 'query') as (...args: unknown[]) => unknown;
+  const connect = Reflect.get(pg.Connection.prototype, 'connect') as (...args: unknown[]) => unknown;
+
+  Reflect.set(
+    pg.Client.prototype,
+    'query',
+    function (this: pg.Client, first: string | pg.QueryConfig, ...rest: unknown[]) {
+      const result = query.call(this, first, ...rest);
+      listener.sent(typeof first === 'string' ? first : first.text);
+      return result;
+    },
+  );
+  Reflect.set(pg.Connection.prototype, 'connect', function (this: pg.Connection, ...args: unknown[]) {
+    this.on('errorMessage', () => listener.failed()).on('end', () => listener.failed());
+    return connect.apply(this, args);
+  });
+}

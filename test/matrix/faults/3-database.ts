@@ -1,0 +1,152 @@
+import type { Fault, Outage } from '../contracts.ts';
+import { lease, type Cell } from '../harness/cell.ts';
+import { check, expectAlarm, expectLogged, expectStop, expectUnhealthy } from '../harness/invariants.ts';
+import { addWorkload } from '../harness/workload.ts';
+import type { Worker } from '../harness/worker.ts';
+
+/** The longest outage that the defaults are promised to survive, in seconds. */
+const shortOutage = 36;
+const causes: Record<Outage, RegExp> = {
+  down: /Connection terminated|ECONNRESET|EPIPE|database is locked/,
+  silent: /lease_lost/,
+  'read-only': /read-only/,
+};
+
+export const faults: Fault[] = [
+  ...(['down', 'silent'] as const).map(outage => ({
+    name: `database ${outage} for less than a lease`,
+    run: (cell: Cell) => short(cell, outage),
+  })),
+  ...(['down', 'silent', 'read-only'] as const).map(outage => ({
+    name: `database ${outage} for many leases`,
+    mayInterrupt: true,
+    run: (cell: Cell) => long(cell, outage),
+  })),
+  {
+    name: 'database down during a stop',
+    mayInterrupt: true,
+    run: async cell => {
+      const worker = await startWorkload(cell, 1);
+      const restore = await cell.instance.begin('down');
+
+      await expectStop(cell, worker);
+      await restore();
+      await cell.spawn();
+    },
+  },
+  {
+    name: 'database crash',
+    needsOwnServer: true,
+    run: async cell => {
+      await addWorkload(cell);
+      const worker = await cell.spawnUntilWrite();
+
+      await crash(cell, worker, () => {});
+      await expectLogged(cell, causes.down);
+    },
+  },
+  {
+    name: 'failover that loses the last commits',
+    needsOwnServer: true,
+    mayInterrupt: true,
+    run: async cell => {
+      await addWorkload(cell);
+      const worker = await cell.spawnUntilWrite();
+      const promote = await cell.instance.replicate!();
+      const replicated = cell.starts.length;
+      worker.resume(cell.now);
+      await cell.pass(10);
+
+      cell.starts.slice(replicated).forEach(start => cell.forgottenStarts.add(start));
+      await worker.block();
+      await crash(cell, worker, promote);
+    },
+  },
+  {
+    name: 'lost COMMIT replies',
+    run: async cell => {
+      await startWorkload(cell, 0);
+      await cell.addBacklog();
+      const restore = cell.instance.loseCommitReplies!();
+
+      await expectLogged(cell, causes.down, lease);
+      await cell.pass(lease / 2);
+      await restore();
+    },
+  },
+  {
+    name: 'missing migration',
+    run: async cell => {
+      await addWorkload(cell);
+      const { migrator } = cell.operator.orm;
+      await migrator.down({ to: 'Migration20261130000002_durable_idempotency' });
+      const worker = await cell.spawn();
+
+      await expectLogged(cell, /SchemaMissingError/, 5);
+      check('Visibility', worker.isStarted ? ['start() resolved'] : []);
+      await expectAlarm(cell, 0);
+      await migrator.up();
+      worker.send({ type: 'start' });
+    },
+  },
+  {
+    name: 'missing grant',
+    needsOwnServer: true,
+    run: async cell => {
+      await startWorkload(cell, 1);
+      const restore = await cell.instance.revoke!(cell.role.write);
+      const backlog = await cell.addBacklog();
+
+      await expectLogged(cell, /permission denied/);
+      // An item whose callback fails is not stuck: it is retried, and ends as a dead letter.
+      if (!cell.starts.some(({ id }) => backlog.includes(id))) await expectAlarm(cell);
+      await restore();
+    },
+  },
+];
+
+/** Begins just before a renewal, when the least of the lease is left. */
+async function short(cell: Cell, outage: Outage): Promise<void> {
+  const worker = await startWorkload(cell, 12);
+  await cell.addBacklog();
+  await cell.pass(2);
+  const restore = await cell.instance.begin(outage);
+  const end = cell.now + shortOutage * 1000;
+
+  if (outage === 'down') await expectLogged(cell, causes.down, shortOutage / 2);
+  if (!cell.database.hasSingleWriter) await expectUnhealthy(cell, worker);
+  await cell.pass((end - cell.now) / 1000);
+  await restore();
+}
+
+async function long(cell: Cell, outage: Outage): Promise<void> {
+  await startWorkload(cell, 1);
+  await cell.addBacklog();
+  const restore = await cell.instance.begin(outage);
+
+  await cell.pass(3 * lease);
+  await expectLogged(cell, causes[outage], 0);
+  await expectAlarm(cell, 0);
+  await restore();
+}
+
+async function startWorkload(cell: Cell, seconds: number): Promise<Worker> {
+  await addWorkload(cell);
+  const worker = await cell.spawn();
+  await cell.pass(seconds);
+
+  return worker;
+}
+
+/** Crashes the server while the worker is blocked, and keeps it down for ten seconds. */
+async function crash(cell: Cell, worker: Worker, beforeRestart: () => unknown): Promise<void> {
+  await cell.disconnect();
+  const restart = await cell.instance.crash!();
+  worker.resume(cell.now);
+
+  await cell.pass(10);
+  await expectUnhealthy(cell, worker);
+  await beforeRestart();
+  await restart();
+  await cell.connect();
+}

@@ -1,0 +1,27 @@
+import type { BrokerOutage, Fault } from '../contracts.ts';
+import { lease } from '../harness/cell.ts';
+import { expectAlarm, expectLogged, expectProgress } from '../harness/invariants.ts';
+import { addWorkload } from '../harness/workload.ts';
+
+const outages: Record<BrokerOutage, string> = {
+  down: 'broker down',
+  silent: 'broker accepts the connection and stays silent',
+  'flow control': 'broker applies flow control',
+  'queue deleted': 'broker queue deleted',
+  slow: 'a batch takes longer than its timeout',
+};
+
+export const faults = (Object.keys(outages) as BrokerOutage[]).map((outage): Fault => ({
+  name: outages[outage],
+  exemption: role => (role.breakBroker === undefined ? `the ${role.name} talks to no broker` : null),
+  run: async cell => {
+    await addWorkload(cell);
+    await cell.spawn();
+    const { cause, restore } = await cell.role.breakBroker!(cell, outage);
+    const backlog = await cell.addBacklog();
+
+    await expectLogged(cell, cause, 2 * lease);
+    await (outage === 'slow' ? expectProgress(cell, backlog) : expectAlarm(cell, 10 * lease));
+    await restore();
+  },
+}));

@@ -1,0 +1,114 @@
+import type { Fault } from '../contracts.ts';
+import { lease, type Cell } from '../harness/cell.ts';
+import { check, expectAlarm, expectLogged, expectProgress, expectStop, stopLimit } from '../harness/invariants.ts';
+import { hasCommit } from '../harness/libraries.ts';
+import { addWorkload } from '../harness/workload.ts';
+
+/** Version 0.2.0. */
+const previousRelease = 'f61a027';
+const hour = 3_600_000;
+
+export const faults: Fault[] = [
+  {
+    name: 'SIGKILL',
+    mayInterrupt: true,
+    run: async cell => {
+      await addWorkload(cell);
+      await (await cell.spawnUntilWrite()).kill();
+
+      await cell.pass(lease + 1);
+      await expectAlarm(cell, 0);
+      await cell.spawn();
+      await expectLogged(cell, /executors_lapsed/);
+    },
+  },
+  {
+    name: 'SIGSTOP',
+    mayInterrupt: true,
+    run: async cell => {
+      await addWorkload(cell);
+      // Frozen in a transaction, it would hold SQLite's write lock, which is the outage of another row.
+      const frozen = cell.database.hasSingleWriter ? await cell.spawn() : await cell.spawnUntilWrite();
+      if (!frozen.isBlocked) await frozen.block();
+      frozen.freeze();
+      await cell.spawn();
+
+      await expectProgress(cell, await cell.add(3));
+      await expectLogged(cell, /executors_lapsed/, 2 * lease);
+      frozen.resume(cell.now);
+      await expectLogged(cell, /lease_lost/, lease);
+    },
+  },
+  {
+    name: 'two SIGTERMs',
+    run: async cell => {
+      await cell.addBacklog();
+      const worker = await cell.spawnUntilWrite();
+
+      const first = worker.terminate();
+      worker.resume(cell.now);
+      await first;
+      await cell.pass(0.1);
+      await worker.terminate();
+      await cell.until(
+        "Bounds: the process doesn't exit within the limit of stop()",
+        stopLimit,
+        () => worker.exit !== null,
+        1,
+      );
+      check('Bounds', worker.exit!.code === 143 ? [] : [`the process ended with ${JSON.stringify(worker.exit)}`]);
+      await cell.spawn();
+    },
+  },
+  {
+    name: 'only short-lived processes',
+    mayInterrupt: true,
+    run: async cell => {
+      await cell.addBacklog();
+      await (await cell.spawnUntilWrite()).kill();
+      await cell.add(3);
+
+      for (let run = 0; (await cell.itemsIn('pending')).length > 0; run++) {
+        check('Progress', run < 5 ? [] : [`items are still pending after ${run} processes`]);
+        await cell.pass(5 * lease);
+        const worker = await cell.spawn();
+        await cell.pass(lease / 3);
+        await expectStop(cell, worker);
+      }
+      await cell.spawn();
+    },
+  },
+  {
+    name: 'previous release beside this one',
+    mayInterrupt: true,
+    exemption: () => (hasCommit(previousRelease) ? null : `this clone lacks the commit ${previousRelease}`),
+    run: async cell => {
+      await addWorkload(cell);
+      const old = await cell.spawn({ commit: previousRelease });
+      await cell.spawn();
+      await expectProgress(cell, await cell.addBacklog());
+
+      await cell.addBacklog();
+      await cell.pass(6);
+      await old.kill();
+      await expectLogged(cell, /executors_lapsed/, 2 * lease);
+    },
+  },
+  clockJump('clock jumps 31 days ahead', 31 * 24 * hour),
+  clockJump('clock jumps an hour back', -hour),
+];
+
+/** The wall clock of the only process is wrong for two leases. */
+function clockJump(name: string, offset: number): Fault {
+  const run = async (cell: Cell) => {
+    await addWorkload(cell);
+    const worker = await cell.spawn();
+    await cell.pass(1);
+
+    worker.send({ type: 'set clock', offset });
+    await cell.pass(2 * lease);
+    worker.send({ type: 'set clock', offset: 0 });
+  };
+
+  return { name, mayInterrupt: true, run };
+}

@@ -1,0 +1,139 @@
+import type { Fault } from '../contracts.ts';
+import { lease, type Cell } from './cell.ts';
+import type { View } from './operator.ts';
+import type { Worker } from './worker.ts';
+
+/** `drainTimeout`, `abortGrace` and the last try, in seconds. */
+export const stopLimit = 30 + 5 + 2;
+/** A lapsed lease, the maintenance turn that notices it, and a slow callback. */
+const recoveryLimit = 6 * lease;
+/** MikroORM's default pool, and the listener. */
+const maxConnections = 11;
+const maxFailuresPerSecond = 20;
+const maxLineLength = 64_000;
+
+/** Progress: these items leave the state `pending`, with the processes that are there. */
+export async function expectProgress(cell: Cell, ids: readonly string[], extraSeconds = 0): Promise<void> {
+  const wanted = new Set(ids);
+  let pending: string[] = [];
+
+  await cell.until(
+    () => `Progress: ${pending.length} of ${ids.length} items are still pending: ${pending.slice(0, 5).join(', ')}`,
+    cell.role.latency + recoveryLimit + extraSeconds,
+    async () => (pending = (await cell.itemsIn('pending')).filter(id => wanted.has(id))).length === 0,
+    10,
+  );
+}
+
+/** Visibility: a warning or an error names the cause. */
+export async function expectLogged(cell: Cell, cause: RegExp, limit = cell.role.latency): Promise<void> {
+  const isLogged = () => cell.log.some(({ text }) => cause.test(text));
+
+  await cell.until(`Visibility: nothing in the log matches ${cause}`, limit, isLogged, 1);
+}
+
+/** Visibility: while work is stuck, no view reports that all is well. */
+export async function expectAlarm(cell: Cell, limit = 2 * lease, except: readonly View[] = []): Promise<void> {
+  let content: View[] = [];
+
+  await cell.until(
+    () => `Visibility: all is well according to ${content.join(', ')}`,
+    limit,
+    async () => (content = (await cell.operator.contentViews()).filter(view => !except.includes(view))).length === 0,
+    Math.max(limit / 8, 1),
+  );
+}
+
+/** Visibility, where the operator can't know yet: `health()` in the worker itself is not `ok`. */
+export async function expectUnhealthy(cell: Cell, worker: Worker): Promise<void> {
+  worker.health = null;
+  worker.send({ type: 'health' });
+  await worker.advance(cell.now);
+  await cell.until("Bounds: health() doesn't answer within its timeout", 6, () => worker.health !== null, 1);
+
+  check('Visibility', worker.health === 'ok' ? ['health() in the worker is ok'] : []);
+}
+
+/** Bounds: `stop()` resolves within its limit. The process then ends. */
+export async function expectStop(cell: Cell, worker: Worker): Promise<void> {
+  worker.send({ type: 'stop' });
+  await worker.advance(cell.now);
+  await cell.until("Bounds: stop() doesn't resolve within its limit", stopLimit + 1, () => worker.isStopped, 1);
+  await worker.kill();
+}
+
+/** What every cell checks after its fault has ended. */
+export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
+  await cell.add(2);
+  await expectProgress(cell, [...(await cell.role.states(cell)).keys()]);
+
+  if ((await cell.itemsIn('failed', 'interrupted')).length > 0) {
+    // Dead letters wait for a person; they don't make the process unhealthy.
+    await expectAlarm(cell, 0, ['health()']);
+  }
+  await expectAllClear(cell);
+  for (const worker of cell.running) await expectStop(cell, worker);
+
+  check('Safety', [...(await lostItems(cell, fault)), ...(await cell.role.audit(cell))]);
+  check(
+    'Visibility',
+    cell.workers.flatMap(worker => floods(worker, cell.now)),
+  );
+  check(
+    'Bounds',
+    cell.workers.flatMap(worker => excesses(worker, cell.now)),
+  );
+}
+
+/** An alarm that never ends would hide the next one. */
+async function expectAllClear(cell: Cell): Promise<void> {
+  let checks = {};
+  const isOk = async () => {
+    const health = await cell.jobs.health({ timeout: '2m' });
+    checks = health.checks;
+    return health.status === 'ok';
+  };
+
+  await cell.until(() => `Visibility: health() stays bad: ${JSON.stringify(checks)}`, recoveryLimit, isOk, 30);
+}
+
+async function lostItems(cell: Cell, { mayInterrupt = false }: Fault): Promise<string[]> {
+  const states = await cell.role.states(cell);
+
+  return [...cell.items.keys()].flatMap(id => {
+    const state = states.get(id);
+    const isRight = state === 'done' || id.startsWith('bad-') || (state === 'interrupted' && mayInterrupt);
+    return state === undefined ? [`${id} is lost`] : isRight ? [] : [`${id} is ${state}`];
+  });
+}
+
+/** A few lines for each event and item, and two more for each minute. */
+function floods({ log, bornAt }: Worker, now: number): string[] {
+  const counts = new Map<string, number>();
+  log.map(({ event, id }) => `${event} ${id ?? ''}`).forEach(key => counts.set(key, (counts.get(key) ?? 0) + 1));
+  const limit = 10 + (now - bornAt) / 30_000;
+
+  return [
+    ...[...counts].filter(([, count]) => count > limit).map(([key, count]) => `${key} was logged ${count} times`),
+    ...log
+      .filter(({ length }) => length > maxLineLength)
+      .map(({ event, length }) => `${event} has ${length} characters`),
+  ];
+}
+
+function excesses({ usage: { peakConnections, failedStatements }, bornAt }: Worker, now: number): string[] {
+  const seconds = (now - bornAt) / 1000;
+
+  return [
+    ...(peakConnections > maxConnections ? [`${peakConnections} connections were open at once`] : []),
+    ...(failedStatements > maxFailuresPerSecond * seconds
+      ? [`${failedStatements} statements failed in ${seconds} s`]
+      : []),
+  ];
+}
+
+export function check(invariant: 'Safety' | 'Progress' | 'Visibility' | 'Bounds', violations: readonly string[]): void {
+  if (violations.length > 0) {
+    throw new Error(`${invariant}: ${violations.slice(0, 10).join('; ')}`);
+  }
+}

@@ -1,0 +1,92 @@
+import fs from 'node:fs';
+import type { Database, Fault, Role } from '../contracts.ts';
+import { Cell, type Column } from './cell.ts';
+import { expectRecovery } from './invariants.ts';
+
+export interface TableCell extends Column {
+  readonly fault: Fault;
+  readonly title: string;
+  /** Why it doesn't apply; null if it does. */
+  readonly exemption: string | null;
+}
+
+/** Every fault, role and database that has a file in its folder. `DRIVERS` narrows the databases. */
+export async function loadTable(): Promise<TableCell[]> {
+  const faults = (await load<{ faults: Fault[] }>('faults')).flatMap(module => module.faults);
+  const roles = await load<{ role: Role }>('roles');
+  const databases = (await load<{ database: Database }>('databases')).filter(({ database }) => {
+    return process.env.DRIVERS?.split(',').includes(database.name) ?? true;
+  });
+
+  return faults.flatMap(fault =>
+    roles.flatMap(({ role, url: roleUrl }) =>
+      databases.map(({ database, url: databaseUrl }) => ({
+        ...{ fault, role, roleUrl, database, databaseUrl },
+        title: `${role.name} on ${database.name}: ${fault.name}`,
+        exemption: exemptionOf(fault, role, database),
+      })),
+    ),
+  );
+}
+
+/** One cell of each row, from the column that has had the fewest so far. */
+export function sampleOf(table: readonly TableCell[]): TableCell[] {
+  const sample: TableCell[] = [];
+  const uses = (cell: TableCell) =>
+    sample.filter(({ role, database }) => role === cell.role && database === cell.database).length;
+
+  for (const fault of new Set(table.map(cell => cell.fault))) {
+    const row = table.filter(cell => cell.fault === fault && cell.exemption === null);
+    sample.push(...row.sort((a, b) => uses(a) - uses(b)).slice(0, 1));
+  }
+
+  return sample;
+}
+
+/** @throws the violated invariant, with a summary of the log */
+export async function runCell({ fault, ...column }: TableCell): Promise<void> {
+  const cell = new Cell(column, await column.database.create({ needsOwnServer: fault.needsOwnServer ?? false }));
+
+  try {
+    await cell.connect();
+    await cell.operator.orm.migrator.up();
+    await cell.sql('create table effect (item varchar(64) not null, attempt integer not null)');
+    await fault.run(cell);
+    await expectRecovery(cell, fault);
+  } catch (error) {
+    throw new Error(`${(error as Error).message}\n\n${summaryOf(cell)}`, { cause: error });
+  } finally {
+    await cell.close();
+  }
+}
+
+/** The first log line of each event. */
+function summaryOf({ log, workers }: Cell): string {
+  const lines = [...new Set(log.map(({ event }) => event))].map(event => {
+    const same = log.filter(line => line.event === event);
+    return `${same.length} × ${same[0]!.text.replaceAll(/\s+/g, ' ').slice(0, 400)}`;
+  });
+
+  return [`The log of ${workers.length} worker(s):`, ...lines].join('\n');
+}
+
+function exemptionOf(fault: Fault, role: Role, database: Database): string | null {
+  const lacksFlaw = fault.flaw !== undefined && !(fault.flaw in role.flaws);
+
+  return (
+    role.exemptions?.[fault.name] ??
+    database.exemptions[fault.name] ??
+    fault.exemption?.(role) ??
+    (lacksFlaw ? `no item of the ${role.name} can have the flaw '${fault.flaw}'` : null)
+  );
+}
+
+async function load<Module>(folder: string): Promise<Array<Module & { readonly url: string }>> {
+  const base = new URL(`../${folder}/`, import.meta.url);
+  const modules = [];
+  for (const file of fs.readdirSync(base).sort()) {
+    modules.push({ ...((await import(new URL(file, base).href)) as Module), url: new URL(file, base).href });
+  }
+
+  return modules;
+}

@@ -1,0 +1,146 @@
+import fs from 'node:fs';
+import readline from 'node:readline';
+import type { HealthStatus } from '../../../src/index.ts';
+import { spawnNode, type Child, type ChildExit } from '../../support/child.ts';
+import type { DatabaseInstance } from '../contracts.ts';
+import type { Command, LogLine, Report, Start, Usage, WorkerSetup } from '../worker/protocol.ts';
+
+/** Real time. Only a worker that spins or deadlocks gets here. */
+const patienceMs = 150_000;
+const heapLimitMb = 256;
+
+/** The test's side of a worker process. */
+export class Worker {
+  readonly log: LogLine[] = [];
+  readonly starts: Start[] = [];
+  readonly bornAt: number;
+  usage: Usage = { peakConnections: 0, failedStatements: 0 };
+  isStarted = false;
+  isStopped = false;
+  isBlocked = false;
+  /** Whether the test has accounted for its exit. */
+  isExitExpected = false;
+  exit: ChildExit | null = null;
+  /** The answer to the last `health` command. */
+  health: HealthStatus | null = null;
+  readonly #child: Child;
+  readonly #resumeFile: string;
+  readonly #database: DatabaseInstance;
+  #isReady = false;
+  #signals = 0;
+  #isAdvancing = false;
+  #advanced: Extract<Report, { type: 'advanced' }> | null = null;
+  #stalled: readonly number[] = [];
+  #onChange = () => {};
+
+  constructor(setup: WorkerSetup, database: DatabaseInstance) {
+    this.bornAt = setup.now;
+    this.#resumeFile = setup.resumeFile;
+    this.#database = database;
+    this.#child = spawnNode('test/matrix/worker/main.ts', [JSON.stringify(setup)], {
+      NODE_OPTIONS: `--max-old-space-size=${heapLimitMb}`,
+    });
+
+    const { stdin, stdout } = this.#child.process;
+    // A worker may kill itself while a command is on its way; `exit` tells of that.
+    stdin!.on('error', () => {});
+    readline.createInterface({ input: stdout! }).on('line', line => this.#receive(JSON.parse(line) as Report));
+    void this.#child.exited.then(exit => {
+      this.exit = exit;
+      this.#onChange();
+    });
+  }
+
+  get isResponsive(): boolean {
+    return this.exit === null && !this.isBlocked;
+  }
+
+  get stderr(): string {
+    return this.#child.stderr();
+  }
+
+  async ready(): Promise<void> {
+    await this.#until(() => this.#isReady);
+  }
+
+  send(command: Command): void {
+    this.#child.process.stdin!.write(`${JSON.stringify(command)}\n`);
+  }
+
+  /** Lets the worker do everything that is due by this time, unless it blocks or exits first. */
+  async advance(to: number): Promise<void> {
+    const began = performance.now();
+
+    while (this.isResponsive) {
+      if (!this.#isAdvancing) this.send({ type: 'advance', to, stalled: this.#stalled });
+      const wasSentEarlier = this.#isAdvancing;
+      this.#isAdvancing = true;
+      await this.#until(() => this.#advanced !== null || this.isBlocked);
+      if (this.#advanced === null) return;
+
+      const { isIdle, waiting } = this.#advanced;
+      this.#advanced = null;
+      this.#isAdvancing = false;
+      this.#stalled = waiting.length === 0 ? [] : ((await this.#database.stalled?.(waiting)) ?? []);
+      if (isIdle && !wasSentEarlier && this.#stalled.length === waiting.length) return;
+      if (performance.now() - began > patienceMs) throw new Error('A worker waits for a reply that never comes.');
+    }
+  }
+
+  async block(): Promise<void> {
+    this.send({ type: 'block' });
+    await this.#until(() => this.isBlocked);
+  }
+
+  /** Stops a blocked worker with SIGSTOP. */
+  freeze(): void {
+    this.#child.process.kill('SIGSTOP');
+  }
+
+  resume(now: number): void {
+    fs.writeFileSync(`${this.#resumeFile}.new`, String(now));
+    fs.renameSync(`${this.#resumeFile}.new`, this.#resumeFile);
+    this.#child.process.kill('SIGCONT');
+    this.isBlocked = false;
+  }
+
+  /** Sends SIGTERM, and resolves when the worker has received it. */
+  async terminate(): Promise<void> {
+    const before = this.#signals;
+    this.isExitExpected = true;
+    this.#child.process.kill('SIGTERM');
+    await this.#until(() => this.#signals > before);
+  }
+
+  async kill(): Promise<void> {
+    this.isExitExpected = true;
+    this.exit = await this.#child.kill();
+  }
+
+  #receive(report: Report): void {
+    if (report.type === 'advanced') this.usage = this.#advanced = report;
+    if (report.type === 'log') this.log.push(report);
+    if (report.type === 'callback') this.starts.push(report);
+    if (report.type === 'health') this.health = report.status;
+    if (report.type === 'signal') this.#signals++;
+    this.#isReady ||= report.type === 'ready';
+    this.isStarted ||= report.type === 'started';
+    this.isStopped ||= report.type === 'stopped';
+    this.isBlocked ||= report.type === 'blocked';
+    this.#onChange();
+  }
+
+  /** Also resolves when the process has exited. */
+  #until(condition: () => boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => reject(new Error('A worker never becomes idle.')), patienceMs);
+      this.#onChange = () => {
+        if (condition() || this.exit !== null) {
+          clearTimeout(timer);
+          resolve();
+        }
+      };
+      this.#onChange();
+    });
+  }
+}

@@ -1,0 +1,58 @@
+// Runs cells of the fault matrix. See README.md.
+//   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [pattern…]
+import { parseArgs } from 'node:util';
+import { startPostgres } from '../support/postgres.ts';
+import { loadTable, runCell, sampleOf, type TableCell } from './harness/table.ts';
+
+const { values: flags, positionals: patterns } = parseArgs({
+  allowPositionals: true,
+  options: { sample: { type: 'boolean' }, list: { type: 'boolean' }, parallel: { type: 'string', default: '4' } },
+});
+const table = await loadTable();
+const selected = (flags.sample ? sampleOf(table) : table).filter(({ title }) => {
+  return patterns.length === 0 || patterns.some(pattern => new RegExp(pattern).test(title));
+});
+const exempt = selected.filter(({ exemption }) => exemption !== null);
+const cells = selected.filter(({ exemption }) => exemption === null);
+
+exempt.forEach(({ title, exemption }) => console.log(`n/a   ${title} (${exemption})`));
+if (flags.list) {
+  cells.forEach(({ title }) => console.log(`      ${title}`));
+} else {
+  const failed = await runAll(cells);
+  console.log(`\n${cells.length - failed} passed, ${failed} failed, ${exempt.length} don't apply`);
+  process.exitCode = failed === 0 && selected.length > 0 ? 0 : 1;
+}
+
+/** @returns how many failed */
+async function runAll(all: readonly TableCell[]): Promise<number> {
+  const postgres = all.some(({ database }) => database.name === 'postgresql') ? await startPostgres() : null;
+  process.env.TEST_PG_URL = postgres?.url ?? '';
+  // Each server of a cell registers a listener for the exit.
+  process.setMaxListeners(0);
+
+  const queue = all.values();
+  let failed = 0;
+  const runQueued = async () => {
+    for (const cell of queue) {
+      if (!(await passes(cell))) failed++;
+    }
+  };
+  await Promise.all(Array.from({ length: Number(flags.parallel) }, runQueued));
+  await postgres?.stop();
+
+  return failed;
+}
+
+async function passes(cell: TableCell): Promise<boolean> {
+  const began = performance.now();
+
+  try {
+    await runCell(cell);
+    console.log(`ok    ${cell.title} (${Math.round((performance.now() - began) / 1000)} s)`);
+    return true;
+  } catch (error) {
+    console.log(`FAIL  ${cell.title}\n${(error as Error).message.replaceAll(/^/gm, '        ')}`);
+    return false;
+  }
+}

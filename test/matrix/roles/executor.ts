@@ -1,0 +1,162 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { RunningJob } from '../../../src/index.ts';
+import type { TestOrm } from '../../support/orm.ts';
+import type { App, Flaw, ItemState, Role } from '../contracts.ts';
+import type { Cell } from '../harness/cell.ts';
+
+interface Payload {
+  readonly flaw: Flaw | null;
+  readonly seconds: number;
+  readonly padding?: string;
+}
+
+const edits = [
+  `payload = '{not json'`,
+  `retry_policy = '{not json'`,
+  'max_attempts = 1, attempt_limit = 1, attempt_count = 1',
+  'cancel_requested_at = 1',
+];
+
+/** An item is a job that works for a few seconds and then commits an effect. Every second one may be repeated after a crash. */
+export const role: Role = {
+  name: 'executor',
+  capacity: 10,
+  latency: 30,
+  write: { verb: 'insert', table: 'effect' },
+  flaws: {
+    throws: /the handler is broken/,
+    hangs: /timeout/,
+    'hangs without a timeout': /slots/,
+    kills: /lease_lapsed/,
+    'kills, not repeatable': /lease_lapsed/,
+    oversized: /too large/,
+    rejected: /refused by a trigger/,
+    edited: /payload_invalid/,
+    slow: null,
+  },
+  exemptions: { 'statement_timeout below one batch': 'its batches are no larger than its concurrency' },
+
+  create: app => {
+    const definitions = Object.values(definitionsOf(app.library));
+    const handlers = definitions.map(each => app.jobs.handler(each, job => handle(app, job)));
+    const idle = app.jobs.handler(app.library.defineJob()({ name: 'idle', onInterrupt: 'requeue' }), () => {});
+
+    return app.jobs.executor({ handlers: [...handlers, idle] });
+  },
+
+  add: async (cell, ids, flaw) => {
+    const { work, timed } = definitionsOf(cell.library);
+    const submissions = ids.map((id, index) => {
+      const payload = { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3) };
+      const padding = flaw === 'oversized' ? 'x'.repeat(1_000_000) : '';
+      const onInterrupt = index % 2 === 0 && flaw !== 'kills, not repeatable' ? 'requeue' : 'hold';
+      return (flaw === 'hangs' ? timed : work).create({ ...payload, padding }, { id, onInterrupt });
+    });
+    await cell.jobs.submit(submissions);
+
+    if (flaw === 'rejected') await cell.refuse(`$row.item like 'bad-%'`);
+    if (flaw === 'edited') await edit(cell, ids);
+  },
+
+  states: async cell => {
+    const jobs = await cell.sql<JobRow>(`select id, state from durable_job where name like 'work%'`);
+    return new Map(jobs.map(({ id, state }) => [id, itemStates[state] ?? 'pending']));
+  },
+
+  audit: async cell => {
+    const jobs = await cell.sql<JobRow>(
+      `select id, state, on_interrupt, attempt_count, attempt_limit from durable_job where name like 'work%'`,
+    );
+    const attempts = await cell.sql<AttemptRow>('select job_id, ordinal, state from durable_job_attempt');
+    const effects = await cell.sql<{ item: string; attempt: number }>('select item, attempt from effect');
+    const starts = cell.starts.filter(start => !cell.forgottenStarts.has(start));
+
+    return jobs.flatMap(job => {
+      const violations = violationsOf(job, {
+        attempts: attempts.filter(({ job_id }) => job_id === job.id),
+        effects: effects.filter(({ item }) => item === job.id).map(({ attempt }) => attempt),
+        starts: starts.filter(({ id }) => id === job.id).map(({ attempt }) => attempt),
+      });
+      return violations.map(violation => `${job.id} ${violation}`);
+    });
+  },
+};
+
+function definitionsOf({ defineJob }: App['library']) {
+  return {
+    work: defineJob<Payload>()({ name: 'work' }),
+    timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s' }),
+  };
+}
+
+async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
+  const { flaw, seconds, padding = '' } = job.payload;
+  app.recordStart(job.id, job.attempt);
+
+  if (flaw === 'throws') throw new Error('the handler is broken');
+  if (flaw === 'oversized') throw new Error(`too large: ${padding.repeat(10)}`);
+  if (flaw?.startsWith('hangs')) await app.hang();
+  if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
+
+  await delay(seconds * 1000, undefined, { signal: job.signal });
+  await job.transactional(async em => {
+    await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]);
+  });
+}
+
+async function edit(cell: Cell, ids: readonly string[]): Promise<void> {
+  const update = (id: string, change: string) => cell.sql(`update durable_job set ${change} where id = ?`, [id]);
+
+  for (const [index, id] of ids.entries()) {
+    // SQLite has CHECK constraints that refuse some edits.
+    await update(id, edits[index % edits.length]!).catch(() => update(id, edits[0]!));
+  }
+}
+
+const itemStates: Record<string, ItemState> = {
+  succeeded: 'done',
+  failed: 'failed',
+  cancelled: 'failed',
+  interrupted: 'interrupted',
+};
+
+interface JobRow {
+  readonly id: string;
+  readonly state: string;
+  readonly on_interrupt: string;
+  readonly attempt_count: number;
+  readonly attempt_limit: number;
+}
+
+interface AttemptRow {
+  readonly job_id: string;
+  readonly ordinal: number;
+  readonly state: string;
+}
+
+/** Effects and real starts are given as attempt numbers. */
+interface History {
+  readonly attempts: readonly AttemptRow[];
+  readonly effects: readonly number[];
+  readonly starts: readonly number[];
+}
+
+function violationsOf(job: JobRow, { attempts, effects, starts }: History): string[] {
+  const ordinalsOf = (state: string) => attempts.filter(each => each.state === state).map(({ ordinal }) => ordinal);
+  const [succeeded, interrupted] = [ordinalsOf('succeeded'), ordinalsOf('interrupted')];
+  const rules: Record<string, boolean> = {
+    [`is ${job.state} with ${effects.length} effects`]: effects.length === (job.state === 'succeeded' ? 1 : 0),
+    'has an effect of an attempt that did not succeed': effects.join() === succeeded.join(),
+    'exceeded maxAttempts': Math.max(starts.length, job.attempt_count) <= job.attempt_limit,
+    'ran twice as the same attempt': new Set(starts).size === starts.length,
+    'has a start that its history lacks': starts.every(start => attempts.some(({ ordinal }) => ordinal === start)),
+    'succeeded without a start': succeeded.every(ordinal => starts.includes(ordinal)),
+    'has an attempt that never ended': ordinalsOf('running').length === 0,
+    "ran again despite onInterrupt: 'hold'":
+      job.on_interrupt !== 'hold' || starts.every(start => interrupted.every(ordinal => start <= ordinal)),
+    'is a good job that may be repeated, but was given up':
+      job.on_interrupt === 'hold' || job.id.startsWith('bad-') || job.state === 'succeeded',
+  };
+
+  return Object.keys(rules).filter(violation => !rules[violation]);
+}

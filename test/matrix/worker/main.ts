@@ -1,0 +1,129 @@
+// A worker process: one role with default options, in virtual time. The test drives it through stdin.
+import fs from 'node:fs';
+import readline from 'node:readline';
+import { inspect } from 'node:util';
+import { seeded } from '../../processes/support/wait.ts';
+import type { App, Database, Role } from '../contracts.ts';
+import type { Command, Report, WorkerSetup } from './protocol.ts';
+import { Sockets } from './sockets.ts';
+import { VirtualTime } from './virtual-time.ts';
+
+const setup = JSON.parse(process.argv[2]!) as WorkerSetup;
+const parent = process.ppid;
+const time = new VirtualTime(setup.now);
+const sockets = new Sockets();
+time.install();
+sockets.install();
+Math.random = seeded(setup.seed);
+reportSignals();
+
+const { role } = (await import(setup.role)) as { role: Role };
+const { database } = (await import(setup.database)) as { database: Database };
+const library = (await import(setup.library)) as App['library'];
+const write = new RegExp(`\\b${role.write.verb}( into| from)? \\S*\\b${role.write.table}\\b`);
+let blocksAfterWrite = false;
+let failedStatements = 0;
+database.watch({
+  sent: sql => {
+    if (blocksAfterWrite && write.test(sql)) block();
+  },
+  failed: () => void failedStatements++,
+});
+
+const orm = await database.open(setup.address, { entities: [...library.jobEntities] });
+const jobs = new library.Jobs({ orm, logger: { info: () => {}, warn: log, error: log } });
+let endHangs = () => {};
+const hangs = new Promise<void>(resolve => (endHangs = resolve));
+const service = role.create({
+  library,
+  jobs: jobs as App['jobs'],
+  recordStart: (id, attempt) => report({ type: 'callback', id, attempt }),
+  hang: () => hangs,
+});
+service.stopOnSignals();
+
+process.stdin.ref();
+readline.createInterface({ input: process.stdin }).on('line', line => void obey(JSON.parse(line) as Command));
+report({ type: 'ready' });
+
+async function obey(command: Command): Promise<void> {
+  switch (command.type) {
+    case 'advance':
+      return advance(command.to, command.stalled);
+    case 'start':
+      return service.start().then(
+        () => report({ type: 'started' }),
+        (error: unknown) => log({ event: 'start_rejected', error }, 'start() rejected'),
+      );
+    case 'stop':
+      await service.stop();
+      return report({ type: 'stopped' });
+    case 'health':
+      return report({ type: 'health', status: (await jobs.health()).status });
+    case 'set clock':
+      time.offset = command.offset;
+      return;
+    case 'block':
+      return block();
+    case 'block after write':
+      blocksAfterWrite = true;
+      return;
+    case 'end hangs':
+      return endHangs();
+  }
+}
+
+async function advance(to: number, stalled: readonly number[]): Promise<void> {
+  let isIdle: boolean;
+  do {
+    isIdle = await sockets.untilIdle(stalled);
+  } while (isIdle && time.fireNext(to));
+
+  report({ type: 'advanced', isIdle, waiting: sockets.waiting, peakConnections: sockets.peak, failedStatements });
+}
+
+/** Blocks the event loop until the test resumes it. The clocks then show the time that has passed. */
+function block(): void {
+  blocksAfterWrite = false;
+  report({ type: 'blocked' });
+
+  while (!fs.existsSync(setup.resumeFile)) {
+    if (process.ppid !== parent) process.exit(1);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  }
+  time.now = Number(fs.readFileSync(setup.resumeFile, 'utf8'));
+  fs.rmSync(setup.resumeFile);
+}
+
+/** A listener of our own would keep `stopOnSignals()` from ending the process. */
+function reportSignals(): void {
+  const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
+
+  Reflect.set(process, 'emit', (event: unknown, ...args: unknown[]) => {
+    if (event === 'SIGTERM') report({ type: 'signal' });
+    return emit(event, ...args);
+  });
+}
+
+function log(
+  fields: { readonly event: string; readonly id?: unknown; readonly error?: unknown },
+  message: string,
+): void {
+  const text = `${message} ${inspect(fields, { depth: 3, maxStringLength: null }).replaceAll(/\n\s+at .*/g, '')}`;
+  const id = typeof fields.id === 'string' ? fields.id : null;
+
+  report({ type: 'log', event: fields.event, id, text: text.slice(0, 4000), length: text.length });
+}
+
+/** Written before it returns, because the process may block or be killed next. */
+function report(line: Report): void {
+  let rest = Buffer.from(`${JSON.stringify(line)}\n`);
+
+  while (rest.length > 0) {
+    try {
+      rest = rest.subarray(fs.writeSync(1, rest));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+    }
+  }
+}
