@@ -1,28 +1,28 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { median } from '../measure/numbers.mjs';
 import { settings } from '../settings.mjs';
 import { mainTargets } from '../targets.mjs';
 import { comparisons } from './comparisons.mjs';
 import { measurements } from './measurements.mjs';
 import { conditions } from './report.mjs';
 import { spread, table } from './table.mjs';
-import { verdicts } from './verdicts.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 
-/** Puts the figures where the pages have their markers. */
-export function writePages(environment, rows) {
-  const measuredOn = conditions(environment, rows);
+/** Ratios against one fixed peer would mislead here: another peer has a lower latency, and plainjob isn't tuned. */
+const groupsWithoutRatio = ['latency', 'SQLite drain'];
 
+/** Replaces the results between the markers of docs/benchmarks.md. */
+export function writePages(environment, rows) {
   writeBetweenMarkers('docs/benchmarks.md', [
-    measuredOn,
-    '### Like for like',
-    likeForLike(rows),
+    conditions(environment, rows),
+    '### Summary',
+    summary(rows),
     measurements(rows).trimEnd(),
     '### Settings',
     optionsOf(rows),
   ]);
-  writeBetweenMarkers('bench/README.md', [measuredOn, verdicts(rows)]);
 }
 
 function writeBetweenMarkers(page, parts) {
@@ -35,28 +35,31 @@ function writeBetweenMarkers(page, parts) {
   fs.writeFileSync(file, `${before}${[begin, ...parts, end].join('\n\n')}${after}`);
 }
 
-function likeForLike(rows) {
+function summary(rows) {
+  const targets = mainTargets.filter(({ group }) => !groupsWithoutRatio.includes(group));
+
   return table(
-    ['', 'beside', 'speed, ours to theirs', 'CPU per job, ours to theirs', 'we are'],
-    comparisons(mainTargets, rows).map(({ name, ratios, cpuRatios, sides: [, theirs], isHigherBetter }) => {
+    ['scenario', 'our setting', 'compared with', 'speed, ours ÷ theirs', 'CPU per job, ours ÷ theirs', 'result'],
+    comparisons(targets, rows).map(({ name, ratios, cpuRatios, sides: [ours, theirs], isHigherBetter }) => {
       const speeds = isHigherBetter ? ratios : ratios.map(ratio => 1 / ratio);
-      return [name, besideOf(theirs), spread(speeds), spread(cpuRatios), standing(speeds)];
+      return [name, ours.setting, peerLabel(theirs), spread(speeds), spread(cpuRatios), standing(speeds)];
     }),
-    2,
+    3,
   );
 }
 
-function besideOf({ system, scenario, keep }) {
-  return scenario === 'drain' ? `${system}, ${keep} kept` : system;
+function peerLabel({ system, setting, scenario, keep }) {
+  return scenario === 'drain' ? `${system}, ${setting}, ${keep} kept` : `${system}, ${setting}`;
 }
 
-/** Only what holds in every repeat counts. */
+/** The result is unqualified only if every repeat agrees. */
 function standing(speeds) {
   if (Math.min(...speeds) > 1) return 'faster';
-  return Math.max(...speeds) < 1 ? '**slower**' : 'level';
+  if (Math.max(...speeds) < 1) return '**slower**';
+  return median(speeds) > 1 ? 'faster in most repeats' : 'slower in most repeats';
 }
 
-/** Which options made each setting that isn't the default. */
+/** The options behind each setting that was measured. */
 function optionsOf(rows) {
   const used = new Set(rows.map(({ cell }) => `${cell.system} | ${cell.setting}`));
   const all = Object.entries(settings).flatMap(([system, bySetting]) =>

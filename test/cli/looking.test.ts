@@ -98,7 +98,7 @@ test('a list is cut to the width of a terminal, and never in a pipe', async () =
 
 test('docs/command-line.md has every command, and no other', () => {
   const page = readFileSync('docs/command-line.md', 'utf8');
-  const [, table = ''] = /\| command \| \|\n\|---\|---\|\n((?:\|.*\n)+)/.exec(page) ?? [];
+  const [, table = ''] = /\| Command \| Description \|\n\|---\|---\|\n((?:\|.*\n)+)/.exec(page) ?? [];
   const documented = table
     .split('\n')
     .flatMap(row => [...(row.split('|')[1]?.matchAll(/`([^`]+)`/g) ?? [])].map(([, name]) => name));

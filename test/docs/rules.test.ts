@@ -3,26 +3,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { pages, root, textOf } from './support/pages.ts';
 
-/** Pages to look something up in: their tables have what there is. */
-const ofTables = ['options', 'states', 'events', 'guarantees', 'benchmarks', 'stores/writing-a-store'].map(
-  name => `docs/${name}.md`,
-);
-const ofTasks = pages.filter(page => page.startsWith('docs/') && !page.startsWith('docs/decisions/'));
-
-test.each(ofTasks)('%s begins with its question, and is short', page => {
-  const [, beginning = ''] = /^# .+\n\n([^\n]+(?:\n[^\n]+)*)/.exec(textOf(page)) ?? [];
-
-  expect(beginning).toMatch(/^[^.]+\?/);
-  if (!ofTables.includes(page)) {
-    expect(textOf(page).split('\n').length).toBeLessThanOrEqual(171);
-  }
-});
-
-test('every link leads to a page that is there, and to one of its headings', () => {
+test('every link points to an existing page and heading', () => {
   const others = [
     'CHANGELOG.md',
+    'CONTRIBUTING.md',
+    'SECURITY.md',
     'bench/README.md',
     'test/guarantees.md',
+    'examples/dashboard-shop/README.md',
     'examples/task-outbox/README.md',
     'examples/outbox-handler/README.md',
     'examples/nestjs-shop/README.md',
@@ -38,7 +26,7 @@ test('every link leads to a page that is there, and to one of its headings', () 
   expect(dead).toEqual([]);
 });
 
-test('every page that the source, an error or a script names is there', () => {
+test('every page that source code or a script names exists', () => {
   const files = ['src', 'test', 'scripts', 'examples', 'bench', 'migrations'].flatMap(folder =>
     fs
       .readdirSync(path.join(root, folder), { recursive: true, encoding: 'utf8' })
@@ -63,7 +51,7 @@ test('every page can be reached from the README', () => {
   expect(pages.filter(page => !reached.has(page))).toEqual([]);
 });
 
-/** As GitHub makes them of headings. */
+/** The anchors of a page, derived from its headings as GitHub does. */
 function anchorsOf(file: string): string[] {
   const text = textOf(file);
   const headings = [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>

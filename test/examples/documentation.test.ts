@@ -14,14 +14,16 @@ afterEach(() => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-/** Below, or in need of a server or of packages that this repository doesn't have: `test/brokers` and `test/hosts` run their like. */
+/** Pages that have their own test below, or whose first sample needs a server or a package that isn't installed here. */
 const notRunHere = [
   'README.md',
   'docs/tutorial.md',
   'docs/brokers.md',
-  'docs/nest.md',
+  'docs/connection-pools.md',
+  'docs/nestjs.md',
   'docs/scaling.md',
   'docs/tables.md',
+  'docs/webhooks.md',
 ];
 
 test('the first sample of each page runs', async () => {
@@ -32,7 +34,7 @@ test('the first sample of each page runs', async () => {
   expect(program.stdout().trim().split('\n')).toEqual(run.map(page => JSON.stringify({ page, problems: [] })));
 });
 
-test('the program on the first screen of the README runs as it is', async () => {
+test('the quick start of the README runs unchanged', async () => {
   copyFrom('README.md');
 
   for (const order of [1, 2]) {
@@ -43,7 +45,7 @@ test('the program on the first screen of the README runs as it is', async () => 
   }
 });
 
-test('the tutorial goes as it says', async () => {
+test('the tutorial prints what it says', async () => {
   copyFrom('docs/tutorial.md');
   const [placed, retried, recovered] = samplesOf('docs/tutorial.md', 'text').map(({ code }) => code.split('\n'));
 
@@ -67,7 +69,7 @@ test('the tutorial goes as it says', async () => {
   expect(tests.stdout()).toMatch(/pass 1\b/);
 });
 
-/** Each program of the page is in the file that was named last before it. */
+/** Writes each sample to the file that the page names last before it. */
 function copyFrom(page: string): void {
   const lines = textOf(page).split('\n');
 

@@ -111,6 +111,7 @@ export declare class AdminGuard {
 export declare const server: { close(): Promise<void> };
 export declare const request: { readonly headers: { readonly traceparent: string } };
 export declare const metrics: { observe(name: string, value: number, labels: Readonly<Record<string, string>>): void };
+export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
 export declare const tracer: {
   activeContext(): TraceContext | undefined;
   span<T>(name: string, parent: TraceContext | null, work: () => Promise<T>): Promise<T>;

@@ -26,7 +26,7 @@ export function changesOf(zone: string, firstYear: number, lastYear: number): Ch
 }
 
 /**
- * What docs/recurring.md promises of a five-field expression between two instants (the first left out) with one change between
+ * What docs/cron-jobs.md promises of a five-field expression between two instants (the first left out) with one change between
  * them: each minute is looked at, and the clock on the wall read. Knows numbers, lists, ranges, steps and *, no names.
  */
 export function occurrencesAround({ at, before, after }: Change, cron: string, from: number, to: number): number[] {
