@@ -223,6 +223,8 @@ export type { UnknownJobs } from './core/contracts/unserved-jobs.ts';
 export type { BulkAnswer, BulkOptions } from './control/bulk.ts';
 export type { JobCounts } from './control/job-counts.ts';
 export type { JobPage, PageOptions } from './control/job-page.ts';
+export type { Overview, OverviewOptions } from './control/overview.ts';
+export type { Problem } from './control/problems.ts';
 export type { QueueLag } from './control/queue-lag.ts';
 export { WaitTimeoutError } from './control/wait.ts';
 export type { ClaimKeyAnswer, IdempotencyStore } from './core/contracts/idempotency-store.ts';

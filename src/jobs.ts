@@ -236,17 +236,13 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   /**
-   * Checks database, tables, leases and late queues, for a health endpoint. Answers within `timeout`, whatever the
+   * Checks the database, the tables and whether work is stuck, for a health endpoint. Answers within `timeout`, whatever the
    * database does. The answer contains texts of database errors, so don't make it public.
    *
    * @throws InvalidOptionError, AmbientTransactionError only for a wrong call
    */
   async health(options?: HealthOptions): Promise<Health> {
-    return this.#withStores()('health()', ({ jobs, queues, outbox }) => {
-      const { clock } = this.#executorHost;
-      const checkSchema = () => this.#adapter.check('health()');
-      return healthOf({ store: jobs, queues, outbox, isRelaying: this.#isRelaying, checkSchema, clock }, options);
-    });
+    return this.#withStores()('health()', stores => healthOf(stores, this.#executorHost.clock, options));
   }
 
   /** Makes a handler for a definition. The types of its payload and EntityManager are inferred. */
@@ -285,7 +281,8 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     return async (operation, work) => {
       this.#refuseTransaction(operation, `Call it before or after the transaction.${more}`);
       const { events, logger } = this.#executorHost;
-      return work({ ...this.#adapter.storesFor(operation), events, logger });
+      const checkSchema = () => this.#adapter.check(operation);
+      return work({ ...this.#adapter.storesFor(operation), events, logger, checkSchema });
     };
   }
 

@@ -12,6 +12,7 @@ import type { AuditFilter } from '../core/contracts/audit-queries.ts';
 import type { ExecutorSnapshot, JobFilter } from '../core/contracts/job-queries.ts';
 import type { BoundedCount, Lane } from '../core/contracts/lane-queries.ts';
 import type { MessagePageOptions } from './message-pages.ts';
+import { overviewOf, type Overview, type OverviewOptions } from './overview.ts';
 import { recurringPage, type RecurringPage, type RecurringPageOptions } from './recurring-page.ts';
 import { lagOf, type QueueLag } from './queue-lag.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
@@ -23,6 +24,11 @@ import type { WithStores } from './with-stores.ts';
 
 /** Reads and actions for operators. Reaches all scopes; for a single tenant use `jobs.scope(s)`. */
 export interface Admin {
+  /**
+   * What needs attention, as data: the problems that the CLI's `status` and the dashboard show, and from which `health()` takes its
+   * status. Unlike `health()`, it throws when the database fails.
+   */
+  overview(options?: OverviewOptions): Promise<Overview>;
   list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
   /** The jobs with this id, in whatever scopes they are, the newest first. */
   find(id: string): Promise<JobSnapshot[]>;
@@ -67,6 +73,9 @@ const maxCount = 10_000;
 
 export function adminOf(withStores: WithStores, clock: Clock): Admin {
   return Object.freeze({
+    overview: (options: OverviewOptions = {}) => {
+      return withStores('admin.overview()', stores => overviewOf(stores, options, clock));
+    },
     list: (filter: JobFilter = {}, page: PageOptions = {}) => {
       return withStores('admin.list()', async ({ jobs }) => listPage(jobs, checkedFilter(filter), page));
     },

@@ -1,31 +1,20 @@
-import { lagOf, type QueueLag } from './queue-lag.ts';
 import type { Clock } from '../core/basics/clock.ts';
-import { durationMs, timerMs, type Duration } from '../core/basics/duration.ts';
-import { SchemaMissingError } from '../core/basics/errors.ts';
+import { timerMs, type Duration } from '../core/basics/duration.ts';
 import { errorText } from '../core/basics/error-text.ts';
+import { SchemaMissingError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { ExecutorSnapshot, JobQueries } from '../core/contracts/job-queries.ts';
-import type { OutboxQueries } from '../core/contracts/outbox-queries.ts';
-import type { QueueStore } from '../core/contracts/queue-store.ts';
-import { microsOf } from '../core/basics/time.ts';
+import { microsOf, type Micros } from '../core/basics/time.ts';
 import { withCauses } from '../core/basics/with-causes.ts';
+import type { ExecutorSnapshot } from '../core/contracts/job-queries.ts';
+import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
+import type { Problem } from './problems.ts';
+import type { QueueLag } from './queue-lag.ts';
+import type { ControlStores } from './with-stores.ts';
 
 /** `degraded`: it works, but somebody should look. `down`: nothing works. */
 export type HealthStatus = 'ok' | 'degraded' | 'down';
 
-export interface HealthOptions {
-  /**
-   * How long the first due job of a queue may wait before the queue is `degraded`: one duration for all queues, or one
-   * for each that you name. Paused queues don't count.
-   * @default no queue is judged
-   */
-  readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
-  /**
-   * How long the first due outgoing message may wait before `messages` is `degraded`. Judged only in a process that runs a
-   * relay.
-   * @default '5m'
-   */
-  readonly maxMessageLag?: Duration;
+export interface HealthOptions extends Pick<OverviewOptions, 'maxLag' | 'maxMessageLag'> {
   /** How long to wait for the database. @default '5s' */
   readonly timeout?: Duration;
 }
@@ -37,14 +26,23 @@ export interface Health {
   readonly checks: {
     /** Whether the database answered in time. */
     readonly storage: HealthCheck;
-    /** Whether the tables exist. */
+    /** Whether all tables and columns exist, and whether the executors and relays of this process have their privileges. */
     readonly schema: HealthCheck;
-    /** `degraded` if the lease of an executor has ended and nobody has declared it dead yet. */
+    /** `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job. */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
+    /** `degraded` for due jobs that no executor serves, and for a late or stalled queue. */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
-    /** `lagMs`: how long the first due outgoing message has waited, also behind one of its key that waits for a person. */
+    /**
+     * `degraded` for late, stopped or dead-lettered messages. `lagMs`: how long the first due outgoing message has waited, also
+     * behind one of its key that waits for a person.
+     */
     readonly messages: HealthCheck & { readonly lagMs: number };
   };
+  /**
+   * The codes of everything that needs attention, as the CLI and the dashboard show it; absent if nothing does. It includes
+   * failed jobs, which don't change `status`. `admin.overview()` has the details.
+   */
+  readonly problems?: ReadonlyArray<Problem['code']>;
 }
 
 export interface HealthCheck {
@@ -53,7 +51,10 @@ export interface HealthCheck {
   readonly problem: string | null;
 }
 
-export interface ExecutorHealth extends Pick<ExecutorSnapshot, 'id' | 'name' | 'host' | 'concurrency' | 'running'> {
+export interface ExecutorHealth extends Pick<
+  ExecutorSnapshot,
+  'id' | 'name' | 'host' | 'concurrency' | 'running' | 'problems'
+> {
   /** How long its lease still holds, in ms; negative if it has ended, null without a lease. */
   readonly leaseLeftMs: number | null;
 }
@@ -63,122 +64,98 @@ export interface QueueHealth extends QueueLag {
   readonly maxLagMs: number | null;
 }
 
-export interface HealthParts {
-  readonly store: Pick<JobQueries, 'backlog' | 'executors'>;
-  readonly queues: Pick<QueueStore, 'queueSettings'>;
-  /** @default there are no messages */
-  readonly outbox?: Pick<OutboxQueries, 'lagMs'>;
-  /** Whether this process sends messages. @default false */
-  readonly isRelaying?: boolean;
-  /** Rejects where the tables are missing. */
-  readonly checkSchema: () => Promise<unknown>;
-  readonly clock: Clock;
-}
-
-const defaultTimeout = '5s';
 const fine: HealthCheck = Object.freeze({ status: 'ok', problem: null });
+const unknown: HealthCheck = Object.freeze({ status: 'down', problem: 'not known' });
 
-/** @throws InvalidOptionError, and nothing else: whatever the database does is an answer */
-export async function healthOf(parts: HealthParts, options: HealthOptions = {}): Promise<Health> {
-  const { maxLagMsOf, maxMessageLagMs, timeoutMs } = checkedOptions(options);
+/** @throws InvalidOptionError, and nothing else: a database error becomes the status `down` */
+export async function healthOf(stores: ControlStores, clock: Clock, options: HealthOptions = {}): Promise<Health> {
+  checkKnown(options, ['maxLag', 'maxMessageLag', 'timeout'] satisfies Array<keyof HealthOptions>);
+  const { timeout = '5s', ...others } = options;
+  const timeoutMs = timerMs(timeout, 'timeout');
+  // A probe only needs to know whether any job has failed.
+  const limits = { ...limitsOf(others, clock), failedJobs: 1 };
+  const now = clock.now();
 
   try {
-    const { executors, lag, messageLagMs } = await within(timeoutMs, late => read(parts, late));
-    const isBehind = parts.isRelaying === true && messageLagMs > maxMessageLagMs;
-    const messages = judged(isBehind ? 1 : 0, 'outgoing messages wait for longer than they may');
-
-    return healthFrom(fine, fine, executorsCheck(executors, parts.clock), queuesCheck(lag, maxLagMsOf), {
-      ...messages,
-      lagMs: messageLagMs,
-    });
+    return rendered(await within(timeoutMs, late => assess(stores, limits, clock, late)), limits, now);
   } catch (error) {
-    const isThere = error instanceof SchemaMissingError;
-    // A driver's error begins with the whole statement; what is wrong is in its cause.
-    const cause = isThere ? error : withCauses(error).at(-1);
-    const down: HealthCheck = { status: 'down', problem: errorText(cause).split('\n')[0]! };
-    const unknown: HealthCheck = { status: 'down', problem: 'not known' };
-
-    return healthFrom(
-      isThere ? fine : down,
-      isThere ? down : unknown,
-      { ...unknown, active: [] },
-      { ...unknown, behind: [] },
-      { ...unknown, lagMs: 0 },
-    );
+    // A driver's error begins with the whole statement; the reason is in its cause.
+    return error instanceof SchemaMissingError
+      ? down(fine, failed(errorText(error)))
+      : down(failed(errorText(withCauses(error).at(-1))), unknown);
   }
 }
 
-/** Sends nothing more when it is late: the host may close its ORM then. */
-async function read({ store, queues, outbox, checkSchema }: HealthParts, late: AbortSignal) {
-  await checkSchema();
-  late.throwIfAborted();
-  const executors = await store.executors({ onlyActive: true });
-  late.throwIfAborted();
-  const backlog = await store.backlog(late);
-  late.throwIfAborted();
-  const settings = await queues.queueSettings();
-  late.throwIfAborted();
+function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits: Limits, now: Micros): Health {
+  const [first] = problems;
+  const codes = first === undefined ? {} : { problems: [...new Set(problems.map(({ code }) => code))] };
+  if (first?.code === 'schema_missing') {
+    return { ...down(fine, failed(first.message)), ...codes };
+  }
 
-  return { executors, lag: lagOf(backlog, settings), messageLagMs: (await outbox?.lagMs()) ?? 0 };
-}
-
-function executorsCheck(executors: readonly ExecutorSnapshot[], clock: Clock): Health['checks']['executors'] {
-  const active = executors.map(({ id, name, host, concurrency, running, leaseUntil }) => {
-    const leaseLeftMs = leaseUntil === null ? null : Math.floor((microsOf(leaseUntil) - clock.now()) / 1000);
-    return { id, name, host, concurrency, running, leaseLeftMs };
-  });
-  const overdue = active.filter(({ leaseLeftMs }) => leaseLeftMs !== null && leaseLeftMs < 0);
-
-  return { ...judged(overdue.length, 'executors whose lease is over: %n'), active };
-}
-
-function queuesCheck(
-  lag: readonly QueueLag[],
-  maxLagMsOf: (queue: string) => number | null,
-): Health['checks']['queues'] {
-  const behind = lag.map(queue => ({ ...queue, maxLagMs: maxLagMsOf(queue.queue) }));
-  const late = behind.filter(({ lagMs, maxLagMs, isPaused }) => !isPaused && maxLagMs !== null && lagMs > maxLagMs);
-
-  return { ...judged(late.length, 'queues that are further behind than they may be: %n'), behind };
-}
-
-function judged(count: number, problem: string): HealthCheck {
-  return count === 0 ? fine : { status: 'degraded', problem: problem.replace('%n', String(count)) };
-}
-
-function healthFrom(
-  storage: HealthCheck,
-  schema: HealthCheck,
-  executors: Health['checks']['executors'],
-  queues: Health['checks']['queues'],
-  messages: Health['checks']['messages'],
-): Health {
-  const checks = { storage, schema, executors, queues, messages };
-  const statuses = Object.values(checks).map(({ status }) => status);
-  const status = (['down', 'degraded'] as const).find(bad => statuses.includes(bad)) ?? 'ok';
-
-  return { status, checks };
-}
-
-function checkedOptions(options: HealthOptions) {
-  checkKnown(options, ['maxLag', 'maxMessageLag', 'timeout'] satisfies Array<keyof HealthOptions>);
-  const { maxLag, maxMessageLag = '5m', timeout = defaultTimeout } = options;
+  const affecting = problems.filter(({ affectsHealth }) => affectsHealth);
+  const behind = lag.map(queue => ({ ...queue, maxLagMs: limits.maxLagMsOf(queue.queue) }));
 
   return {
-    timeoutMs: timerMs(timeout, 'timeout'),
-    maxLagMsOf: maxLagMsOf(maxLag),
-    maxMessageLagMs: durationMs(maxMessageLag, 'maxMessageLag'),
+    status: affecting.length > 0 ? 'degraded' : 'ok',
+    checks: {
+      storage: fine,
+      schema: fine,
+      executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
+      queues: { ...checkOf('queues', affecting), behind },
+      messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
+    },
+    ...codes,
   };
 }
 
-function maxLagMsOf(maxLag: HealthOptions['maxLag']): (queue: string) => number | null {
-  if (typeof maxLag !== 'object' || maxLag === null) {
-    const ms = maxLag === undefined ? null : durationMs(maxLag, 'maxLag');
-    return () => ms;
-  }
+/** The texts hold no names or errors, because the NestJS health indicator shows them in public. */
+const summaries: Readonly<
+  Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
+> = {
+  lease_expired: ['executors', 'executors whose lease is over: %n'],
+  executor_unhealthy: ['executors', 'executors that report problems: %n'],
+  jobs_orphaned: ['executors', 'jobs are running under an executor that is gone'],
+  recurring_overdue: ['executors', 'a recurring job is overdue'],
+  jobs_unserved: ['queues', 'no active executor serves some due jobs'],
+  queue_late: ['queues', 'queues that are further behind than they may be: %n'],
+  queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
+  messages_late: ['messages', 'outgoing messages wait for longer than they may'],
+  messages_stopped: ['messages', 'outgoing messages are in review'],
+  messages_dead_lettered: ['messages', 'received messages were dead-lettered'],
+};
 
-  const byQueue = new Map(Object.entries(maxLag).map(([queue, lag]) => [queue, durationMs(lag, `maxLag.${queue}`)]));
-  return queue => byQueue.get(queue) ?? null;
+function checkOf(name: keyof Health['checks'], problems: readonly Problem[]): HealthCheck {
+  const texts = Object.entries(summaries).flatMap(([code, [check, text]]) => {
+    const { length } = problems.filter(problem => problem.code === code);
+    return check === name && length > 0 ? [text.replace('%n', String(length))] : [];
+  });
+
+  return texts.length === 0 ? fine : { status: 'degraded', problem: texts.join('; ') };
+}
+
+function executorHealthOf(executor: ExecutorSnapshot, now: Micros): ExecutorHealth {
+  const { id, name, host, concurrency, running, leaseUntil, problems } = executor;
+  const leaseLeftMs = leaseUntil === null ? null : Math.floor((microsOf(leaseUntil) - now) / 1000);
+
+  return { id, name, host, concurrency, running, leaseLeftMs, ...(problems !== undefined && { problems }) };
+}
+
+function failed(text: string): HealthCheck {
+  return { status: 'down', problem: text.split('\n')[0]! };
+}
+
+function down(storage: HealthCheck, schema: HealthCheck): Health {
+  return {
+    status: 'down',
+    checks: {
+      storage,
+      schema,
+      executors: { ...unknown, active: [] },
+      queues: { ...unknown, behind: [] },
+      messages: { ...unknown, lagMs: 0 },
+    },
+  };
 }
 
 /** @throws when it takes longer; nobody waits for it then */

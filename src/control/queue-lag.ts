@@ -1,4 +1,5 @@
 import type { Backlog } from '../core/contracts/job-queries.ts';
+import type { Lane } from '../core/contracts/lane-queries.ts';
 import type { QueueSettings } from '../core/contracts/queue-store.ts';
 
 /** How late a queue is. */
@@ -12,6 +13,18 @@ export interface QueueLag {
   readonly lagMs: number;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;
+}
+
+/** Sums the due jobs of lanes by queue, which saves counting them a second time. */
+export function backlogOf(lanes: readonly Lane[], nowMs: number): Backlog[] {
+  const byQueue = new Map<string, Backlog>();
+  for (const { queue, due, hasMoreDue, firstDueAt } of lanes.filter(lane => lane.due > 0)) {
+    const sum = byQueue.get(queue) ?? { queue, due: 0, lag: 0, isMore: false };
+    const lag = Math.max(sum.lag, (nowMs - firstDueAt.getTime()) * 1000);
+    byQueue.set(queue, { queue, due: sum.due + due, lag, isMore: sum.isMore === true || hasMoreDue });
+  }
+
+  return [...byQueue.values()];
 }
 
 export function lagOf(backlog: readonly Backlog[], settings: readonly QueueSettings[]): QueueLag[] {

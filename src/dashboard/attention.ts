@@ -1,4 +1,4 @@
-import type { DeadLetterGroups, ExecutorSnapshot, InboxPage, Lane, OutboxPage, QueueHealth } from '../index.ts';
+import type { DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../index.ts';
 import { html, shown, type Html } from './html.ts';
 import { linkTo } from './links.ts';
 import { groupText, linkToGroup } from './parts/group-text.ts';
@@ -15,40 +15,80 @@ export interface Concern {
   readonly label: string;
 }
 
-export interface Facts {
-  readonly executors: readonly ExecutorSnapshot[];
-  readonly unserved: readonly Lane[];
-  /** Of the last 24 hours. */
-  readonly dead: DeadLetterGroups;
-  /** The first page of outgoing messages that wait for a person. */
-  readonly stopped: OutboxPage;
-  /** The first page of received messages that have failed for good. */
-  readonly unhandled: InboxPage;
-  /** Queues that are further behind than they may be. */
-  readonly late: readonly QueueHealth[];
-}
-
-/** What failed before that needs nobody any more. */
-export const recentMs = 86_400_000;
 const shownOfAKind = 3;
 
-/** What isn't as it should be, the worst first. */
-export function attentionOf(facts: Facts, options: CheckedOptions, now: Date): Concern[] {
-  return [...silentExecutors(facts, now), ...unservedJobs(facts), ...lateQueues(facts), ...deadJobs(facts, options, now), ...stoppedMessages(facts), ...unhandledMessages(facts, now)]; // prettier-ignore
+/** Renders the problems of an overview, in its order. */
+export function attentionOf({ problems, executors }: Overview, options: CheckedOptions, now: Date): Concern[] {
+  return problems.flatMap(problem => concernsOf(problem, executors, options, now));
 }
 
-function silentExecutors({ executors }: Facts, now: Date): Concern[] {
-  return executors
-    .filter(({ leaseUntil }) => leaseUntil !== null && leaseUntil <= now)
-    .map(({ name, leaseUntil }) => ({
-      kind: 'bad',
-      text: html`The executor ${shown(name)} has been silent for ${duration(now.getTime() - leaseUntil!.getTime())}.`,
-      href: linkTo({ page: 'executors' }),
-      label: 'Look',
-    }));
+function concernsOf(
+  problem: Problem,
+  executors: readonly ExecutorSnapshot[],
+  options: CheckedOptions,
+  now: Date,
+): Concern[] {
+  const toExecutors = linkTo({ page: 'executors' });
+
+  switch (problem.code) {
+    case 'schema_missing':
+      return [
+        { kind: 'bad', text: html`${problem.message}`, href: linkTo({ page: 'overview' }), label: 'Check again' },
+      ];
+    case 'lease_expired': {
+      const text = html`The executor ${shown(problem.executor.name)} has been silent for ${duration(problem.expiredMs)}.`;
+      return [concern('bad', text, toExecutors)];
+    }
+    case 'executor_unhealthy': {
+      const { name, problems = [] } = problem.executor;
+      return problems.map(({ code, message }) => {
+        const text = html`The executor ${shown(name)} reports ${shown(code)}.
+          <span class="sub">${shown(message)}</span>`;
+        return concern('bad', text, toExecutors);
+      });
+    }
+    case 'jobs_orphaned': {
+      const text = html`${jobsText(problem.count, problem.isMore)} ${problem.count === 1 ? 'is' : 'are'} running without
+        an active executor. <span class="sub">Start an executor to recover them.</span>`;
+      return [concern('bad', text, linkTo({ page: 'jobs', view: 'running' }))];
+    }
+    case 'jobs_unserved':
+      return unservedJobs(problem.lanes, executors);
+    case 'recurring_overdue': {
+      const text = html`The recurring job ${shown(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
+      return [concern('bad', text, linkTo({ page: 'recurring' }))];
+    }
+    case 'queue_late':
+    case 'queue_stalled': {
+      const { code, queue, lagMs } = problem;
+      const reason = code === 'queue_stalled' && ', and its executors run nothing';
+      const text = html`The queue ${shown(queue)} is ${duration(lagMs)} behind${reason}.`;
+      return [concern('warn', text, linkTo({ page: 'jobs', view: 'waiting', queue }))];
+    }
+    case 'jobs_failed':
+      return deadJobs(problem.groups, problem.isMore, options, now);
+    case 'messages_late': {
+      const text = html`An outgoing message has been unsent for ${duration(problem.ageMs)}.`;
+      return [concern('warn', text, linkTo({ page: 'messages', view: 'waiting' }))];
+    }
+    case 'messages_stopped': {
+      const wait = problem.count === 1 ? 'message waits' : 'messages wait';
+      const text = html`${numberText(problem.count, problem.isMore)} outgoing ${wait} for your decision.`;
+      return [{ kind: 'warn', text, href: linkTo({ page: 'messages' }), label: 'Decide' }];
+    }
+    case 'messages_dead_lettered': {
+      const messages = problem.count === 1 ? 'message' : 'messages';
+      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} couldn’t be handled.`;
+      return [concern('warn', text, linkTo({ page: 'messages', view: 'received' }))];
+    }
+  }
 }
 
-function unservedJobs({ executors, unserved }: Facts): Concern[] {
+function concern(kind: Concern['kind'], text: Html, href: string): Concern {
+  return { kind, text, href, label: 'Look' };
+}
+
+function unservedJobs(unserved: readonly Lane[], executors: readonly ExecutorSnapshot[]): Concern[] {
   const href = linkTo({ page: 'executors' });
   const count = unserved.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0);
   const isMore = unserved.some(({ hasMoreDue, hasMoreScheduled }) => hasMoreDue || hasMoreScheduled);
@@ -65,16 +105,7 @@ function unservedJobs({ executors, unserved }: Facts): Concern[] {
   return [{ kind: 'bad', text: html`Nobody runs ${names}: ${waiting}.`, href, label: 'What to do' }];
 }
 
-function lateQueues({ late }: Facts): Concern[] {
-  return late.map(({ queue, lagMs }) => ({
-    kind: 'warn',
-    text: html`The queue ${shown(queue)} is ${duration(lagMs)} behind.`,
-    href: linkTo({ page: 'jobs', view: 'waiting', queue }),
-    label: 'Look',
-  }));
-}
-
-function deadJobs({ dead: { groups, searchedTo } }: Facts, options: CheckedOptions, now: Date): Concern[] {
+function deadJobs(groups: readonly DeadLetterGroup[], isMore: boolean, options: CheckedOptions, now: Date): Concern[] {
   const others = groups.slice(shownOfAKind);
   const concerns = groups.slice(0, shownOfAKind).map((group): Concern => {
     const isFailed = group.state === 'failed';
@@ -82,9 +113,8 @@ function deadJobs({ dead: { groups, searchedTo } }: Facts, options: CheckedOptio
 
     return {
       kind: isFailed ? 'bad' : 'warn',
-      text: html`${jobsText(group.count, searchedTo !== null)} of ${shown(group.name)}
-        ${verb}${group.count > 1 && ', the last one'} ${age(group.last, now)}.
-        <span class="sub">${groupText(group, options)}</span>`,
+      text: html`${jobsText(group.count, isMore)} of ${shown(group.name)} ${verb}${group.count > 1 && ', the last one'}
+        ${age(group.last, now)}. <span class="sub">${groupText(group, options)}</span>`,
       href: linkToGroup(group, null, '24h'),
       label: 'Look',
     };
@@ -98,34 +128,10 @@ function deadJobs({ dead: { groups, searchedTo } }: Facts, options: CheckedOptio
     ...concerns,
     {
       kind: 'bad',
-      text: html`${numberText(count, searchedTo !== null)} more failed in ${others.length} other
+      text: html`${numberText(count, isMore)} more failed in ${others.length} other
       ${others.length === 1 ? 'way' : 'ways'}.`,
       href: linkTo({ page: 'failed', within: '24h' }),
       label: 'Look',
     },
   ];
-}
-
-function stoppedMessages({ stopped: { messages, next } }: Facts): Concern[] {
-  return messages.length === 0
-    ? []
-    : [
-        {
-          kind: 'warn',
-          text: html`${numberText(messages.length, next !== null)} outgoing
-          ${messages.length === 1 ? 'message waits' : 'messages wait'} for your decision.`,
-          href: linkTo({ page: 'messages' }),
-          label: 'Decide',
-        },
-      ];
-}
-
-function unhandledMessages({ unhandled: { messages, next } }: Facts, now: Date): Concern[] {
-  const count = messages.filter(({ deadLetteredAt }) => now.getTime() - deadLetteredAt.getTime() <= recentMs).length;
-  const number = numberText(count, next !== null && count === messages.length);
-  const text = html`${number} received ${count === 1 ? 'message' : 'messages'} couldn’t be handled.`;
-
-  return count === 0
-    ? []
-    : [{ kind: 'warn', text, href: linkTo({ page: 'messages', view: 'received' }), label: 'Look' }];
 }

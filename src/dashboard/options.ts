@@ -32,7 +32,7 @@ export interface DashboardOptions {
    * @default the address of the page itself
    */
   readonly origins?: readonly string[];
-  /** How late a queue may be, as for `jobs.health()`. @default no queue is judged */
+  /** How late a queue may be, as for `jobs.health()`. @default any lag is accepted while executors are working */
   readonly maxLag?: HealthOptions['maxLag'];
   /** The clock of your `Jobs`, if you gave it one. @default the wall clock of this process */
   readonly clock?: Clock;

@@ -32,12 +32,16 @@ export const lanesIn = keptRead(
   lanes => (lanes.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0) >= 1000 ? 2000 : 0),
 );
 
-export async function queueLoads({ admin, queues }: DashboardJobs): Promise<QueueLoads> {
+export async function queueLoads(jobs: DashboardJobs): Promise<QueueLoads> {
   return {
-    running: (await admin.counts({ states: ['running'] })).details,
-    settings: await queues.list(),
-    executors: await admin.executors(),
+    running: await runningIn(jobs),
+    settings: await jobs.queues.list(),
+    executors: await jobs.admin.executors(),
   };
+}
+
+export async function runningIn({ admin }: DashboardJobs): Promise<readonly JobCount[]> {
+  return (await admin.counts({ states: ['running'] })).details;
 }
 
 /**

@@ -14,7 +14,7 @@ import { Tracing, type TraceHook } from '../core/job/tracing.ts';
 import { knownExecutorOptions, type ExecutorOptions } from '../core/attempts/executor-options.ts';
 import { registerHandler, type JobHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
 import { WithoutScope } from '../control/without-scope.ts';
-import { healthOf, type Health, type HealthOptions, type HealthParts } from '../control/health.ts';
+import { healthOf, type Health, type HealthOptions } from '../control/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedLogger, consoleLogger, type Logger } from '../core/basics/logger.ts';
 import type { JobQueries } from '../core/contracts/job-queries.ts';
@@ -92,7 +92,6 @@ export class MemoryJobs extends WithoutScope {
   readonly #accepted: (value: unknown) => Submission;
   readonly #withStores: WithStores;
   readonly #tracing: Tracing;
-  readonly #health: HealthParts;
   readonly #executorHost: RunningHost<undefined>;
 
   /** @throws InvalidOptionError */
@@ -116,7 +115,6 @@ export class MemoryJobs extends WithoutScope {
     this.admin = adminOf(this.#withStores, clock);
     this.deadLetters = deadLettersOf(this.#withStores);
     this.events = events.readable;
-    this.#health = { store: jobs, queues, checkSchema: () => Promise.resolve(), clock };
     this.#tracing = new Tracing(trace, logger);
     this.#executorHost = {
       store: jobs,
@@ -164,9 +162,9 @@ export class MemoryJobs extends WithoutScope {
     return this.scope('').recurring;
   }
 
-  /** Checks leases and late queues; memory itself is always available. @throws InvalidOptionError */
+  /** Checks whether work is stuck; memory itself is always available. @throws InvalidOptionError */
   async health(options?: HealthOptions): Promise<Health> {
-    return healthOf(this.#health, options);
+    return this.#withStores('health()', stores => healthOf(stores, this.#executorHost.clock, options));
   }
 
   /** Makes a handler for a definition. The type of its payload is inferred. */

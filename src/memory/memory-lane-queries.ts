@@ -5,6 +5,7 @@ import { dateOf } from '../core/basics/time.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { AwaitedParent, BoundedCount, Lane, LaneList, LaneQueries } from '../core/contracts/lane-queries.ts';
 import { byClaimOrder } from './moves/claim-due-jobs.ts';
+import { isActive } from './moves/executors.ts';
 import { matcherOf } from './moves/matcher-of.ts';
 import { groupBy } from './tables/group-by.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
@@ -34,6 +35,11 @@ export class MemoryLaneQueries implements LaneQueries {
     });
 
     return Object.freeze({ lanes: Object.freeze(lanes.sort(byName)), isMore: false });
+  }
+
+  async countOrphans(upTo: number): Promise<number> {
+    const running = this.#database.jobs.inState('running');
+    return Math.min(running.filter(({ executorId }) => !isActive(this.#database, executorId!)).length, upTo);
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {

@@ -17,7 +17,7 @@ export class JobsHealth {
   }
 
   /**
-   * `down` if the database doesn't answer or the tables are missing. If something else needs a look, such as a late queue,
+   * `down` if the database doesn't answer or tables or privileges are missing. If something else needs a look, such as a late queue,
    * the result is `up` with the problem: a restart wouldn't help.
    *
    * @throws InvalidOptionError
@@ -36,7 +36,7 @@ function problemIn({ storage, schema, ...others }: Health['checks']): string | u
     return "the database doesn't answer";
   }
   if (schema.status === 'down') {
-    return 'tables are missing';
+    return schema.problem?.includes('lacks privileges') ? 'privileges are missing' : 'tables are missing';
   }
 
   const problems = Object.values(others).flatMap(({ problem }) => problem ?? []);

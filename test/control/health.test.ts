@@ -13,6 +13,7 @@ import { closeOrm, createOrm, dbNameOf, dropOrm, forEachDriver, openOrm, postgre
 import { until } from '../support/until.ts';
 
 const work = defineJob<object>()({ name: 'work' });
+const idleExecutor = { id: 'idle', name: 'idle', host: 'h', leaseUntil: null, metadata: {} };
 const fine = { status: 'ok', problem: null };
 
 forEachDriver(driver => {
@@ -41,7 +42,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('outgoing messages are late when one has waited for too long, in a process that relays', async () => {
+  test('outgoing messages are late when one has waited for too long, whether or not this process relays', async () => {
     await world.jobs.unitOfWork.execute(async ({ outbox }) => {
       for (const id of ['m-1', 'm-2']) {
         outbox.add({ id, name: 'work.done', version: '1', content: '{}' }, { key: 'work' });
@@ -53,16 +54,17 @@ forEachDriver(driver => {
     await until(async () => (await world.jobs.outbox.counts()).review === 1);
     clock.advance(300_001);
 
-    expect((await world.jobs.health({ maxMessageLag: '10m' })).status).toBe('ok');
+    expect((await world.jobs.health({ maxMessageLag: '10m' })).problems).toEqual(['messages_stopped']);
     expect(await world.jobs.health()).toMatchObject({
       status: 'degraded',
       checks: { messages: { status: 'degraded', lagMs: 300_001 } },
     });
     await relay.stop();
-    expect(await world.jobs.health()).toMatchObject({ status: 'ok', checks: { messages: { lagMs: 300_001 } } });
+    expect(await world.jobs.health()).toMatchObject({ problems: ['messages_late', 'messages_stopped'] });
   });
 
   test('a queue is late when its first due job has waited longer than it may; what is scheduled or paused is not', async () => {
+    await world.jobs.store.register(idleExecutor);
     await world.jobs.submit([
       work.create({}, { queue: 'late' }),
       work.create({}, { queue: 'paused' }),
@@ -86,12 +88,21 @@ forEachDriver(driver => {
   });
 
   test('queues may have limits of their own, and without one a lag is told and not judged', async () => {
+    await world.jobs.store.register(idleExecutor);
     await world.jobs.submit([work.create({}, { queue: 'fast' }), work.create({}, { queue: 'slow' })]);
     clock.advance(5000);
 
     expect((await world.jobs.health({ maxLag: { slow: '5s' } })).status).toBe('ok');
     expect((await world.jobs.health({ maxLag: { slow: '5s', fast: '1s' } })).status).toBe('degraded');
     expect(await world.jobs.health()).toMatchObject({ status: 'ok', checks: { queues: { behind: [{ lagMs: 5000, maxLagMs: null }, { lagMs: 5000 }] } } }); // prettier-ignore
+  });
+
+  test('`maxLag` also says how long jobs may wait for an executor', async () => {
+    await world.jobs.submit(work.create({}));
+    clock.advance(1000);
+
+    expect(await world.jobs.health({ maxLag: '1s' })).toMatchObject({ status: 'ok', problems: ['jobs_unserved'] });
+    expect(await world.jobs.health()).toMatchObject({ status: 'degraded', problems: ['jobs_unserved'] });
   });
 
   test('an executor is told with what is left of its lease, and one whose lease is over degrades', async () => {

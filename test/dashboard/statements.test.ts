@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With nothing kept from an earlier visit. Pages are read again and again, by everybody who looks at them. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 10],
+    ['the overview', { page: 'overview' }, 13],
     ['queues', { page: 'queues' }, 7],
     ['executors', { page: 'executors' }, 3],
     ['all jobs', { page: 'jobs' }, 1],
@@ -71,7 +71,7 @@ forEachDriver(driver => {
   test('ten overviews at once cost what one costs', async () => {
     await openTenAtOnce('page=overview');
 
-    expect(statements.filter(text => text.includes('durable_executor'))).toHaveLength(1);
+    expect(statements.filter(text => text.includes('max_running'))).toHaveLength(1);
   });
 
   if (driver === 'postgresql') {
@@ -100,7 +100,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 9],
+    ['overview', 12],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));
@@ -118,7 +118,7 @@ forEachDriver(driver => {
     const reads = statements.filter(
       text => /\b(select|with)\b/i.test(text) && !/statement_timeout|pg_notify/.test(text),
     );
-    expect(statements.filter(text => /\b(insert|update|delete)\b/i.test(text))).toEqual([]);
+    expect(statements.filter(text => /\b(insert into|update \S+ (\w+ )*set|delete from)\b/i.test(text))).toEqual([]);
     expect(reads.length).toBeGreaterThan(0);
     expect(reads.length).toBeLessThanOrEqual(limit);
   }

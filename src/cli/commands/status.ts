@@ -1,4 +1,4 @@
-import type { DeadLetterGroup, ExecutorHealth, Health, OutboxCounts, UnknownJobs } from '../../index.ts';
+import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { instantOf } from '../options/instant.ts';
@@ -13,8 +13,6 @@ import { nameOf } from './job-table.ts';
 import { queueColumns, queueLoads, queueRow, type QueueLoadNow } from './queue-loads.ts';
 import { refuseWords } from './refuse-words.ts';
 
-/** After so long, nobody sends outgoing messages, or the receiver is away. */
-const lateMessagesMs = 300_000;
 const mostGroups = 5;
 
 export const status: Command = {
@@ -25,85 +23,93 @@ export const status: Command = {
   isReadOnly: true,
   run: async call => {
     refuseWords(call);
-    const seen = await look(call);
-    const findings = findingsIn(seen, call.terminal.now());
-    const isFine = findings.length === 0;
+    const { jobs, given, terminal } = call;
+    // First, because it throws without the tables, which has an exit code of its own.
+    const queues = await queueLoads(jobs);
+    const overview = await jobs.admin.overview({ failedSince: instantOf(given.text('since') ?? '1d', terminal.now()) });
+    const isFine = overview.problems.length === 0;
 
     if (call.isJson) {
-      call.screen.json({ status: isFine ? 'ok' : 'needs_you', ...seen });
+      call.screen.json({ status: isFine ? 'ok' : 'needs_you', ...(await documentOf(call, overview, queues)) });
     } else {
-      tell(call, seen, findings);
+      tell(call, overview, queues);
     }
     return isFine ? exitCodes.fine : exitCodes.needsYou;
   },
 };
 
-interface Seen {
-  readonly health: Health;
-  readonly queues: readonly QueueLoadNow[];
-  readonly unknown: readonly UnknownJobs[];
-  /** Failed and interrupted jobs that wait for a person, by what went wrong. */
-  readonly failed: readonly DeadLetterGroup[];
-  /** Whether there are more than were looked at, so that each of these may have more. */
-  readonly hasMoreFailed: boolean;
-  readonly outbox: OutboxCounts;
-}
-
-async function look({ jobs, given, terminal }: Call): Promise<Seen> {
-  // The first that needs the tables: without them, it throws.
-  const queues = await queueLoads(jobs);
-  const finishedFrom = instantOf(given.text('since') ?? '1d', terminal.now());
-  const { groups, searchedTo } = await jobs.deadLetters.groups({ finishedFrom, includeInterrupted: true });
+async function documentOf({ jobs }: Call, { problems }: Overview, queues: readonly QueueLoadNow[]) {
+  const failed = problems.find(problem => problem.code === 'jobs_failed');
 
   return {
     health: await jobs.health(),
     queues,
     unknown: await jobs.admin.unknown(),
-    failed: groups,
-    hasMoreFailed: searchedTo !== null,
+    failed: failed?.groups ?? [],
+    hasMoreFailed: failed?.isMore ?? false,
     outbox: await jobs.outbox.counts(),
   };
 }
 
-/** Each line says what is wrong, details, and where to go on. */
-function findingsIn(
-  { health, unknown, failed, hasMoreFailed, outbox }: Seen,
-  now: number,
-): ReadonlyArray<readonly Cell[]> {
-  const { storage, schema, executors } = health.checks;
+/** What is wrong, details, and the command to run next. */
+type Finding = readonly [Cell, Cell, Cell];
 
-  return [
-    ...[storage, schema].flatMap(({ problem }) => (problem === null ? [] : [[problem, '', '→ doctor']])),
-    ...executors.active
-      .filter(isLapsed)
-      .map(({ name, host, leaseLeftMs }) => [
-        `An executor has been silent for ${spanOf(-leaseLeftMs!)}`,
-        `${name} on ${host}`,
-        '→ doctor',
-      ]),
-    ...failed.slice(0, mostGroups).map(group => findingOf(group, hasMoreFailed, now)),
-    ...(failed.length > mostGroups
-      ? [[`${countOf(failed.length - mostGroups, 'other kind')} of failures`, '', '→ list --state failed']]
-      : []),
-    ...unknown.map(jobs => [
-      `Nobody runs ${nameOf(jobs)}`,
-      `${countOf(jobs.queued, 'job', jobs.isMore)} wait`,
-      '→ doctor',
-    ]),
-    ...(outbox.review > 0 ? [[`${countOf(outbox.review, 'message')} couldn't be sent`, '', '→ messages']] : []),
-    ...(outbox.lagMs > lateMessagesMs ? [[`Messages have waited for ${spanOf(outbox.lagMs)}`, '', '→ messages']] : []),
-  ];
+function findingsOf(problem: Problem, now: number): Finding[] {
+  switch (problem.code) {
+    case 'schema_missing':
+      return [[problem.message, '', '→ doctor']];
+    case 'lease_expired': {
+      const { name, host } = problem.executor;
+      return [[`An executor has been silent for ${spanOf(problem.expiredMs)}`, `${name} on ${host}`, '→ doctor']];
+    }
+    case 'executor_unhealthy': {
+      const { name, host, problems = [] } = problem.executor;
+      return problems.map(({ code, message }) => [`${name} on ${host} reports ${code}`, message, '→ its log']);
+    }
+    case 'jobs_orphaned': {
+      const jobs = countOf(problem.count, 'running job', problem.isMore);
+      return [[`${jobs} without an active executor`, 'start an executor to recover them', '→ list --state running']];
+    }
+    case 'jobs_unserved':
+      return problem.lanes.map(unservedFinding);
+    case 'recurring_overdue':
+      return [[`A recurring job is ${spanOf(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
+    case 'queue_late':
+    case 'queue_stalled': {
+      const { code, queue, lagMs } = problem;
+      const detail = code === 'queue_stalled' ? 'its executors run nothing' : '';
+      return [[`The queue ${queue} is ${spanOf(lagMs)} behind`, detail, `→ list --queue ${shellWord(queue)}`]];
+    }
+    case 'jobs_failed':
+      return failedFindings(problem.groups, problem.isMore, now);
+    case 'messages_late':
+      return [[`Messages have waited for ${spanOf(problem.ageMs)}`, '', '→ messages']];
+    case 'messages_stopped':
+      return [[`${countOf(problem.count, 'message', problem.isMore)} couldn't be sent`, '', '→ messages']];
+    case 'messages_dead_lettered':
+      return [[`${countOf(problem.count, 'received message', problem.isMore)} couldn't be handled`, '', '→ messages']];
+  }
 }
 
-function isLapsed({ leaseLeftMs }: ExecutorHealth): boolean {
-  return leaseLeftMs !== null && leaseLeftMs < 0;
+function unservedFinding(lane: Lane): Finding {
+  const jobs = countOf(lane.due + lane.scheduled, 'job', lane.hasMoreDue || lane.hasMoreScheduled);
+  return [`Nobody runs ${nameOf(lane)}`, `${jobs} wait`, '→ doctor'];
+}
+
+function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {
+  const findings = groups.slice(0, mostGroups).map(group => findingOf(group, isMore, now));
+  const others = groups.length - findings.length;
+
+  return others > 0
+    ? [...findings, [`${countOf(others, 'other kind')} of failures`, '', '→ list --state failed']]
+    : findings;
 }
 
 function findingOf(
   { state, name, version, count, last, pattern }: DeadLetterGroup,
   isMore: boolean,
   now: number,
-): readonly Cell[] {
+): Finding {
   const did = state === 'interrupted' ? 'interrupted' : 'failed';
   const error = withoutSecrets(pattern ?? '', { redact: 'secrets' });
 
@@ -118,12 +124,12 @@ function atLeast(count: string, isMore: boolean): string {
   return isMore ? `at least ${count}` : count;
 }
 
-function tell(call: Call, { health, queues }: Seen, findings: ReadonlyArray<readonly Cell[]>): void {
+function tell(call: Call, { problems, executors }: Overview, queues: readonly QueueLoadNow[]): void {
   const { screen, terminal } = call;
   const now = terminal.now();
-  const executors = countOf(health.checks.executors.active.length, 'executor');
+  const findings = problems.flatMap(problem => findingsOf(problem, now));
 
-  screen.line(databaseName(call), ` · ${executors} · ${timeOf(new Date(now), now)}`);
+  screen.line(databaseName(call), ` · ${countOf(executors.length, 'executor')} · ${timeOf(new Date(now), now)}`);
   screen.table(
     [{ title: '' }, { title: '' }, { title: '' }, { title: '' }],
     findings.map(finding => [styled('red', '!'), ...finding]),

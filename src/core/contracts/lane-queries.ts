@@ -11,8 +11,11 @@ export interface LaneQueries {
    * The lanes that have queued jobs, by queue, name and version.
    *
    * @param isAsked those for which it is false may be left out, and needn't be counted. @default all
+   * @param late as for `backlog`
    */
-  lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean): Promise<LaneList>;
+  lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
+  /** Counts, up to a number, the running jobs whose executor has lapsed, stopped or been deleted. */
+  countOrphans?(upTo: number): Promise<number>;
   /** Counts matching jobs up to a number. Looks at a bounded number of jobs, whatever the filter says. */
   countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
   /** Due jobs that claims take before this queued one, in those lanes for which `isCounted` is true; none if it isn't queued. */

@@ -54,6 +54,14 @@ export interface OutboxCounts {
   readonly lagMs: number;
 }
 
+/** The unsent messages, as far as bounded reads can tell. */
+export interface OutboxBacklog extends Pick<OutboxCounts, 'lagMs'> {
+  /** The age in ms of the oldest message that is next in line or being sent. Unlike `lagMs`, a retry doesn't reset it. */
+  readonly oldestMs: number;
+  /** How many wait for a person. */
+  readonly stopped: number;
+}
+
 /** How a person changes messages. */
 export interface OutboxChange extends DoneBy {
   readonly to: 'resent' | 'discarded';
@@ -74,6 +82,8 @@ export interface OutboxQueries {
   counts(): Promise<OutboxCounts>;
   /** How long the first due message has waited, in ms. */
   lagMs(): Promise<number>;
+  /** @param upTo how many messages of each state it reads */
+  backlog(upTo: number): Promise<OutboxBacklog>;
   /** How many match, and how many of these can be changed so. Without ids, only what can be changed matches. */
   changeable(
     filter: OutboxFilter,

@@ -73,8 +73,8 @@ function executorTable(executors: readonly ExecutorSnapshot[], now: Date): Html 
     caption: 'Active executors',
     rows: executors,
     columns: [
-      { label: 'Executor', kind: 'main', cell: ({ name, host }) => html`${shown(name)} <span class="sub">${shown(host)}</span>` },
-      { label: 'State', kind: 'small', cell: ({ leaseUntil }) => stateOf(leaseUntil, now) },
+      { label: 'Executor', kind: 'main', cell: nameOf },
+      { label: 'State', kind: 'small', cell: executor => stateOf(executor, now) },
       { label: 'Running', kind: 'small', cell: loadOf },
       { label: 'Serves', kind: 'wide', cell: servedBy },
       { label: 'Started', kind: 'small', cell: ({ startedAt }) => age(startedAt, now) },
@@ -82,13 +82,20 @@ function executorTable(executors: readonly ExecutorSnapshot[], now: Date): Html 
   }); // prettier-ignore
 }
 
-function stateOf(leaseUntil: Date | null, now: Date): Content {
+function nameOf({ name, host, problems = [] }: ExecutorSnapshot): Html {
+  return html`${shown(name)}
+    <span class="sub">${shown(host)}</span>
+    ${problems.map(({ code, message }) => html`<span class="sub">${shown(code)}: ${shown(message)}</span>`)}`;
+}
+
+function stateOf({ leaseUntil, problems = [] }: ExecutorSnapshot, now: Date): Content {
+  const state = problems.length === 0 ? badge('active', 'good') : badge('degraded', 'warn');
   if (leaseUntil === null) {
-    return badge('active', 'good');
+    return state;
   }
 
   return leaseUntil > now
-    ? html`${badge('active', 'good')} <span class="sub">lease ends ${age(leaseUntil, now)}</span>`
+    ? html`${state} <span class="sub">lease ends ${age(leaseUntil, now)}</span>`
     : html`${badge('silent', 'bad')} <span class="sub">lease ended ${age(leaseUntil, now)}</span>`;
 }
 

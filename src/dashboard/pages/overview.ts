@@ -1,41 +1,32 @@
-import { attentionOf, recentMs, type Concern, type Facts } from '../attention.ts';
+import { attentionOf, type Concern } from '../attention.ts';
 import { html, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { empty } from '../parts/empty.ts';
 import { numberText } from '../parts/number.ts';
 import { queueTable } from '../parts/queue-table.ts';
 import { throughput } from '../parts/throughput.ts';
-import { lanesIn, queueLoads, queueRows, type QueueRow } from '../queue-rows.ts';
+import { queueRows, runningIn, type QueueRow } from '../queue-rows.ts';
 import { sharedRead } from '../shared-read.ts';
 import { statisticsIn } from '../statistics.ts';
-import { unservedLanes } from '../unserved-lanes.ts';
 import type { Context, Page } from './page.ts';
 
 const read = sharedRead(async (jobs, { options: { maxLag }, now }) => {
-  const lanes = await lanesIn(jobs, now);
-  const loads = await queueLoads(jobs);
-  const { queues } = maxLag === undefined ? noChecks : (await jobs.health({ maxLag })).checks;
-  const facts: Facts = {
-    executors: loads.executors,
-    unserved: unservedLanes(lanes, loads.executors),
-    late: queues.behind.filter(({ isPaused, lagMs, maxLagMs }) => !isPaused && maxLagMs !== null && lagMs > maxLagMs),
-    dead: await jobs.deadLetters.groups({ includeInterrupted: true, finishedFrom: new Date(now.getTime() - recentMs) }),
-    stopped: await jobs.outbox.list({}, { limit: 100 }),
-    unhandled: await jobs.inbox.list({}, { limit: 100 }),
-  };
+  const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
+  if (overview.problems.some(({ code }) => code === 'schema_missing')) {
+    return { overview, rows: null, statistics: null };
+  }
 
-  return { facts, rows: queueRows(lanes, loads), statistics: await statisticsIn(jobs, now) };
+  const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
+  return { overview, rows, statistics: await statisticsIn(jobs, now) };
 });
-
-const noChecks = { queues: { behind: [] } } as const;
 
 /** The heading is the answer. */
 export const overviewPage: Page = {
   menu: 'Overview',
   question: 'Is everything all right?',
   show: async context => {
-    const { facts, rows, statistics } = await read(context);
-    const concerns = attentionOf(facts, context.options, context.now);
+    const { overview, rows, statistics } = await read(context);
+    const concerns = attentionOf(overview, context.options, context.now);
 
     return {
       title: answerOf(concerns),
@@ -43,8 +34,11 @@ export const overviewPage: Page = {
         <div data-live="concerns">${concerns.length === 0 ? fine : listOf(concerns)}</div>
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
         <section data-live="queues">
-          <h2 class="over">Queues</h2>
-          ${rows.length === 0 ? idle : queuesOf(context, rows)}
+          ${
+            rows !== null &&
+            html`<h2 class="over">Queues</h2>
+              ${queuesOf(context, rows)}`
+          }
         </section>
       </div>`,
     };
@@ -62,6 +56,9 @@ function answerOf({ length }: readonly Concern[]): string {
 const shownQueues = 25;
 
 function queuesOf(context: Context, rows: readonly QueueRow[]): Html {
+  if (rows.length === 0) {
+    return idle;
+  }
   if (rows.length <= shownQueues) {
     return queueTable(context, rows);
   }

@@ -49,6 +49,25 @@ export function firstDue({ outbox }: Tables): Statement {
   return sql`select min(next_send_at) as "firstDueAt" from ${outbox} where state = 'pending'`;
 }
 
+/** Reads at most `limit` messages of each unsent state, in the order of an index. */
+export function unsentMessages(t: Tables, limit: number): Statement {
+  const oldest = (state: OutboxState) => sql`
+    select min(created_at) from (
+      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${limit}
+    ) as next_in_line
+  `;
+
+  return sql`
+    select
+      (${firstDue(t)}) as first_due_at,
+      (${oldest('pending')}) as oldest_pending,
+      (${oldest('sending')}) as oldest_sending,
+      (
+        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${limit}) as newest
+      ) as stopped
+  `;
+}
+
 export function anyDue({ outbox }: Tables, now: Micros): Statement {
   const isDue = (state: OutboxState) => sql`
     exists (select 1 from ${outbox} where state = ${new Raw(`'${state}'`)} and next_send_at <= ${now})

@@ -12,6 +12,7 @@ import { countLanes } from '../../sql/shared/count-lanes.ts';
 import { countLanesBefore, placeOfJob } from '../../sql/shared/jobs-before.ts';
 import { dueByQueue } from '../../sql/shared/list-jobs.ts';
 import { awaitedParents } from '../../sql/shared/parents-of.ts';
+import { orphanedJobs } from '../../sql/shared/running-jobs.ts';
 import { boundedCount, countOnWay } from '../finding/bounded-count.ts';
 import type { StoreParts } from '../store-parts.ts';
 import { countTogether, sumTogether, type LaneCount } from './count-together.ts';
@@ -33,25 +34,20 @@ export class MikroOrmLaneQueries implements LaneQueries {
     this.#clock = clock;
   }
 
-  async lanes(...[isAsked = () => true]: Parameters<Required<LaneQueries>['lanes']>): Promise<LaneList> {
+  async lanes(...[isAsked = () => true, late]: Parameters<Required<LaneQueries>['lanes']>): Promise<LaneList> {
     return readTogether(this.#session, async session => {
-      const found = await findLanes(session, this.#dialect);
+      const reads = abortable(session, late);
+      const found = await findLanes(reads, this.#dialect);
       const count = this.#countAt(this.#clock.now());
-      const lanes = lanesOf(await countTogether(session, found.filter(isAsked), count, { most }));
+      const lanes = lanesOf(await countTogether(reads, found.filter(isAsked), count, { most }));
 
       return Object.freeze({ lanes: Object.freeze(lanes), isMore: found.length === maxLanes });
     });
   }
 
   async backlog(late?: AbortSignal): Promise<Backlog[]> {
-    return readTogether(this.#session, async ({ read, tables }) => {
-      const reads: Reads = {
-        tables,
-        read: async statement => {
-          late?.throwIfAborted();
-          return read(statement);
-        },
-      };
+    return readTogether(this.#session, async session => {
+      const reads = abortable(session, late);
       const found = await findLanes(reads, this.#dialect);
       const now = this.#clock.now();
 
@@ -59,6 +55,11 @@ export class MikroOrmLaneQueries implements LaneQueries {
         ? wholeBacklog(reads, now)
         : backlogOf(await countTogether(reads, found, this.#countAt(now), { most }), now);
     });
+  }
+
+  async countOrphans(upTo: number): Promise<number> {
+    const { read, tables } = this.#session;
+    return (await read(orphanedJobs(tables, upTo))).length;
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
@@ -119,6 +120,16 @@ export class MikroOrmLaneQueries implements LaneQueries {
       entriesAtOnce: this.#dialect.search.countedAtOnce,
     };
   }
+}
+
+function abortable({ read, tables }: Reads, late: AbortSignal | undefined): Reads {
+  return {
+    tables,
+    read: async statement => {
+      late?.throwIfAborted();
+      return read(statement);
+    },
+  };
 }
 
 async function wholeBacklog({ read, tables }: Reads, now: Micros): Promise<Backlog[]> {

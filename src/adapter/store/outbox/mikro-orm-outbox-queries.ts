@@ -3,6 +3,7 @@ import { noteOf } from '../../../core/contracts/audit-note.ts';
 import { dateOf } from '../../../core/basics/time.ts';
 import type { Hints } from '../../../core/contracts/hint-channel.ts';
 import type {
+  OutboxBacklog,
   OutboxChange,
   OutboxCounts,
   OutboxFilter,
@@ -20,6 +21,7 @@ import {
   listMessages,
   readMessage,
   resendMessages,
+  unsentMessages,
 } from '../../sql/messages/outbox-lists.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
@@ -69,9 +71,19 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
   async lagMs(): Promise<number> {
     const { tables, read } = this.#session;
     const [row] = await read(firstDue(tables));
-    const firstDueAt = row!.firstDueAt === null ? Infinity : Number(row!.firstDueAt);
 
-    return Math.max(0, Math.floor((this.#clock.now() - firstDueAt) / 1000));
+    return this.#msSince(row!.firstDueAt);
+  }
+
+  async backlog(upTo: number): Promise<OutboxBacklog> {
+    const { tables, read } = this.#session;
+    const [row] = await read(unsentMessages(tables, upTo));
+
+    return {
+      lagMs: this.#msSince(row!.first_due_at),
+      oldestMs: Math.max(this.#msSince(row!.oldest_pending), this.#msSince(row!.oldest_sending)),
+      stopped: Number(row!.stopped),
+    };
   }
 
   async changeable(filter: OutboxFilter, to: OutboxChange['to']) {
@@ -96,6 +108,11 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     }
 
     return changed.length;
+  }
+
+  /** 0 for null and for the future. */
+  #msSince(instant: unknown): number {
+    return instant === null ? 0 : Math.max(0, Math.floor((this.#clock.now() - Number(instant)) / 1000));
   }
 }
 

@@ -1,0 +1,269 @@
+import type { Clock } from '../core/basics/clock.ts';
+import { durationMs, type Duration } from '../core/basics/duration.ts';
+import { SchemaMissingError } from '../core/basics/errors.ts';
+import { errorText } from '../core/basics/error-text.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import { dateOf, type Micros } from '../core/basics/time.ts';
+import type { ExecutorSnapshot } from '../core/contracts/job-queries.ts';
+import type { Lane } from '../core/contracts/lane-queries.ts';
+import type { OutboxBacklog } from '../core/contracts/outbox-queries.ts';
+import type { QueueSettings } from '../core/contracts/queue-store.ts';
+import type { RecurringJob } from '../core/contracts/recurring-store.ts';
+import { serves } from '../core/contracts/unserved-jobs.ts';
+import { checkedInstant } from '../core/job/option-checks.ts';
+import { groupsOf, type DeadLetterGroups } from './dead-letter-groups.ts';
+import type { Problem } from './problems.ts';
+import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
+import type { ControlStores } from './with-stores.ts';
+
+export interface OverviewOptions {
+  /**
+   * How long the first due job of a queue may wait: one duration for all queues, or one for each that you name. Paused
+   * queues don't count.
+   * @default any lag is accepted while the queue's executors are working
+   */
+  readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
+  /** How long an outgoing message may stay unsent. @default '5m' */
+  readonly maxMessageLag?: Duration;
+  /** Jobs and received messages that failed before this instant are no longer a problem. @default 24 hours ago */
+  readonly failedSince?: Date;
+}
+
+/** What needs attention, with the executors, queued jobs and queue settings from which that was decided. */
+export interface Overview {
+  /** The most serious first; empty if all is well. */
+  readonly problems: readonly Problem[];
+  /** The active ones. */
+  readonly executors: readonly ExecutorSnapshot[];
+  readonly lanes: readonly Lane[];
+  readonly settings: readonly QueueSettings[];
+}
+
+/** An overview with the figures that `health()` reports beside it. */
+export interface Assessment extends Overview {
+  readonly lag: readonly QueueLag[];
+  readonly messageLagMs: number;
+}
+
+export interface Limits {
+  readonly maxLagMsOf: (queue: string) => number | null;
+  readonly maxMessageLagMs: number;
+  readonly failedSince: Date;
+  /** How many failed jobs are read and grouped. */
+  readonly failedJobs: number;
+}
+
+interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'> {
+  readonly nowMs: number;
+  readonly orphans: number;
+  readonly firstDueRecurring: RecurringJob | undefined;
+  readonly failed: DeadLetterGroups;
+  readonly outbox: OutboxBacklog;
+  readonly deadLettered: number;
+}
+
+const dayMs = 86_400_000;
+/** Long enough for a restart of the only executor. */
+const recurringGraceMs = 60_000;
+/** Long enough that an executor caught between two jobs of a short backlog isn't reported. */
+const stalledAfterMs = 300_000;
+/** Counts read one row more than this, to know whether there are more. */
+const maxCounted = 100;
+
+export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
+  checkKnown(options, ['maxLag', 'maxMessageLag', 'failedSince'] satisfies Array<keyof OverviewOptions>);
+  const { problems, executors, lanes, settings } = await assess(stores, limitsOf(options, clock), clock);
+
+  return Object.freeze({ problems, executors, lanes, settings });
+}
+
+/** @throws InvalidOptionError */
+export function limitsOf({ maxLag, maxMessageLag = '5m', failedSince }: OverviewOptions, clock: Clock): Limits {
+  return {
+    maxLagMsOf: maxLagMsOf(maxLag),
+    maxMessageLagMs: durationMs(maxMessageLag, 'maxMessageLag'),
+    failedSince: dateOf(
+      failedSince === undefined ? Math.max(0, clock.now() - dayMs * 1000) : checkedInstant('failedSince', failedSince),
+    ),
+    failedJobs: 1000,
+  };
+}
+
+/**
+ * Decides what needs attention, for `health()`, the CLI and the dashboard alike. No read grows with the number of jobs or messages.
+ *
+ * @param late once it is aborted no further statement is sent, because the application may be closing its ORM
+ */
+export async function assess(
+  stores: ControlStores,
+  limits: Limits,
+  clock: Clock,
+  late?: AbortSignal,
+): Promise<Assessment> {
+  try {
+    await stores.checkSchema?.();
+  } catch (error) {
+    if (!(error instanceof SchemaMissingError)) {
+      throw error;
+    }
+    const problem = { code: 'schema_missing', message: errorText(error).split('\n')[0]!, affectsHealth: true } as const;
+    return { problems: [problem], executors: [], lanes: [], settings: [], lag: [], messageLagMs: 0 };
+  }
+
+  const facts = await readFacts(stores, limits, clock, late);
+  const { executors, lanes, settings, lag, outbox } = facts;
+  const problems = rules.flatMap(rule => rule(facts, limits));
+
+  return { problems, executors, lanes, settings, lag, messageLagMs: outbox.lagMs };
+}
+
+/** One statement at a time, so that a probe takes one connection. */
+async function readFacts(
+  { jobs, queues, recurring, outbox, inbox }: ControlStores,
+  { failedSince, failedJobs }: Limits,
+  clock: Clock,
+  late?: AbortSignal,
+): Promise<Facts> {
+  const read = <T>(query: () => T): T => {
+    late?.throwIfAborted();
+    return query();
+  };
+
+  // Before the reads: a lease that is renewed while they run must not look expired.
+  const nowMs = msOf(clock.now());
+  const executors = await read(() => jobs.executors({ onlyActive: true }));
+  const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
+  const settings = await read(() => queues.queueSettings());
+  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(lanes, nowMs);
+  const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
+  const { due } = await read(() => recurring.dueRecurring(1));
+  const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
+  const unsent = await read(() => outbox?.backlog(maxCounted + 1));
+  const received = (await read(() => inbox?.list({}, null, maxCounted + 1))) ?? [];
+
+  return {
+    nowMs,
+    executors,
+    lanes,
+    settings,
+    lag: lagOf(backlog, settings),
+    orphans,
+    firstDueRecurring: due[0],
+    failed,
+    outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
+    deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
+  };
+}
+
+const deadStates = ['failed', 'interrupted'] as const;
+
+/** The most serious first. */
+const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
+  expiredLeases,
+  unhealthyExecutors,
+  orphanedJobs,
+  unservedJobs,
+  overdueRecurring,
+  lateQueues,
+  stalledQueues,
+  failedJobs,
+  lateMessages,
+  stoppedMessages,
+  deadLetteredMessages,
+];
+
+function expiredLeases({ executors, nowMs }: Facts): Problem[] {
+  return executors.flatMap(executor => {
+    const expiredMs = nowMs - (executor.leaseUntil?.getTime() ?? Infinity);
+    return expiredMs >= 0 ? [{ code: 'lease_expired', executor, expiredMs, affectsHealth: true }] : [];
+  });
+}
+
+function unhealthyExecutors({ executors }: Facts): Problem[] {
+  return executors
+    .filter(({ problems = [] }) => problems.length > 0)
+    .map(executor => ({ code: 'executor_unhealthy', executor, affectsHealth: true }));
+}
+
+function orphanedJobs({ orphans }: Facts): Problem[] {
+  return counted('jobs_orphaned', orphans);
+}
+
+/** Where `maxLag` says how long jobs may wait, only that limit changes the health status. */
+function unservedJobs({ lanes, executors, lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const unserved = lanes.filter(lane => !executors.some(executor => serves(executor, lane)));
+  const unpaused = new Set(lag.filter(({ isPaused }) => !isPaused).map(({ queue }) => queue));
+  const affectsHealth = unserved.some(({ queue, due }) => due > 0 && unpaused.has(queue) && maxLagMsOf(queue) === null);
+
+  return unserved.length > 0 ? [{ code: 'jobs_unserved', lanes: unserved, affectsHealth }] : [];
+}
+
+function overdueRecurring({ firstDueRecurring, nowMs }: Facts): Problem[] {
+  if (firstDueRecurring === undefined) {
+    return [];
+  }
+
+  const { scope, id, nextFireAt } = firstDueRecurring;
+  const overdueMs = nowMs - msOf(nextFireAt!);
+  return overdueMs > recurringGraceMs ? [{ code: 'recurring_overdue', scope, id, overdueMs, affectsHealth: true }] : [];
+}
+
+function lateQueues({ lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  return lag
+    .filter(({ queue, lagMs, isPaused }) => !isPaused && lagMs > (maxLagMsOf(queue) ?? Infinity))
+    .map(({ queue, lagMs }) => ({ code: 'queue_late', queue, lagMs, affectsHealth: true }));
+}
+
+/** Finds executors that can't report their own failure: a killed one without a lease, or one of an earlier release. */
+function stalledQueues({ lag, lanes, executors, nowMs }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const isIdle = ({ running }: ExecutorSnapshot) => running === 0;
+  const isStalled = (lane: Lane) => {
+    const servers = executors.filter(executor => serves(executor, lane));
+    return servers.length > 0 && servers.every(isIdle);
+  };
+  const stalled = lanes.filter(lane => nowMs - lane.firstDueAt.getTime() > stalledAfterMs && isStalled(lane));
+  const queues = new Set(stalled.map(({ queue }) => queue));
+  // Any executor's jobs may be what fills a concurrency limit.
+  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !executors.every(isIdle);
+
+  return lag
+    .filter(each => queues.has(each.queue) && !each.isPaused && !mayBeAtLimit(each) && maxLagMsOf(each.queue) === null)
+    .map(({ queue, lagMs }) => ({ code: 'queue_stalled', queue, lagMs, affectsHealth: true }));
+}
+
+/** Some job fails on most days, so these would keep `health()` degraded and hide the problems that hold up work. */
+function failedJobs({ failed: { groups, searchedTo } }: Facts): Problem[] {
+  return groups.length > 0 ? [{ code: 'jobs_failed', groups, isMore: searchedTo !== null, affectsHealth: false }] : [];
+}
+
+function lateMessages({ outbox }: Facts, { maxMessageLagMs }: Limits): Problem[] {
+  const ageMs = Math.max(outbox.lagMs, outbox.oldestMs);
+  return ageMs > maxMessageLagMs ? [{ code: 'messages_late', ageMs, affectsHealth: true }] : [];
+}
+
+function stoppedMessages({ outbox }: Facts): Problem[] {
+  return counted('messages_stopped', outbox.stopped);
+}
+
+function deadLetteredMessages({ deadLettered }: Facts): Problem[] {
+  return counted('messages_dead_lettered', deadLettered);
+}
+
+function counted(code: Extract<Problem, { count: number }>['code'], found: number): Problem[] {
+  const count = Math.min(found, maxCounted);
+  return found > 0 ? [{ code, count, isMore: found > count, affectsHealth: true }] : [];
+}
+
+function msOf(instant: Micros): number {
+  return Math.floor(instant / 1000);
+}
+
+function maxLagMsOf(maxLag: OverviewOptions['maxLag']): Limits['maxLagMsOf'] {
+  if (typeof maxLag !== 'object' || maxLag === null) {
+    const ms = maxLag === undefined ? null : durationMs(maxLag, 'maxLag');
+    return () => ms;
+  }
+
+  const byQueue = new Map(Object.entries(maxLag).map(([queue, lag]) => [queue, durationMs(lag, `maxLag.${queue}`)]));
+  return queue => byQueue.get(queue) ?? null;
+}

@@ -1,0 +1,243 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { PermanentError, type Health, type Problem } from '../../src/index.ts';
+import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
+import { JobsHealth } from '../../src/nestjs/jobs-health.ts';
+import { Operator } from '../cli/support/operator.ts';
+import { failJob } from '../dashboard/support/failed-job.ts';
+import { textOf, Visitor } from '../dashboard/support/visitor.ts';
+import { anExecutor, aSubmission, buildReport, sendMail, useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+
+const [minute, hour] = [60_000, 3_600_000];
+const hung = { code: 'handlers_hung', message: 'Two handlers ignore their <timeout>.' };
+
+interface Situation {
+  readonly name: string;
+  readonly arrange: () => Promise<unknown>;
+  /** How much time passes afterwards, in ms. */
+  readonly after?: number;
+}
+
+interface Trouble extends Situation {
+  readonly code: Problem['code'];
+  /** The check that `health()` reports as degraded; null if its status stays `ok`. */
+  readonly check: keyof Health['checks'] | null;
+  /** What both the CLI and the dashboard say. */
+  readonly shown: RegExp;
+}
+
+forEachDriver(driver => {
+  const on = useJobs(driver);
+  const execute = (sql: string) => on.orm.em.fork().execute(sql);
+  const submit = (given: Parameters<typeof aSubmission>[0] = {}) => on.jobs.submit(aSubmission(given));
+  const unserved = async (given: Parameters<typeof aSubmission>[0] = {}) => {
+    await execute('delete from durable_executor');
+    await on.store.register(anExecutor({ metadata: { definitions: [{ name: sendMail.name, version: '1' }] } }));
+    await submit({ definition: buildReport, ...given });
+  };
+  const running = async () => on.store.tryStart((await submit()).job, 'executor-1');
+  const recurring = () => on.jobs.recurring.upsert('hourly', { cron: '0 * * * *', job: sendMail.create({}) });
+  const message = async (set?: string) => {
+    await on.jobs.unitOfWork.execute(async ({ outbox }) => {
+      outbox.add({ id: 'm-1', name: 'paid', version: '1', content: '{}' });
+    });
+    if (set !== undefined) await execute(`update durable_outbox_message set ${set}`);
+  };
+  const stoppedMessage = () => message(`state = 'review', stop_code = 'refused'`);
+  const deadLetteredMessage = () => {
+    return on.jobs.unitOfWork.consume({ id: 'm-2', name: 'paid', version: '1', content: '{}' }, 'billing', () => {
+      throw new PermanentError('no such order');
+    });
+  };
+
+  beforeEach(async () => {
+    for (const table of ['outbox_message', 'inbox_message', 'recurring_job', 'job_queue']) {
+      await execute(`delete from durable_${table}`);
+    }
+  });
+
+  async function verdictsIn({ arrange, after = 0 }: Omit<Situation, 'name'>) {
+    await arrange();
+    on.clock.advance(after);
+    const operator = new Operator(on);
+
+    return {
+      health: await on.jobs.health({ timeout: '1m' }),
+      cli: await operator.types('status'),
+      json: JSON.parse((await operator.types('status', '--json')).out),
+      page: textOf((await new Visitor(on).get()).text),
+    };
+  }
+
+  test.each<Situation>([
+    { name: 'nothing to do', arrange: async () => {} },
+    { name: 'no executor and no job', arrange: () => execute('delete from durable_executor') },
+    { name: 'a job that has been due for five minutes', arrange: submit, after: 5 * minute },
+    { name: 'a backlog behind a busy executor', arrange: () => running().then(() => submit()), after: hour },
+    { name: 'a job that is scheduled for later', arrange: () => submit({ notBefore: new Date('2031-01-01') }), after: hour },
+    { name: 'a paused queue', arrange: () => submit().then(() => on.jobs.queues.pause('default')), after: hour },
+    { name: 'a recurring job that is a minute overdue', arrange: recurring, after: hour + minute },
+    { name: 'a paused recurring job', arrange: () => recurring().then(() => on.jobs.recurring.pause('hourly')), after: 2 * hour },
+    { name: 'a message that has been unsent for five minutes', arrange: message, after: 5 * minute },
+    { name: 'a discarded message', arrange: () => stoppedMessage().then(() => on.jobs.outbox.discard({}, { limit: 1 })), after: hour },
+    { name: 'failures of more than a day ago', arrange: () => failJob(on, aSubmission()).then(deadLetteredMessage), after: 24 * hour + 1 },
+    {
+      name: 'the last problem of a stopped executor',
+      arrange: () => on.store.register(anExecutor({ id: 'gone', metadata: { problems: [hung] } })).then(() => on.store.retire('gone')),
+    },
+  ])('health(), status and the dashboard all report that all is well with $name', async situation => {
+    const { health, cli, json, page } = await verdictsIn(situation);
+
+    expect([health.status, health.problems]).toEqual(['ok', undefined]);
+    expect([cli.code, json.status]).toEqual([0, 'ok']);
+    expect(page).toContain('Everything is all right');
+  }); // prettier-ignore
+
+  test.each<Trouble>([
+    {
+      name: 'an expired lease',
+      arrange: () => on.store.register(anExecutor({ leaseUntil: on.clock.now() })), after: 3 * minute,
+      code: 'lease_expired', check: 'executors', shown: /has been silent for 3 min/,
+    },
+    {
+      name: 'a problem that an executor reports',
+      arrange: () => on.store.register(anExecutor({ metadata: { problems: [hung] } })),
+      code: 'executor_unhealthy', check: 'executors', shown: /reports handlers_hung.* Two handlers ignore their <timeout>/,
+    },
+    {
+      name: 'a running job whose executor has stopped',
+      arrange: () => running().then(() => on.store.retire('executor-1')),
+      code: 'jobs_orphaned', check: 'executors', shown: /1 .*without an active executor/,
+    },
+    {
+      name: 'a running job whose executor was deleted',
+      arrange: () => running().then(() => execute('delete from durable_executor')),
+      code: 'jobs_orphaned', check: 'executors', shown: /1 .*without an active executor/,
+    },
+    {
+      name: 'an overdue recurring job',
+      arrange: recurring, after: hour + 2 * minute,
+      code: 'recurring_overdue', check: 'executors', shown: /is 2 min overdue/,
+    },
+    {
+      name: 'a due job and no executor',
+      arrange: () => submit().then(() => execute('delete from durable_executor')),
+      code: 'jobs_unserved', check: 'queues', shown: /1 job wait/,
+    },
+    {
+      name: 'a due job without a handler',
+      arrange: unserved,
+      code: 'jobs_unserved', check: 'queues', shown: /Nobody runs report\.build@2/,
+    },
+    {
+      name: 'a scheduled job without a handler',
+      arrange: () => unserved({ notBefore: new Date('2031-01-01') }),
+      code: 'jobs_unserved', check: null, shown: /Nobody runs report\.build@2/,
+    },
+    {
+      name: 'a due job that idle executors leave',
+      arrange: submit, after: 6 * minute,
+      code: 'queue_stalled', check: 'queues', shown: /is 6 min behind.* its executors run nothing/,
+    },
+    {
+      name: 'a failed job',
+      arrange: () => failJob(on, aSubmission()),
+      code: 'jobs_failed', check: null, shown: /1 job .*failed/,
+    },
+    {
+      name: 'an interrupted job',
+      arrange: () => failJob(on, aSubmission(), { outcome: 'interrupted', reason: 'lease_lapsed' }),
+      code: 'jobs_failed', check: null, shown: /1 job .*interrupted/,
+    },
+    {
+      name: 'a message and no relay',
+      arrange: message, after: 2 * hour + minute,
+      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+    },
+    {
+      name: 'a message that keeps being retried',
+      arrange: () => message(`failure_count = 9, next_send_at = ${on.clock.now() + 3 * hour * 1000}`), after: 2 * hour + minute,
+      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+    },
+    {
+      name: 'a message whose relay died while sending it',
+      arrange: () => message(`state = 'sending', lock_token = '3f0c7c0e-5a53-4a1c-8f0e-0a4d3f6f2f11', lease_until = 1`), after: 2 * hour + minute,
+      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+    },
+    {
+      name: 'a message in review',
+      arrange: stoppedMessage,
+      code: 'messages_stopped', check: 'messages', shown: /1 message couldn't be sent|1 outgoing message waits/,
+    },
+    {
+      name: 'a dead-lettered received message',
+      arrange: deadLetteredMessage,
+      code: 'messages_dead_lettered', check: 'messages', shown: /1 received message couldn.t be handled/,
+    },
+  ])('health(), status and the dashboard all report $name', async ({ code, check, shown, ...situation }) => {
+    const { health, cli, json, page } = await verdictsIn(situation);
+    const notOk = Object.entries(health.checks).flatMap(([name, { status }]) => (status === 'ok' ? [] : [name]));
+
+    expect([health.problems, health.status, notOk]).toEqual([[code], ...(check ? ['degraded', [check]] : ['ok', []])]);
+    expect([cli.code, json.status, cli.out]).toEqual([1, 'needs_you', expect.stringMatching(shown)]);
+    expect(page).toContain('1 thing needs you');
+    expect(page).toMatch(shown);
+  }); // prettier-ignore
+
+  test('health(), status and the dashboard all report a missing migration', async () => {
+    const arrange = () => execute('alter table durable_job_audit rename to hidden');
+    const { health, cli, page } = await verdictsIn({ arrange }).finally(() => {
+      return execute('alter table hidden rename to durable_job_audit');
+    });
+
+    expect([health.status, health.problems]).toEqual(['down', ['schema_missing']]);
+    expect([cli.code, cli.out]).toEqual([1, expect.stringContaining('not found: durable_job_audit')]);
+    expect(page).toMatch(/1 thing needs you.*not found: durable_job_audit/);
+  });
+
+  test('the problems of an executor are in health() and on its page, but not in the public NestJS indicator', async () => {
+    await on.store.register(anExecutor({ metadata: { problems: [hung] } }));
+
+    expect((await on.jobs.health()).checks.executors.active.flatMap(({ problems }) => problems ?? [])).toEqual([hung]);
+    const page = textOf((await new Visitor(on).get({ page: 'executors' })).text);
+    expect(page).toMatch(/handlers_hung ?: Two handlers ignore their <timeout>\. degraded/);
+    expect(await new JobsHealth(on.jobs).check('jobs')).toEqual({
+      jobs: { status: 'up', problem: 'executors that report problems: 1' },
+    });
+  });
+
+  test('a queue at its concurrency limit is not stalled', async () => {
+    await running();
+    await execute(`update durable_executor set metadata = '{"definitions":[]}' where id = 'executor-1'`);
+    await on.jobs.queues.limit('default', 1);
+    await submit();
+    on.clock.advance(hour);
+
+    expect((await on.jobs.admin.overview()).problems).toEqual([]);
+  });
+
+  test('counts stop at a hundred', async () => {
+    await on.jobs.unitOfWork.execute(async ({ outbox }) => {
+      for (let n = 0; n < 150; n++) outbox.add({ id: `m-${n}`, name: 'paid', version: '1', content: '{}' });
+    });
+    await execute(`update durable_outbox_message set state = 'review', stop_code = 'refused'`);
+
+    expect((await on.jobs.admin.overview()).problems).toEqual([
+      { code: 'messages_stopped', count: 100, isMore: true, affectsHealth: true },
+    ]);
+  });
+});
+
+test('the overview in memory finds unserved and orphaned jobs, and refuses wrong options', async () => {
+  const jobs = new MemoryJobs();
+  await jobs.store.register(anExecutor({ id: 'gone' }));
+  await jobs.submit([aSubmission({ id: 'running' }), aSubmission()]);
+  await jobs.store.tryStart({ scope: '', id: 'running' }, 'gone');
+  expect((await jobs.admin.overview()).problems).toEqual([]);
+
+  await jobs.store.retire('gone');
+
+  expect(await jobs.health()).toMatchObject({ status: 'degraded', problems: ['jobs_orphaned', 'jobs_unserved'] });
+  await expect(jobs.admin.overview({ failedSince: '1d' as never })).rejects.toMatchObject({ option: 'failedSince' });
+  await expect(jobs.admin.overview({ timeout: '1s' } as never)).rejects.toMatchObject({ option: 'timeout' });
+});
