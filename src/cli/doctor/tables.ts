@@ -65,7 +65,7 @@ async function checksOfOtherOwners(call: Call): Promise<readonly string[]> {
 /** `the index durable_job_claim`, of the statement that would make it. */
 function whatIsMissing(statement: string): string {
   const name = '["`]?([\\w.]+)["`]?';
-  const [, index] = new RegExp(`^create (?:unique )?index ${name}`, 'i').exec(statement) ?? [];
+  const [, index] = new RegExp(`^create (?:unique )?index (?:if not exists )?${name}`, 'i').exec(statement) ?? [];
   const [, table] = new RegExp(`^create table ${name}`, 'i').exec(statement) ?? [];
   const [, altered, column] = new RegExp(`^alter table ${name} add (?:column )?${name}`, 'i').exec(statement) ?? [];
 
