@@ -7,10 +7,9 @@ import { recoveredOf } from '../core/contracts/recovered-of.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { Conditional, FamilyAnswer } from '../core/contracts/bulk-changes.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { noteOf } from '../core/contracts/audit-note.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
-import { isFinished, type FinishedState, type JobState } from '../core/job/states.ts';
+import { isFinished } from '../core/job/states.ts';
 import type {
   AttemptStatus,
   CancelAnswer,
@@ -39,7 +38,6 @@ import type { Micros } from '../core/basics/time.ts';
 import { fateOf } from './moves/fate-of.ts';
 import { cancelJob } from './moves/cancel-job.ts';
 import { claimDueJobs } from './moves/claim-due-jobs.ts';
-import { deleteFinishedJobs } from './moves/delete-finished-jobs.ts';
 import { deleteExecutors, isActive, lapseExecutors } from './moves/executors.ts';
 import { insertOrGet } from './moves/insert-or-get.ts';
 import { markJobSucceeded } from './moves/mark-job-succeeded.ts';
@@ -47,6 +45,7 @@ import { matcherOf } from './moves/matcher-of.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryJobQueries } from './memory-job-queries.ts';
 import { pruneJobs } from './moves/prune-jobs.ts';
+import { purgeJobs } from './moves/purge-jobs.ts';
 import { QueueRooms } from './moves/queue-rooms.ts';
 import { recoverAttempt } from './moves/recover-attempt.ts';
 import { releaseAttempt } from './moves/release-attempt.ts';
@@ -272,19 +271,8 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     }));
   }
 
-  async purge(
-    keys: readonly JobKey[],
-    states: readonly FinishedState[],
-    by: DoneBy & Conditional = {},
-  ): Promise<number> {
-    return this.#atomically((database, now) => {
-      const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
-      const inState = jobs.filter(({ state }) => (states as readonly JobState[]).includes(state));
-
-      const deleted = deleteFinishedJobs(database, inState.filter(matcherOf(by.onlyIf ?? {})), Infinity);
-      deleted.forEach(job => database.audit.note(by, noteOf('purge', job, 'deleted'), now));
-      return deleted.length;
-    });
+  async purge(...[keys, states, by = {}]: Parameters<JobStore['purge']>): Promise<number> {
+    return this.#atomically((database, now) => purgeJobs(database, keys, states, by, now));
   }
 
   subscribe(listener: (hint: StoreHint) => void): () => Promise<void> {

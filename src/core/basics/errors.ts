@@ -211,9 +211,7 @@ export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 
   /** @param options for the message: the `missing` tables and columns, or the missing `grants` */
-  constructor(
-    options: ErrorOptions & { readonly missing?: readonly string[]; readonly grants?: readonly string[] } = {},
-  ) {
+  constructor(options: ErrorOptions & Partial<Record<'missing' | 'grants', readonly string[]>> = {}) {
     const { missing, grants } = options;
     super(
       grants === undefined
