@@ -61,6 +61,11 @@ export function isRefusal(error: unknown): boolean {
   return /^(?!E|08|53|57|58|XX)[0-9A-Z]{5}$/.test(code) || /^SQLITE_(CONSTRAINT|TOOBIG|MISMATCH)/.test(code);
 }
 
+/** Whether a constraint or a trigger refused a row, so that the same statement may succeed for other rows. */
+export function isRowRefused(error: unknown): boolean {
+  return /^(23|P0|SQLITE_CONSTRAINT)/.test(codeOf(error));
+}
+
 /** MikroORM 6: knex gave up waiting for its pool. Its driver makes another error of it, with the same message. */
 export function isPoolTimeout(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('Knex: Timeout acquiring a connection');

@@ -7,7 +7,7 @@ import { isBack } from '../../core/events/emit-job-events.ts';
 import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
 import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { finishedStates, type FinishedState } from '../../core/job/states.ts';
+import type { FinishedState } from '../../core/job/states.ts';
 import type { JobStore, Resurrection, ResurrectAnswer, RetryAnswer } from '../../core/contracts/job-store.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
 import type { Continuations } from './continuations.ts';
@@ -23,6 +23,7 @@ import { returnChildren } from '../sql/shared/return-children.ts';
 import { resurrectJob } from '../sql/shared/resurrect-job.ts';
 import { retryJob } from '../sql/shared/retry-job.ts';
 import type { Statement } from '../sql/statement.ts';
+import { ExpiredJobs } from './expired-jobs.ts';
 import { getMatching, type GetMatching } from './matching-job.ts';
 import type { StoreParts } from './store-parts.ts';
 import { whyNotMarked, whyNotResurrected, whyNotRetried, writeOrTell } from './write-or-tell.ts';
@@ -39,6 +40,7 @@ export class FinishedJobs {
   readonly #hints: Hints;
   readonly #continuations: Continuations;
   readonly #get: GetMatching;
+  readonly #expired: ExpiredJobs;
 
   constructor(
     { session, dialect, clock, hints, ...others }: StoreParts,
@@ -52,6 +54,7 @@ export class FinishedJobs {
     this.#hints = hints;
     this.#continuations = continuations;
     this.#get = getMatching({ session, dialect }, get);
+    this.#expired = new ExpiredJobs(session, doomed => this.#delete(doomed));
   }
 
   retry(
@@ -134,16 +137,8 @@ export class FinishedJobs {
   }
 
   /** @returns how many were deleted */
-  async prune({ finishedBefore, limit }: PrunePolicy): Promise<number> {
-    let deleted = 0;
-    for (const state of finishedStates) {
-      const before = finishedBefore[state];
-      if (before !== null && deleted < limit) {
-        deleted += await this.#delete({ of: 'state', state, before, limit: limit - deleted });
-      }
-    }
-
-    return deleted;
+  prune(policy: PrunePolicy): Promise<number> {
+    return this.#expired.prune(policy);
   }
 
   /** @returns how many were deleted */

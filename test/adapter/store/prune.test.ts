@@ -35,6 +35,29 @@ forEachDriver(driver => {
     expect(await counts()).toEqual({ jobs: 0, attempts: 0, dependencies: 0 });
   });
 
+  test('jobs that a foreign key of the application refers to stay, are reported, and hold up no others', async () => {
+    const em = on.orm.em.fork();
+    const jobs: JobKey[] = [];
+    while (jobs.length < 9) jobs.push(await aJobIn(on, jobs.length < 8 ? 'succeeded' : 'cancelled'));
+    for (const [index, job] of jobs.entries()) await setColumns(on.orm, job, { finished_at: Math.floor(index / 2) });
+    await em.execute(`
+      create table invoice (
+        scope_hash varchar(64), job_id varchar(128), foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
+    undo.push('drop table invoice');
+    const isReferred = [true, true, true, true, false, true, false, false, false];
+    for (const { scope, id } of jobs.filter((_, index) => isReferred[index])) {
+      await em.execute('insert into invoice values (?, ?)', [scopeHash(scope), id]);
+    }
+
+    for (let call = 0; call < 3; call++) {
+      await expect(on.store.prune({ ...everything, limit: 3 })).rejects.toThrow(/foreign key/i);
+    }
+    expect(await areThere(jobs)).toEqual(isReferred);
+
+    await em.execute('delete from invoice');
+    expect(await on.store.prune(everything)).toMatchObject({ jobs: 5 });
+  });
+
   test('a family that ended is deleted together', async () => {
     const parent = await aDueJob(on);
     const child = aSubmission({ after: [parent] });

@@ -1,0 +1,101 @@
+import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import { finishedStates, type FinishedState } from '../../core/job/states.ts';
+import { isRowRefused } from '../sql/database-errors.ts';
+import type { Doomed } from '../sql/dialect.ts';
+import type { Session } from '../sql/session.ts';
+import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/shared/expired-keys.ts';
+import { sql } from '../sql/statement.ts';
+
+/** Bounds the failed statements of one call when most rows are refused. */
+const maxRefusals = 100;
+
+/**
+ * Deletes jobs whose retention has ended. A foreign key or a trigger of the application may refuse the deletion of a row. That row
+ * would be in every batch and stop all pruning, so the others are then deleted by key, one page per call.
+ */
+export class ExpiredJobs {
+  readonly #session: Session;
+  readonly #delete: (doomed: Doomed) => Promise<number>;
+  /** The last row that was tried by key. The next call continues after it. */
+  readonly #positions = new Map<FinishedState, ExpiredRow>();
+
+  constructor(session: Session, deleteJobs: (doomed: Doomed) => Promise<number>) {
+    this.#session = session;
+    this.#delete = deleteJobs;
+  }
+
+  /**
+   * @returns how many were deleted
+   * @throws the refusal of a row, after deleting other rows, so that it is reported for as long as it lasts
+   */
+  async prune({ finishedBefore, limit }: PrunePolicy): Promise<number> {
+    const refusals: unknown[] = [];
+    let deleted = 0;
+
+    for (const state of finishedStates) {
+      const before = finishedBefore[state];
+      if (before === null || deleted >= limit) {
+        continue;
+      }
+
+      const page = { state, before, limit: limit - deleted };
+      try {
+        deleted += await this.#delete({ of: 'state', ...page });
+        this.#positions.delete(state);
+      } catch (error) {
+        if (!isRowRefused(error)) {
+          throw error;
+        }
+        refusals.push(error);
+        await this.#deleteByKey(page);
+      }
+    }
+
+    if (refusals.length > 0) {
+      throw refusals[0];
+    }
+    return deleted;
+  }
+
+  /** The size of a statement doubles after a success and halves after a refusal. A row that is refused alone is skipped. */
+  async #deleteByKey(page: ExpiredPage): Promise<void> {
+    const { read, tables } = this.#session;
+    const rows = (await read(expiredKeys(tables, page, this.#positions.get(page.state)))) as ExpiredRow[];
+    let tried = 0;
+
+    for (let size = 1, refusals = 0; tried < rows.length && refusals < maxRefusals;) {
+      const some = rows.slice(tried, tried + size);
+      const isDeleted = await this.#tryDelete(some, page);
+
+      tried += isDeleted || some.length === 1 ? some.length : 0;
+      refusals += isDeleted ? 0 : 1;
+      size = isDeleted ? size * 2 : Math.ceil(some.length / 2);
+    }
+
+    if (tried === rows.length && rows.length < page.limit) {
+      this.#positions.delete(page.state);
+    } else {
+      this.#positions.set(page.state, rows[tried - 1]!);
+    }
+  }
+
+  async #tryDelete(rows: readonly ExpiredRow[], { state, before }: ExpiredPage): Promise<boolean> {
+    const keys = rows.map(({ scope_hash, id }) => [scope_hash, id] as const);
+
+    try {
+      // The job may have been retried and have finished again since it was read.
+      await this.#delete({
+        of: 'keys',
+        keys,
+        states: [state],
+        condition: sql`and (j.finished_at < ${before}) is true`,
+      });
+      return true;
+    } catch (error) {
+      if (!isRowRefused(error)) {
+        throw error;
+      }
+      return false;
+    }
+  }
+}
