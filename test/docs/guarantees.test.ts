@@ -3,7 +3,9 @@ import fs from 'node:fs';
 
 const page = fs.readFileSync('test/guarantees.md', 'utf8');
 const proofs = [
-  ...page.matchAll(/((?:test\/[\w/.-]+\.test|src\/conformance\/facts\/[\w-]+)\.ts): ((?:"[^"]+"(?:, )?)+)/g),
+  ...page.matchAll(
+    /((?:test\/[\w/.-]+\.test|(?:src\/conformance\/facts|test\/matrix\/faults)\/[\w-]+)\.ts): ((?:"[^"]+"(?:, )?)+)/g,
+  ),
 ].flatMap(([, file, titles]) => {
   return [...titles!.matchAll(/"([^"]+)"/g)].map(([, title]) => ({ file: file!, title: title! }));
 });

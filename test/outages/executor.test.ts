@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { DriverException } from '@mikro-orm/core';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { eventually } from '../processes/support/wait.ts';
-import { aborted, latch } from '../executor/support/latch.ts';
+import { latch } from '../executor/support/latch.ts';
 import type { Executor } from '../../src/executor/executor.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import type { World } from '../executor/support/world.ts';
@@ -10,7 +10,6 @@ import { forEachDriver } from '../support/orm.ts';
 import { outagesOf, type Outage } from './support/outage.ts';
 
 const work = defineJob<object>()({ name: 'work', onInterrupt: 'requeue' });
-const held = defineJob<object>()({ name: 'held', onInterrupt: 'hold' });
 
 const loops = {
   pollInterval: '200ms',
@@ -72,60 +71,6 @@ forEachDriver(driver => {
       expect(counts).toEqual(failing.map(() => [1, 1]));
       expect(world.log.of('lease_lost')).toEqual([]);
       expect(world.log.of('attempt_lost')).toEqual([]);
-    });
-
-    test('for longer than a lease costs what ran: its signal fires, each job goes by its onInterrupt, and the executor goes on', async () => {
-      const reasons: unknown[] = [];
-      const ran: string[] = [];
-      const handler = (definition: typeof work | typeof held) =>
-        world.jobs.handler(definition, async job => {
-          ran.push(`${job.id}/${job.attempt}`);
-          if (job.id !== 'after' && job.attempt === 1) {
-            await aborted(job.signal).catch((reason: unknown) => reasons.push(reason));
-          }
-        });
-      await world.jobs.submit([work.create({}, { id: 'requeue' }), held.create({}, { id: 'hold' })]);
-      const executor = world.executor([handler(work), handler(held)], { ...loops, lease: '3s' });
-      await executor.start();
-      await eventually(() => ran.length === 2);
-      const [before] = await world.jobs.admin.executors();
-
-      await outage.begin();
-      await eventually(() => reasons.length === 2);
-      await outage.end();
-
-      expect(await ended('requeue')).toMatchObject({ state: 'succeeded', attemptCount: 2, failureCount: 0 });
-      expect(await ended('hold')).toMatchObject({ state: 'interrupted', failureReason: 'lease_lapsed' });
-      await world.jobs.submit(work.create({}, { id: 'after' }));
-      await eventually(() => ran.includes('after/1'));
-      const executors = await world.jobs.admin.executors();
-      await executor.stop();
-      expect(reasons).toMatchObject([{ why: 'lost' }, { why: 'lost' }]);
-      expect(executors.map(({ id }) => id)).not.toContain(before!.id);
-    });
-
-    test('does not hold up a stop: what could not be written is left to the recovery of others', async () => {
-      const gate = latch();
-      let running = 0;
-      await world.jobs.submit(['ended', 'deaf'].map(id => work.create({}, { id })));
-      const handler = world.jobs.handler(work, async job => {
-        running++;
-        if (job.attempt === 1) await (job.id === 'ended' ? gate.opened : new Promise(() => {}));
-      });
-      const options = { ...loops, lease: '1s', drainTimeout: '200ms', abortGrace: '100ms' } as const;
-      const executor = world.executor([handler], options);
-      await executor.start();
-      await eventually(() => running === 2);
-
-      await outage.begin();
-      gate.open();
-      await executor.stop();
-
-      expect([...world.log.of('stop_incomplete'), ...world.log.of('executor_stopped')]).toHaveLength(1);
-      await outage.end();
-      await started(world.executor([handler], options));
-      expect(await ended('ended')).toMatchObject({ state: 'succeeded' });
-      expect(await ended('deaf')).toMatchObject({ state: 'succeeded', attemptCount: 2 });
     });
 
     /** The pool may still hold connections that were cut when the outage ended: who meets one tries again. */

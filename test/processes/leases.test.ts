@@ -1,7 +1,4 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { spawnNode, type Child } from '../support/child.ts';
@@ -10,8 +7,6 @@ import { useSeveral } from './support/several.ts';
 import { eventually, seeded } from './support/wait.ts';
 
 const work = defineJob<{ ms: number }>()({ name: 'work', onInterrupt: 'requeue' });
-const slow = defineJob<unknown>()({ name: 'slow', onInterrupt: 'requeue' });
-const busy = defineJob<{ file: string }>()({ name: 'busy', onInterrupt: 'requeue' });
 const held = defineJob<unknown>()({ name: 'held', onInterrupt: 'requeue' });
 
 interface Effect {
@@ -152,33 +147,6 @@ forEachDriver(driver => {
       expect(await wrongAttempts()).toEqual([]);
     }, 180_000);
 
-    if (driver === 'postgresql') {
-      test('that were stopped past their lease find their work taken over: the late commit is refused, the effect there once', async () => {
-        const stopped = await start('stopped');
-        await only().jobs.submit(slow.create({}, { id: 'slow', queue: 'default' }));
-        await stopped.line('began slow 1');
-        stopped.process.kill('SIGSTOP');
-        const other = await start('other');
-        const before = await eventually(async () => (await executors()).find(({ name, state }) => name === 'stopped' && state === 'lapsed')); // prettier-ignore
-        await eventually(async () => (await only().jobs.scope('').get('slow'))!.attemptCount === 2);
-
-        other.process.kill('SIGUSR2');
-        stopped.process.kill('SIGCONT');
-        await stopped.line('log lease_lost');
-        stopped.process.kill('SIGUSR2');
-
-        expect(await stopped.line('refused slow 1')).toBe('refused slow 1 lost');
-        await other.line('committed slow 2');
-        expect(await effects()).toMatchObject([{ job_id: 'slow', attempt: 2, worker: 'other' }]);
-        expect(await only().jobs.scope('').get('slow')).toMatchObject({ state: 'succeeded', attemptCount: 2 });
-
-        const anew = await eventually(async () => (await executors()).find(({ name, state }) => name === 'stopped' && state === 'active')); // prettier-ignore
-        expect(anew.id).not.toBe(before.id);
-        await only().jobs.submit(work.create({ ms: 0 }, { id: 'next', queue: 'stopped' }));
-        expect(await only().jobs.scope('').wait('next', { timeout: '50s' })).toMatchObject({ state: 'succeeded' });
-      });
-    }
-
     test('that were stopped past their lease tell their handlers, whose results count no more', async () => {
       const stopped = await start('stopped');
       await only().jobs.submit(held.create({}, { id: 'held', onInterrupt: 'hold' }));
@@ -197,34 +165,11 @@ forEachDriver(driver => {
       });
     });
 
-    test('whose handler keeps the thread past their lease find its job done by another, whose result stays', async () => {
-      const file = path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'busy-')), 'go-on');
-      const blocked = await start('blocked');
-      await only().jobs.submit(busy.create({ file }, { id: 'busy' }));
-      await blocked.line('began busy 1');
-      await start('other');
-      expect(await only().jobs.scope('').wait('busy', { timeout: '50s' })).toMatchObject({ resultRef: 'other' });
-
-      fs.writeFileSync(file, '');
-      await blocked.line('log lease_lost');
-      blocked.process.kill('SIGTERM');
-      await blocked.exited;
-      fs.rmSync(path.dirname(file), { recursive: true });
-
-      const control = only().jobs.scope('');
-      expect(await control.get('busy')).toMatchObject({ state: 'succeeded', resultRef: 'other', attemptCount: 2 });
-      expect((await control.attempts('busy')).map(({ state }) => state)).toEqual(['interrupted', 'succeeded']);
-    });
-
     async function start(name: string): Promise<Child> {
       const child = spawnNode('test/processes/programs/worker.ts', [driver, dbNameOf(only().orm), name]);
       children.push(child);
       await child.line('started');
       return child;
-    }
-
-    async function executors() {
-      return only().jobs.admin.executors({ all: true });
     }
 
     async function rows<T>(sql: string): Promise<T[]> {

@@ -15,6 +15,7 @@ export const database: Database = {
     'statement_timeout below one batch': 'SQLite has no statement timeout',
     'database silent for less than a lease': noServer,
     'database silent for many leases': noServer,
+    'database silent during a stop': noServer,
     'database read-only for many leases': 'a file that is open stays writable; its outage is the write lock',
     'database crash': `${noServer}; SIGKILL is its crash`,
     'failover that loses the last commits': noServer,

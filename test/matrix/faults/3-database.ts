@@ -22,18 +22,11 @@ export const faults: Fault[] = [
     mayInterrupt: true,
     run: (cell: Cell) => long(cell, outage),
   })),
-  {
-    name: 'database down during a stop',
+  ...(['down', 'silent'] as const).map(outage => ({
+    name: `database ${outage} during a stop`,
     mayInterrupt: true,
-    run: async cell => {
-      const worker = await startWorkload(cell, 1);
-      const restore = await cell.instance.begin('down');
-
-      await expectStop(cell, worker);
-      await restore();
-      await cell.spawn();
-    },
-  },
+    run: (cell: Cell) => stopDuring(cell, outage),
+  })),
   {
     name: 'database crash',
     needsOwnServer: true,
@@ -98,6 +91,7 @@ export const faults: Fault[] = [
       const backlog = await cell.addBacklog();
 
       await expectLogged(cell, /permission denied/);
+      await cell.pass(lease / 2);
       // An item whose callback fails is not stuck: it is retried, and ends as a dead letter.
       if (!cell.starts.some(({ id }) => backlog.includes(id))) await expectAlarm(cell);
       await restore();
@@ -128,6 +122,16 @@ async function long(cell: Cell, outage: Outage): Promise<void> {
   await expectLogged(cell, causes[outage], 0);
   await expectAlarm(cell, 0);
   await restore();
+}
+
+async function stopDuring(cell: Cell, outage: Outage): Promise<void> {
+  const worker = await startWorkload(cell, 1);
+  const restore = await cell.instance.begin(outage);
+
+  await expectStop(cell, worker);
+  await expectLogged(cell, /stop_incomplete|_failed/, 0);
+  await restore();
+  await cell.spawn();
 }
 
 async function startWorkload(cell: Cell, seconds: number): Promise<Worker> {

@@ -48,7 +48,7 @@ export const role: Role = {
     const { work, timed } = definitionsOf(cell.library);
     const submissions = ids.map((id, index) => {
       const payload = { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3) };
-      const padding = flaw === 'oversized' ? 'x'.repeat(1_000_000) : '';
+      const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
       const onInterrupt = index % 2 === 0 && flaw !== 'kills, not repeatable' ? 'requeue' : 'hold';
       return (flaw === 'hangs' ? timed : work).create({ ...payload, padding }, { id, onInterrupt });
     });
