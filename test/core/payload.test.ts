@@ -4,7 +4,47 @@ import { defineJob } from '../../src/core/job/definition.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import { PayloadInvalidError } from '../../src/core/basics/handler-errors.ts';
 import type { StandardSchema } from '../../src/core/job/standard-schema.ts';
+import { jsonText } from '../../src/core/job/payload.ts';
+import { spawnNode } from '../support/child.ts';
+import { randomNumbers } from '../support/random.ts';
 import { sendMail } from './builders.ts';
+
+describe('an oversize payload', () => {
+  test('is refused with its limit in a heap of 256 MB', async () => {
+    const program = spawnNode('test/core/oversize-program.ts', [], { NODE_OPTIONS: '--max-old-space-size=256' });
+
+    expect(await program.exited).toEqual({ code: 0, signal: null });
+    expect(JSON.parse(program.stdout())).toEqual({
+      string: expect.stringContaining('1,000,000 bytes'),
+      buffer: expect.stringContaining('1,000,000 bytes'),
+      bufferInArray: expect.stringContaining('1,000,000 bytes'),
+      bufferAlone: expect.stringContaining('1,000,000 bytes'),
+      sharedString: expect.stringContaining('1,000,000 bytes'),
+      sharedSubtree: expect.stringContaining('1,000,000 bytes'),
+      json: expect.stringContaining('1,000,000 bytes'),
+      nesting: expect.stringContaining('1,000 levels'),
+      metadata: expect.stringContaining('64 KiB'),
+    });
+  });
+
+  test('is told from one that fits by the exact size of its JSON text', () => {
+    const random = randomNumbers(14);
+    const leaves = [undefined, null, 7, '', 'é"', Buffer.from('abc'), new Date(0), () => 1];
+    const valueOf = (depth: number): unknown => {
+      const members = Array.from({ length: random() * 4 }, () => (depth === 0 ? pick() : valueOf(depth - 1)));
+      return random() < 0.5 ? members : Object.fromEntries(members.map((member, index) => [`key${index}`, member]));
+    };
+    const pick = () => leaves[Math.floor(random() * leaves.length)];
+
+    for (let round = 0; round < 300; round++) {
+      const value = valueOf(round % 4);
+      const text = JSON.stringify(value);
+
+      expect(jsonText(value, Buffer.byteLength(text))).toBe(text);
+      expect(jsonText(value, Buffer.byteLength(text) - 1)).toBeNull();
+    }
+  });
+});
 
 describe('a value becomes JSON text', () => {
   test.each<[string, unknown, string]>([

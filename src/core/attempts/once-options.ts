@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../basics/errors.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { jsonText } from '../job/payload.ts';
-import { byteLength, isStorable } from '../basics/text.ts';
+import { isStorable } from '../basics/text.ts';
 
 export interface OnceOptions {
   /** How long the result is kept, and the work isn't repeated; 1 ms to 100 years. */
@@ -67,15 +67,15 @@ export function valueText(key: string, value: unknown): string | null {
     return null;
   }
 
-  let text: string;
+  let text: string | null;
   try {
-    text = jsonText(value);
+    text = jsonText(value, maxValueBytes);
   } catch (cause) {
     throw new ResultInvalidError(`What the callback under the key "${key}" gave can't be stored: it is no JSON.`, {
       cause,
     });
   }
-  if (byteLength(text) > maxValueBytes) {
+  if (text === null) {
     throw new ResultInvalidError(
       `What the callback under the key "${key}" gave can't be stored: it has more than ${maxValueBytes} bytes as JSON.`,
     );

@@ -14,6 +14,10 @@ export class JsonPlace {
     this.#values.push(value);
   }
 
+  get depth(): number {
+    return this.#keys.length;
+  }
+
   toString(): string {
     const steps = this.#keys
       .slice(1)

@@ -1,50 +1,89 @@
 import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
+import { byteLength } from '../basics/text.ts';
 import { JsonPlace } from './json-place.ts';
+import { bufferBytes, JsonSize } from './json-size.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
-/** Throws for what must not become JSON, and answers the value else. */
-type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPlace) => unknown;
+const maxPayloadBytes = 1_000_000;
+/** `JSON.stringify` is recursive, and gets somewhat further where the call stack has room. */
+const maxDepth = 1000;
+
+/** Throws for a value that JSON would change or lose. */
+type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPlace) => void;
 
 /**
  * The JSON text of a payload. Refused, beside what `jsonText` refuses, is what JSON would silently make null or `{}` of: undefined,
  * functions and symbols in a list, Maps, promises and the like. As members of an object the former are left out.
  */
 export function payloadText(value: unknown): string {
-  return jsonText(value, refuseLost);
+  return jsonText(value, maxPayloadBytes, refuseLost) ?? refuseOversize();
 }
 
 /**
  * The JSON text of a value, written once: getters and `toJSON` run at this call and at no other. What is no JSON at the top
  * (undefined, a function, a symbol) is refused, and so are NaN and invalid Dates anywhere inside.
+ *
+ * @returns null if the text would have more than `maxBytes`
  */
-export function jsonText(value: unknown, refuse: Refuse = refuseChanged): string {
+export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refuseChanged): string | null {
+  if (bufferBytes(value) > maxBytes) {
+    return null;
+  }
+
   const place = new JsonPlace();
+  const size = new JsonSize(maxBytes);
   let text: string | undefined;
   try {
     text = JSON.stringify(value, function (this: unknown, key, member: unknown) {
       place.enter(this, key, member);
-      return refuse(this, key, member, place);
+      refuse(this, key, member, place);
+      if (!size.add(this, key, member)) {
+        throw oversize;
+      }
+      return member;
     });
   } catch (error) {
-    if (error instanceof InvalidSubmissionError) {
-      throw error;
+    if (error === oversize) {
+      return null;
     }
-    throw new InvalidSubmissionError('payload', 'be JSON: no BigInt, no cycle, not too deep, no `toJSON` that throws', {
-      cause: error,
-    });
+    throw error instanceof InvalidSubmissionError ? error : notSerializable(error, place);
   }
 
   if (text === undefined) {
     throw new InvalidSubmissionError('payload', 'be JSON: not undefined, a function or a symbol');
   }
 
-  return text;
+  return byteLength(text) > maxBytes ? null : text;
+}
+
+/** Thrown by the replacer to stop `JSON.stringify`. */
+const oversize = new RangeError('the JSON text exceeds its limit');
+
+function notSerializable(cause: unknown, place: JsonPlace): InvalidSubmissionError {
+  const rule =
+    place.depth > maxDepth
+      ? 'be JSON that is nested at most 1,000 levels deep'
+      : 'be JSON: no BigInt, no cycle, no `toJSON` that throws';
+
+  return new InvalidSubmissionError('payload', rule, { cause });
+}
+
+function refuseOversize(): never {
+  throw new InvalidSubmissionError(
+    'payload',
+    'have at most 1,000,000 bytes as UTF-8. Store large data elsewhere, and pass its id',
+  );
 }
 
 /** Raw JSON text, kept byte for byte, so that numbers beyond 2^53 survive. */
 export function checkedJson(json: unknown): string {
+  // Before parsing, which takes many times the text's size in memory.
+  if (typeof json === 'string' && (json.length > maxPayloadBytes || byteLength(json) > maxPayloadBytes)) {
+    refuseOversize();
+  }
+
   try {
     if (typeof json === 'string') {
       JSON.parse(json);
@@ -120,7 +159,7 @@ function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
   return typeof (value as Partial<Promise<T>>).then === 'function';
 }
 
-function refuseChanged(holder: unknown, key: string, value: unknown, place: JsonPlace): unknown {
+function refuseChanged(holder: unknown, key: string, value: unknown, place: JsonPlace): void {
   const plain = types.isNumberObject(value) ? Number(value) : value;
   if (typeof plain === 'number' && !Number.isFinite(plain)) {
     throw new InvalidSubmissionError('payload', `contain only finite numbers; ${String(place)} is ${plain}`);
@@ -129,11 +168,9 @@ function refuseChanged(holder: unknown, key: string, value: unknown, place: Json
   if (value === null && types.isDate(Object.getOwnPropertyDescriptor(holder, key)?.value)) {
     throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(place)} isn't one`);
   }
-
-  return value;
 }
 
-function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPlace): unknown {
+function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPlace): void {
   if (Array.isArray(holder) && ['undefined', 'function', 'symbol'].includes(typeof value)) {
     throw new InvalidSubmissionError('payload', `contain no undefined in a list; ${String(place)} is ${typeof value}`);
   }
@@ -145,7 +182,7 @@ function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPla
     );
   }
 
-  return refuseChanged(holder, key, value, place);
+  refuseChanged(holder, key, value, place);
 }
 
 /** JSON writes them as an empty object, or as one of indexes. */

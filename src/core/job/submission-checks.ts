@@ -70,7 +70,7 @@ export function checkedMetadata(metadata: Readonly<Record<string, string>>): Rea
   const isRecord = typeof metadata === 'object' && metadata !== null && !(Symbol.iterator in metadata);
   const copy = isRecord ? Object.freeze(Object.fromEntries(Object.entries(metadata))) : null;
 
-  if (copy === null || !Object.entries(copy).every(isLabel) || byteLength(JSON.stringify(copy)) > maxMetadataBytes) {
+  if (copy === null || isOversize(copy) || !Object.entries(copy).every(isLabel)) {
     throw new InvalidSubmissionError(
       'metadata',
       'be an object of well-formed strings without NUL, at most 64 KiB as JSON',
@@ -78,6 +78,14 @@ export function checkedMetadata(metadata: Readonly<Record<string, string>>): Rea
   }
 
   return copy;
+}
+
+/** The lengths are summed first, so that a huge object is never serialized. */
+function isOversize(metadata: Readonly<Record<string, unknown>>): boolean {
+  const strings = Object.entries(metadata).filter(([, value]) => typeof value === 'string') as Array<[string, string]>;
+  const length = strings.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+
+  return length > maxMetadataBytes || byteLength(JSON.stringify(Object.fromEntries(strings))) > maxMetadataBytes;
 }
 
 function isLabel([key, value]: readonly [string, unknown]): boolean {

@@ -16,7 +16,7 @@ import {
   checkedPriority,
   checkedTimeout,
 } from './submission-checks.ts';
-import { byteLength, isStorable } from '../basics/text.ts';
+import { isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
@@ -141,7 +141,6 @@ const notBeforeOnRead = {
     return this[notBeforeMs] === null ? null : new Date(this[notBeforeMs]);
   },
 };
-const maxPayloadBytes = 1_000_000;
 const maxParents = 100;
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
   'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'metadata', 'after', 'trace', 'notBefore', 'delay',
@@ -244,9 +243,6 @@ function checkOptions(options: SubmissionOptions & Identity): void {
 }
 
 function checkedPayload(payload: string): string {
-  if (byteLength(payload) > maxPayloadBytes) {
-    throw new InvalidSubmissionError('payload', 'have at most 1,000,000 bytes as UTF-8');
-  }
   if (!isStorable(payload)) {
     throw new InvalidSubmissionError('payload', 'be well-formed text without NUL');
   }
