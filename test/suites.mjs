@@ -18,6 +18,7 @@ const rest = [
   'test/executor/signals.test.ts',
   'test/executor/stop-budgets.test.ts',
   'test/unit-of-work/crash.test.ts',
+  'test/adapter/continuations/large-graphs.test.ts',
   'test/adapter/continuations/plans.test.ts',
   'test/adapter/staging/crashes.test.ts',
   'test/adapter/staging/submit-waits.test.ts',

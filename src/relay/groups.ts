@@ -1,3 +1,5 @@
+import { slicesOf } from '../core/basics/slices.ts';
+
 /** By how much each failure makes a group smaller: after four, a message of any batch goes alone. */
 const shrinkage = 6;
 
@@ -15,7 +17,7 @@ export function groupsOf<M extends { readonly failureCount: number }>(
   return counts.flatMap(failures => {
     const equal = messages.filter(({ failureCount }) => failureCount === failures);
     const size = Math.max(1, Math.floor(batchSize / shrinkage ** failures));
-    return chunksOf(failures === 0 ? equal : shuffled(equal, random), size);
+    return slicesOf(failures === 0 ? equal : shuffled(equal, random), size);
   });
 }
 
@@ -24,10 +26,4 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
     .map(item => ({ item, place: random() }))
     .sort((a, b) => a.place - b.place)
     .map(({ item }) => item);
-}
-
-function chunksOf<T>(items: readonly T[], size: number): Array<readonly T[]> {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, index) =>
-    items.slice(index * size, (index + 1) * size),
-  );
 }

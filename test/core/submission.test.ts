@@ -11,6 +11,8 @@ import {
 } from '../../src/core/job/submission.ts';
 import { microsOf } from '../../src/core/basics/time.ts';
 import { sendMail } from './builders.ts';
+import { refuseCircle } from '../../src/core/job/refuse-circle.ts';
+import { randomNumbers } from '../support/random.ts';
 
 type Options = SubmissionOptions & Identity;
 
@@ -339,4 +341,40 @@ test('what remains is up to the definition, but an identity that the caller gave
   expect(short.create({}, { id: 'a' }).keep).toBe('job');
   expect(short.create({}, { id: 'a', keep: 'nothing' }).keep).toBe('nothing');
   expect(() => short.create({}, { keep: 'some' as never })).toThrow('expected `keep` to be');
+});
+
+describe('the dependencies of one call', () => {
+  test('are refused exactly if a job is its own ancestor', () => {
+    const random = randomNumbers(13);
+    const ids = [...'abcdef'];
+
+    for (let round = 0; round < 500; round++) {
+      const after = new Map(ids.map(id => [id, [...ids, 'stored'].filter(other => other !== id && random() < 0.18)]));
+      const hasCycle = ids.some(id => {
+        const ancestors = new Set(after.get(id));
+        for (const ancestor of ancestors) after.get(ancestor)?.forEach(parent => ancestors.add(parent));
+        return ancestors.has(id);
+      });
+      const check = () => refuseCircle(ids.map(id => ({ scope: '', id, after: after.get(id)! })));
+
+      if (hasCycle) expect(check).toThrow('cycle');
+      else expect(check).not.toThrow();
+    }
+  });
+
+  test('are read a constant number of times, however long the chain', () => {
+    let reads = 0;
+    const chain = Array.from({ length: 2000 }, (_, index) => ({
+      scope: '',
+      id: `step-${index}`,
+      get after() {
+        reads++;
+        return [`step-${index - 1}`];
+      },
+    }));
+
+    refuseCircle(chain);
+
+    expect(reads).toBeLessThanOrEqual(2 * chain.length);
+  });
 });

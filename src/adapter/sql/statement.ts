@@ -29,7 +29,8 @@ export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value
       return before + part.sql + string;
     }
     if (part !== null && typeof part === 'object') {
-      params.push(...part.params);
+      // A spread into push() overflows the stack at about 100,000 values.
+      part.params.forEach(value => params.push(value));
       return before + part.sql + string;
     }
 

@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
@@ -22,6 +23,8 @@ const longWait: Micros = 1_000_000;
 
 /** How many children one statement moves. On SQLite nothing else happens in the process meanwhile. */
 const pageSize = 10_000;
+/** The most job keys in one statement. */
+const maxKeys = 5000;
 
 /** Moves the jobs whose parents have ended, in statements of their own that go by the parents' states. */
 export class Continuations {
@@ -109,26 +112,30 @@ export class Continuations {
 
   /** A parent that ended while these jobs were being committed hasn't seen them, nor they its end. */
   async #resolveBesideParents(awaiting: readonly RowKey[]): Promise<void> {
-    if (awaiting.length > 0) {
-      await this.#dialect.touchParents(this.#session, awaiting);
-      await this.#resolve({ of: 'keys', keys: awaiting, limit: awaiting.length });
+    for (const keys of slicesOf(awaiting, maxKeys)) {
+      await this.#dialect.touchParents(this.#session, keys);
+      await this.#resolve({ of: 'keys', keys, limit: keys.length });
     }
   }
 
-  /** @param keys jobs whose ends are committed */
-  async #resolveChildren(keys: readonly RowKey[]): Promise<ResolveAnswer> {
+  /** @param parents jobs whose ends are committed */
+  async #resolveChildren(parents: readonly RowKey[]): Promise<ResolveAnswer> {
     const answer = { queued: 0, cancelled: 0 };
 
-    for (;;) {
-      const { queued, cancelled } = await this.#resolve({ of: 'children', keys, limit: pageSize });
-      answer.queued += queued;
-      answer.cancelled += cancelled;
-      // A full page gives less where others have moved some of it meanwhile.
-      if (queued + cancelled < pageSize / 2) {
-        return answer;
+    for (const keys of slicesOf(parents, maxKeys)) {
+      for (;;) {
+        const { queued, cancelled } = await this.#resolve({ of: 'children', keys, limit: pageSize });
+        answer.queued += queued;
+        answer.cancelled += cancelled;
+        // A full page gives less where others have moved some of it meanwhile.
+        if (queued + cancelled < pageSize / 2) {
+          break;
+        }
+        await nextTurn();
       }
-      await nextTurn();
     }
+
+    return answer;
   }
 
   async #resolve(candidates: Candidates): Promise<ResolveAnswer> {

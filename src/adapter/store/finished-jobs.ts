@@ -102,7 +102,7 @@ export class FinishedJobs {
         ]);
         return { rows, below };
       });
-      children.push(...below);
+      below.forEach(child => children.push(child));
       return rows;
     };
 
@@ -265,8 +265,10 @@ export class FinishedJobs {
     while (parents.length > 0) {
       const some = parents.splice(0, returnedAtOnce);
       const rows = (await run(returnChildren(this.#session.tables, some, how, lock))) as MovedRow[];
-      returned.push(...rows);
-      parents.push(...rows.map(row => [row.scope_hash, row.id] as const));
+      for (const row of rows) {
+        returned.push(row);
+        parents.push([row.scope_hash, row.id]);
+      }
     }
 
     return returned;

@@ -7,7 +7,8 @@ import { prepared, sql, type Statement } from '../statement.ts';
  * Inserts a whole batch, skipping identities and unique keys that are taken. `not exists` spares a REPEATABLE READ host the
  * serialization error that `on conflict` raises even for a row it can see; the order keeps two batches from deadlocking
  * (measured: 206 to 233 deadlocks in 400 rounds without it). The limit is the planner's: without it, it expects a hundred rows
- * and reads a table of some ten thousand jobs whole for a single one.
+ * and reads a table of some ten thousand jobs whole for a single one. `offset 0` keeps the checks as index lookups per row: as
+ * anti joins they scan the table for each row once an ANALYZE has seen only this transaction's uncommitted rows.
  */
 export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
   return prepared(sql`
@@ -24,8 +25,8 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
       )
       limit ${rows.length}
     ) as x
-    where not exists (select 1 from ${t.job} j where j.scope_hash = x.scope_hash and j.id = x.id)
-      and not exists (select 1 from ${t.job} j where j.unique_hash = x.unique_hash)
+    where not exists (select 1 from ${t.job} j where j.scope_hash = x.scope_hash and j.id = x.id offset 0)
+      and (x.unique_hash is null or not exists (select 1 from ${t.job} j where j.unique_hash = x.unique_hash offset 0))
     order by x.unique_hash nulls first, x.scope_hash, x.id collate "C"
     on conflict do nothing
     returning scope_hash, id

@@ -7,7 +7,7 @@ import { refuseCircle } from '../../../core/job/refuse-circle.ts';
 import { differencesBetween, type RequestFields } from '../../../core/job/same-request.ts';
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
-import { chunksOf, insertsOf } from './inserts.ts';
+import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot, type NewJobRow } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
@@ -159,7 +159,7 @@ async function waitForParents(
   const children = items.filter(isCreatedAwaiting);
   const parents = parentsByKey(items.map(({ submission, result }) => ({ submission, ...result! })));
 
-  for (const chunk of chunksOf(children)) {
+  for (const chunk of childChunksOf(children)) {
     const dependencies = chunk.flatMap(({ row, submission }) => {
       return (parents.get(submission) ?? submission.after).map(parentId => [row.scope_hash, row.id, parentId] as const);
     });
@@ -184,7 +184,7 @@ async function waitForParents(
   }
 
   const inserting = { write: run, tables, isTransaction: true };
-  for (const chunk of chunksOf(children)) {
+  for (const chunk of childChunksOf(children)) {
     const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
     const moved = await dialect.resolveJobs(inserting, { of: 'keys', keys, limit: keys.length }, clock.now());
     await readAgain({ run, tables }, chunk, moved);

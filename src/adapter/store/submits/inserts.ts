@@ -1,12 +1,17 @@
 import { compareTexts } from '../../../core/basics/text.ts';
 import type { NewJobRow } from '../../sql/job-row.ts';
 
-/** How many jobs, and how many characters of payload, one statement carries. */
+/** The most jobs, payload characters and dependency rows in one statement. */
 const maxRows = 1000;
 const maxCharacters = 16_000_000;
+const maxDependencies = 5000;
 
 interface Item {
   readonly row: NewJobRow;
+}
+
+interface Child {
+  readonly submission: { readonly after: readonly string[] };
 }
 
 interface Sized {
@@ -24,20 +29,29 @@ export function* insertsOf<I extends Item>(items: readonly I[]): Generator<I[]> 
   }
 }
 
-/** As many items as one statement should carry. */
-export function* chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
+/** Splits jobs into statements by their number and the size of their payloads. */
+export function chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
+  return chunksBy(items, ({ row }) => row.payload.length, maxCharacters);
+}
+
+/** Splits awaiting jobs into statements by their number and that of their parents. */
+export function childChunksOf<I extends Child>(items: readonly I[]): Generator<I[]> {
+  return chunksBy(items, ({ submission }) => submission.after.length, maxDependencies);
+}
+
+function* chunksBy<I>(items: readonly I[], weightOf: (item: I) => number, maxWeight: number): Generator<I[]> {
   let chunk: I[] = [];
-  let characters = 0;
+  let total = 0;
 
   for (const item of items) {
-    const { length } = item.row.payload;
-    if (chunk.length === maxRows || (chunk.length > 0 && characters + length > maxCharacters)) {
+    const weight = weightOf(item);
+    if (chunk.length === maxRows || (chunk.length > 0 && total + weight > maxWeight)) {
       yield chunk;
       chunk = [];
-      characters = 0;
+      total = 0;
     }
     chunk.push(item);
-    characters += length;
+    total += weight;
   }
 
   if (chunk.length > 0) {
