@@ -41,7 +41,7 @@ function runStep(step) {
   const { status } = spawnSync('npm', ['run', '--silent', step], {
     cwd: root,
     stdio: 'inherit',
-    env: { REQUIRE_SERVERS: '1', ...process.env, TEST_COUNTS: counts },
+    env: { ...process.env, REQUIRE_SERVERS: '1', DRIVERS: undefined, TEST_COUNTS: counts },
   });
   const after = total();
 

@@ -22,6 +22,16 @@ export class PostgresServer {
     process.on('exit', () => this.#process?.kill('SIGQUIT'));
   }
 
+  /** Whether PostgreSQL's programs are installed, or could be installed from conda-forge. */
+  static isAvailable(): boolean {
+    try {
+      program('postgres');
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   /** Starts a server on a free port, with its data in a folder that `initialise` has made. */
   static async start(folder: string, settings: Readonly<Record<string, string>> = {}): Promise<PostgresServer> {
     const server = new PostgresServer(folder, await freePort(), settings);

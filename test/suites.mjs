@@ -31,7 +31,7 @@ const rest = [
 ];
 
 /** The conformance facts prove the stores, so here the database matters little: `npm test` takes SQLite, the rest PostgreSQL. */
-const onOneDatabase = ['test/executor/', 'test/opentelemetry/'];
+const onOneDatabase = ['test/executor/', 'test/opentelemetry/', 'test/control/', 'test/dashboard/'];
 
 /** What can differ between the majors of MikroORM. */
 const ofMikroOrm = [
@@ -40,9 +40,13 @@ const ofMikroOrm = [
   'test/cli/doctor.test.ts',
   'test/cli/looking.test.ts',
   'test/conformance/mikro-orm.test.ts',
+  'test/control/',
   'test/entities/',
+  'test/executor/',
+  'test/hostile/',
   'test/migrations/',
   'test/opentelemetry/',
+  'test/outages/',
   'test/processes/',
   'test/relay/',
   'test/testing/',

@@ -1,3 +1,10 @@
 export default async function globalTeardown() {
   await globalThis.__POSTGRES__?.stop();
+
+  if (globalThis.__SKIPPED_POSTGRES__) {
+    console.log(
+      'Skipped the tests on PostgreSQL, which is not installed. To run them, install it ' +
+        '(`apt-get install postgresql`, `brew install postgresql`) or set TEST_PG_URL.',
+    );
+  }
 }
