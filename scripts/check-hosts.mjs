@@ -58,6 +58,14 @@ const ways = [
     types: ['tsconfig.json'],
     runs: ['npm start'],
   })),
+  // The lowest version of each supported minor. The driver of 7.0.0 names MikroORM 6 as its peer by mistake.
+  ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
+    name: `tarball with the oldest MikroORM, ${version}`,
+    application: 'oldest',
+    install: `npm install --legacy-peer-deps ../mikro-orm-jobs.tgz @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
+    runs: ['npm test'],
+    env: { ORM_VERSION: version },
+  })),
   {
     name: 'example with Nest',
     application: '../../examples/nestjs-shop',

@@ -15,6 +15,7 @@ import { OwnSession } from './connection/own-session.ts';
 import { preparedStatementsOf } from './connection/prepared-statements-of.ts';
 import { timeLimited } from './connection/time-limited.ts';
 import { refuseClosed } from './connection/refuse-closed.ts';
+import { warnOfOldOrm } from './connection/warn-of-old-orm.ts';
 import { MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
 import { MikroOrmTestBench } from './handlers/mikro-orm-test-bench.ts';
 import { withContext } from './handlers/with-context.ts';
@@ -75,6 +76,9 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
     const dialect = sqlDialectOf(em);
     refuseOtherCopy(em);
+    if (dialect.name === 'postgresql') {
+      warnOfOldOrm(em, logger);
+    }
     const session = new OwnSession(
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements)),
       random,

@@ -49,10 +49,13 @@ export class UnitTransactions<Em extends EntityManager> {
     let isCommitted = false;
 
     try {
-      const result = await begunWithin({ ...connectionLimit, operation }, begun =>
-        this.#dependencies.fork().transactional(
+      const result = await begunWithin({ ...connectionLimit, operation }, async begun => {
+        const begin = await session.prepareTransaction();
+
+        return this.#dependencies.fork().transactional(
           async em => {
             begun();
+            await begin(em, signal);
             // Work may turn its EntityManager to a tenant's tables: receipts and outgoing messages stay where they are looked for.
             const tables = await session.locatedTables(session.inTransaction(em).read);
             unit = new RunningUnit(
@@ -67,8 +70,8 @@ export class UnitTransactions<Em extends EntityManager> {
             return unit.work(() => this.#dependencies.inContext(() => this.#frames.run(frame, () => work(frame.unit))));
           },
           { ...dialect.transactionOptions },
-        ),
-      );
+        );
+      });
       isCommitted = unit!.isComplete;
       if (!isCommitted) {
         throw new UnitRolledBackError('its transaction had been ended by something else');

@@ -61,7 +61,7 @@ export const layers: readonly Layer[] = [
   room(
     'adapter/handlers',
     ['core', 'adapter/sql', 'adapter/transactions', 'adapter/connection', 'adapter/store'],
-    ['@mikro-orm/core'],
+    ['@mikro-orm/core', 'node:async_hooks'],
   ),
   file('adapter/mikro-orm-adapter.ts', ['core', 'control', 'adapter'], ['type @mikro-orm/core']),
 
@@ -174,7 +174,7 @@ export const layers: readonly Layer[] = [
     name: 'migrations',
     path: 'migrations/',
     layers: ['core'],
-    packages: ['type @mikro-orm/core', '@mikro-orm/migrations'],
+    packages: ['type @mikro-orm/core', '@mikro-orm/migrations', 'node:timers/promises'],
   },
 ];
 

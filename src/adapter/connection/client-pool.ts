@@ -54,7 +54,7 @@ interface Connection7 {
   getNativeClient?(): Promise<Pool7 | PGlite>;
 }
 
-/** The pool beneath an ORM on PostgreSQL; null where the driver gives none (MikroORM before 7.2, a Kysely that the host made itself). */
+/** The pool beneath an ORM on PostgreSQL; null where the driver gives none (a Kysely that the host made itself). */
 export async function clientPoolOf(em: EntityManager): Promise<ClientPool | null> {
   const connection = em.getConnection('write') as unknown as Partial<Connection6>;
   if (connection.getKnex === undefined) {

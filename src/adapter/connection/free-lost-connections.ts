@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { noteDatabase } from '../transactions/refuse-ended-transaction.ts';
 import { closeWhenReadOnly, type LentClient } from './close-when-read-only.ts';
+import { hasHiddenPool } from './hidden-pool.ts';
 import { nativeClientOf } from './native-client.ts';
 import type { Kysely } from './prepared-statements.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
@@ -8,10 +9,14 @@ import { WatchedTransactions } from './watch-transactions.ts';
 
 interface Client extends LentClient {
   once(event: 'end', listener: () => void): void;
+  on(event: 'error', listener: (error: Error) => void): void;
 }
 
 interface Pool {
   readonly ending?: boolean;
+  /** The connections that a pool of `pg` has, idle or in use. */
+  readonly _clients?: readonly Client[];
+  on(event: 'error', listener: (error: Error) => void): void;
   on(event: 'acquire' | 'connect', listener: (client: Client) => void): void;
   /** That of MikroORM 6. */
   on(event: 'acquireSuccess', listener: (eventId: number, client: LentClient) => void): void;
@@ -35,7 +40,7 @@ interface SqliteDatabase {
 const watched = new WeakSet<object>();
 
 /**
- * MikroORM 7 (seen with 7.2.1) never gives back the connection of a transaction whose rollback fails. When the whole
+ * MikroORM 7 (seen from 7.0.0 to 7.2.1) never gives back the connection of a transaction whose rollback fails. When the whole
  * pool is lost like this, every query waits forever. This frees such connections; MikroORM 6 does it itself.
  *
  * - PostgreSQL: the rollback fails when the connection was cut. It is given back when it ends.
@@ -58,10 +63,15 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
   } else if (!watched.has(client)) {
     watched.add(client);
     if (isPool(client)) {
-      client.on('acquire', giveBackAtEnd());
+      const watch = giveBackAtEnd();
+      client._clients?.forEach(watch);
+      client.on('acquire', watch);
       client.on('connect', made => client.ending && queueMicrotask(() => giveBack(made)));
       client.on('acquire', closeWhenReadOnly);
       client.on('acquireSuccess', (_, lent) => closeWhenReadOnly(lent));
+      if (hasHiddenPool(em)) {
+        listenForErrors(em, client);
+      }
     } else if (isSqlite(client)) {
       letRollbacksSucceed(client);
       noteDatabase(em, client);
@@ -104,6 +114,16 @@ function giveBack(client: Client): void {
   } catch {
     // Given back already, by whoever noticed first.
   }
+}
+
+/** MikroORM 7.0 and early releases of 7.1 don't listen, so a connection that breaks would end the process. */
+function listenForErrors(em: EntityManager, pool: Pool): void {
+  const log = (error: Error) => em.config.getLogger().warn('info', `A PostgreSQL connection broke: ${error.message}`);
+  const listen = (client: Client) => client.on('error', log);
+
+  pool.on('error', log);
+  pool.on('connect', listen);
+  pool._clients?.forEach(listen);
 }
 
 /** In SQLite, a rollback without a transaction is an error. */

@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { begunWithin, type ConnectionLimit } from './begun-within.ts';
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 import { isPoolTimeout } from '../sql/database-errors.ts';
+import { freeLostConnections } from './free-lost-connections.ts';
 import type { OwnConnections } from './own-connections.ts';
 import { refuseClosed } from './refuse-closed.ts';
 import { retryTransient } from './retry-transient.ts';
@@ -9,6 +10,7 @@ import type { Row, Run, Session } from '../sql/session.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import type { Statement } from '../sql/statement.ts';
 import { ownTablesOf, type Tables } from '../sql/tables.ts';
+import { takeWriteLock } from './take-write-lock.ts';
 import { TransactionSession } from './transaction-session.ts';
 
 /**
@@ -72,6 +74,23 @@ export class OwnSession implements Session {
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
     return new TransactionSession(em, this.#connections.prepared, tables);
+  }
+
+  /**
+   * Call this before opening a transaction in which the application's code runs, as it may need a connection.
+   *
+   * @returns the first step of that transaction: on a SQLite file, it takes the write lock
+   */
+  async prepareTransaction(): Promise<(transaction: EntityManager, signal: AbortSignal) => Promise<void>> {
+    const { em, dialect } = this.#connections;
+    if (!dialect.hasOneWriter) {
+      await freeLostConnections(em);
+    } else if (em.config.get('dbName') !== ':memory:') {
+      const setup = await retryTransient(() => this.#connections.setup(), this.#random);
+      return (transaction, signal) => takeWriteLock(this.inTransaction(transaction, this.tables), setup, signal);
+    }
+
+    return async () => {};
   }
 
   #send(statement: Statement, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {

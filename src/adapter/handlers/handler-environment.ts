@@ -93,8 +93,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     refuseAmbientTransaction(em, 'job.transactional()', 'It opens the transaction itself: call it outside of yours.');
     const options = { ...this.#dialect.transactionOptions, ...cutBy(cut, em) };
     const tables = await this.#session.locatedTables();
+    const begin = await this.#session.prepareTransaction();
+    const lockedWork = (transaction: Em) => begin(transaction, cut).then(() => work(transaction));
 
-    return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), work, settle);
+    return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), lockedWork, settle);
   }
 
   async #runInContext<T>(

@@ -13,7 +13,7 @@ interface Pool {
  * Sends statements that nobody waits for on the host's pool itself. Kysely never gives a connection back that was still connecting when
  * `orm.close()` came (seen with 0.29.6), and the close would wait for it forever. What a close overtook is given up in silence.
  *
- * @param otherwise where the driver gives no pool (MikroORM 6, before 7.2, a Kysely that the host made itself)
+ * @param otherwise where the driver gives no pool (MikroORM 6, a Kysely that the host made itself)
  */
 export function onPool(em: EntityManager, otherwise: Run): Run {
   const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };

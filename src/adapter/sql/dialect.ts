@@ -89,6 +89,8 @@ export interface DatabaseSetup {
   readonly hasWaitingCommit: boolean;
   /** Whether a read may wait for others that write, and everything else in the process with it. */
   readonly hasWaitingRead: boolean;
+  /** SQLite: whether `pragma busy_timeout` can be set. Remote libSQL refuses it. */
+  readonly hasBusyTimeout?: boolean;
 }
 
 /** A job's key as the tables have it. */

@@ -26,7 +26,7 @@ import { recordByPlace, settleByPlace } from './settle-by-place.ts';
 import { settleMessages } from './settle-messages.ts';
 import { startJob } from './start-job.ts';
 import { startWithAttempts } from './start-with-attempts.ts';
-import { withShortBusyTimeout } from './with-short-busy-timeout.ts';
+import { canSetBusyTimeout, withShortBusyTimeout } from './with-short-busy-timeout.ts';
 
 /** SQLite: an update can't carry a second one, so a move is two statements in one transaction whose first one writes. */
 export const sqliteDialect: SqlDialect = {
@@ -42,7 +42,12 @@ export const sqliteDialect: SqlDialect = {
     // A database in memory is nobody else's.
     const hasWaitingRead = !isWal && row?.journal_mode !== 'memory';
 
-    return { needsTransaction: true, hasWaitingCommit: !isWal, hasWaitingRead };
+    return {
+      needsTransaction: true,
+      hasWaitingCommit: !isWal,
+      hasWaitingRead,
+      hasBusyTimeout: await canSetBusyTimeout(run),
+    };
   },
   locate: (_, tables) => Promise.resolve(tables),
   describeTables,

@@ -13,11 +13,13 @@ import { Raw, sql } from '../statement.ts';
 export async function withShortBusyTimeout<T>(
   run: Run,
   work: (run: Run) => Promise<T>,
-  { hasWaitingCommit }: DatabaseSetup,
+  { hasWaitingCommit, hasBusyTimeout }: DatabaseSetup,
 ): Promise<T> {
-  const [row] = await run(sql`pragma busy_timeout`);
-  const before = Number(Object.values(row ?? {})[0] ?? 0);
+  if (!hasBusyTimeout) {
+    return work(run);
+  }
 
+  const before = await busyTimeoutOf(run);
   await run(setBusyTimeout(10));
   try {
     const result = await work(run);
@@ -30,6 +32,22 @@ export async function withShortBusyTimeout<T>(
   } finally {
     await run(setBusyTimeout(before));
   }
+}
+
+/** A remote libSQL database refuses the pragma. Its server does the waiting for locks. */
+export async function canSetBusyTimeout(run: Run): Promise<boolean> {
+  try {
+    await run(setBusyTimeout(await busyTimeoutOf(run)));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+async function busyTimeoutOf(run: Run): Promise<number> {
+  const [row] = await run(sql`pragma busy_timeout`);
+
+  return Number(Object.values(row ?? {})[0] ?? 0);
 }
 
 function setBusyTimeout(ms: number) {

@@ -1,0 +1,93 @@
+import { afterEach, describe, expect, test } from '@jest/globals';
+import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { createOrm, dbNameOf, dropOrm, openOrm, type OrmOptions, type TestOrm } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+
+type Em = TestOrm['em'];
+
+const work = defineJob()({ name: 'work' });
+let orm: TestOrm;
+/** Stands for a second process. */
+let other: TestOrm;
+afterEach(() => dropOrm(orm));
+
+async function open(options: OrmOptions = {}): Promise<Jobs<Em>> {
+  orm = await createOrm('sqlite', jobEntities, { file: true, ...options });
+  other = await openOrm('sqlite', jobEntities, { dbName: dbNameOf(orm) });
+  await other.em.execute('pragma busy_timeout = 0');
+  await other.em.execute('create table counter as select 0 as value');
+
+  return new Jobs({ orm });
+}
+
+const read = async (em: Em) => (await em.execute<[{ value: number }]>('select value from counter'))[0].value;
+const increment = (em: Em) => em.execute('update counter set value = value + 1');
+
+/** Calls `before` just before the transaction is opened. */
+type RunIn = (jobs: Jobs<Em>, body: (em: Em) => Promise<void>, before?: () => Promise<void>) => Promise<void>;
+
+const inJob: RunIn = async (jobs, body, before) => {
+  await jobs.submit(work.create({}));
+  const handler = jobs.handler(work, async job => {
+    await before?.();
+    await job.transactional(body);
+  });
+
+  expect(await testJobs(jobs).drain({ handlers: [handler], throwErrors: true })).toMatchObject({ succeeded: 1 });
+};
+
+const inUnit: RunIn = async (jobs, body, before) => {
+  await before?.();
+  await jobs.unitOfWork.execute(({ em }) => body(em));
+};
+
+describe.each([
+  ['job.transactional()', inJob],
+  ['a unit of work', inUnit],
+])('%s', (_, runIn) => {
+  test('holds the write lock between its read and its write', async () => {
+    const jobs = await open();
+    const outside = other.em.fork();
+
+    await runIn(jobs, async em => {
+      await read(em);
+      await expect(increment(outside)).rejects.toThrow('database is locked');
+      await increment(em);
+    });
+
+    expect(await read(other.em)).toBe(1);
+  });
+
+  test('waits for another writer without blocking the event loop, and sees what it wrote', async () => {
+    let tries = 0;
+    const jobs = await open({ onQuery: sql => ((tries += Number(/^delete.*where 1 = 0$/.test(sql))), sql) });
+    const [timeout] = await orm.em.execute('pragma busy_timeout');
+    const writer = other.em.fork();
+    let committed: Promise<void> | undefined;
+
+    await runIn(
+      jobs,
+      async em => expect(await read(em)).toBe(1),
+      async () => {
+        await writer.begin();
+        await increment(writer);
+        committed = until(() => tries > 1).then(() => writer.commit());
+      },
+    );
+
+    await committed;
+    expect(await orm.em.execute('pragma busy_timeout')).toEqual([timeout]);
+  });
+
+  test('works where `pragma busy_timeout` is refused, as on remote libSQL', async () => {
+    const onQuery = (sql: string) => {
+      if (sql.startsWith('pragma busy_timeout =')) throw new Error('unsupported statement');
+      return sql;
+    };
+
+    await runIn(await open({ onQuery }), async em => void (await increment(em)));
+
+    expect(await read(other.em)).toBe(1);
+  });
+});
