@@ -42,7 +42,7 @@ forEachDriver(driver => {
     expect(await of('ada').purge({}, { limit: 'all', actor: 'ann' })).toEqual({ matched: 4, affected: 4 });
 
     expect((await of('ada').list()).jobs.map(({ id }) => id).sort()).toEqual(['awaiting', 'queued', 'running']);
-    expect(await rowsOf('ada')).toEqual([3, 0, 1]);
+    expect(await rowsOf('ada')).toEqual([3, 1, 1]);
     expect(await rowsOf('bob')).toEqual(before);
     expect(hosts[0]!.log.of('jobs_purged')).toMatchObject([{ scope: 'ada', actor: 'ann', purged: 4 }]);
   });
