@@ -23,6 +23,7 @@ import { insertOrGet } from './submits/insert-or-get.ts';
 import type { JobKeyRow, RecurringMove } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import type { StoreParts } from './store-parts.ts';
+import { withSharedLocks } from './with-shared-locks.ts';
 import { toRecurringJob } from '../sql/recurring-row.ts';
 import type { Run } from '../sql/session.ts';
 import {
@@ -65,8 +66,8 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async replaceRecurring(scope: string, jobs: readonly RecurringUpsert[]): Promise<string[]> {
-    const { session } = this.#parts;
-    const removed = await session.atomically(async run => {
+    const { dialect, session } = this.#parts;
+    const removed = await withSharedLocks(session, dialect, async run => {
       for (const job of [...jobs].sort((a, b) => compareTexts(a.id, b.id))) {
         await run(upsertRecurring(session.tables, job, this.#clock.now()));
       }
@@ -144,7 +145,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   async fireAll(firings: readonly Firing[]): Promise<FireAnswer[]> {
     const { dialect, session } = this.#parts;
 
-    const answers = await session.atomically(async run => {
+    const answers = await withSharedLocks(session, dialect, async run => {
       const rows = await dialect.moveRecurring(run, session.tables, firings.map(moveOf));
       const won = new Map(rows.map(toRecurringJob).map(job => [keyText(job), job]));
       const made = await this.#make(
@@ -179,10 +180,10 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async runRecurringNow(key: JobKey, by: DoneBy = {}): Promise<JobSnapshot | null> {
-    const { session } = this.#parts;
+    const { dialect, session } = this.#parts;
     const { tables } = session;
 
-    const { created, active } = await session.atomically(async run => {
+    const { created, active } = await withSharedLocks(session, dialect, async run => {
       const [row] = await run(lockRecurring(tables, ...hashedKey(key)));
       const made = row === undefined ? undefined : await this.#make(run, [[toRecurringJob(row), [null]]]);
       const [created] = made?.get(keyText(key)) ?? [];
