@@ -41,10 +41,34 @@ export async function fireDue(
   pass: FiringPass = new FiringPass(),
 ): Promise<Fired> {
   const { due, nextFireAt } = await pass.look(parts.store, parts.clock);
-  const upcoming = [nextFireAt];
-  const errors: unknown[] = [];
+  const plans = await planned(parts, pass, due);
+  const { fresh, probes, postponed } = pass.refused.partition(plans);
+  const fire = (some: readonly Due[]) => fireGroups(parts, pass, some, stopping);
 
-  for (const group of groupsOf(await planned(parts, pass, due), parts.store.fireAll === undefined)) {
+  const fired = [...(await fire(fresh)), ...(await fire(probes))];
+  if (probes.some(({ job }) => !pass.refused.has(job))) {
+    fired.push(...(await fire(postponed)));
+  }
+
+  const refused = plans.filter(({ job }) => pass.refused.has(job));
+  refused.forEach(({ job }) => pass.leave(job));
+
+  return {
+    nextFireAt: soonest([nextFireAt, ...fired.map(({ next }) => next)]),
+    errors: refused.map(({ job }) => pass.refused.errorOf(job)),
+  };
+}
+
+/** @returns the firings that were stored, by this process or another */
+async function fireGroups(
+  parts: FiringParts,
+  pass: FiringPass,
+  due: readonly Due[],
+  stopping: AbortSignal | undefined,
+): Promise<Firing[]> {
+  const fired: Firing[] = [];
+
+  for (const group of groupsOf(due, parts.store.fireAll === undefined)) {
     if (stopping?.aborted) {
       break;
     }
@@ -53,16 +77,16 @@ export async function fireDue(
     for (const [index, answer] of (await answersTo(parts.store, firings)).entries()) {
       const { job, firing } = group[index]!;
       if ('error' in answer) {
-        errors.push(answer.error);
-        pass.leave(job);
+        pass.refused.add(job, answer.error);
       } else {
-        upcoming.push(firing.next);
+        pass.refused.delete(job);
+        fired.push(firing);
         tell(parts, firing, answer);
       }
     }
   }
 
-  return { nextFireAt: soonest(upcoming), errors };
+  return fired;
 }
 
 /** Without those that this process can't read: another one may know the time zone, or be of a newer version. */

@@ -3,6 +3,7 @@ import { keyText } from '../../core/basics/job-key.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { Schedule } from '../../core/contracts/schedule.ts';
 import type { Micros } from '../../core/basics/time.ts';
+import { RefusedFirings } from './refused-firings.ts';
 
 const batch = 100;
 const maxSchedules = 1000;
@@ -12,6 +13,7 @@ const maxSchedules = 1000;
  * can't be read here, is still due, and would hide what comes after it.
  */
 export class FiringPass {
+  readonly refused = new RefusedFirings();
   /** What was tried and is still due, with its occurrence. */
   readonly #left = new Map<string, Micros | null>();
   /** Reading an expression takes longer than all else that is done for an occurrence here, and many have the same. */
@@ -45,6 +47,7 @@ export class FiringPass {
     const isGoingOn = this.#hasMore;
     this.#hasMore = false;
     if (!isGoingOn) {
+      this.refused.keepOnly(this.#left);
       this.#left.clear();
       this.#broken = 0;
     }
