@@ -101,6 +101,8 @@ export interface DatabaseInstance {
   refuse(write: Write, condition: string): Promise<Restore>;
   /** Of the local ports of connections that wait for a reply, those that won't get one unless time passes. */
   stalled?(ports: readonly number[]): Promise<number[]>;
+  /** Waits, in real time, for the server's timeouts to end every wait for a lock. Gives up after a minute. */
+  outlastLocks?(): Promise<void>;
   /** Makes the write time out when it has more rows than this. */
   timeOutAbove?(write: Write, rows: number): Promise<Restore>;
   revoke?(write: Write): Promise<Restore>;

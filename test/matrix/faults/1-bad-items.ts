@@ -62,7 +62,10 @@ function badItems(name: string, flaw: Flaw, count: (cell: Cell) => number): Faul
 async function repair(cell: Cell, bad: readonly string[]): Promise<void> {
   const isStuck = (await cell.itemsIn('pending')).some(id => bad.includes(id));
   // An item whose callback fails is not stuck: it is retried, and ends as a dead letter.
-  if (isStuck && !cell.starts.some(({ id }) => bad.includes(id))) await expectAlarm(cell);
+  if (isStuck && !cell.starts.some(({ id }) => bad.includes(id))) {
+    await cell.pass(2 * lease);
+    await expectAlarm(cell, 0);
+  }
 
   await cell.endRefusal();
   await cell.role.repair?.(cell, bad);

@@ -32,6 +32,8 @@ export const faults: Fault[] = [
       if (!frozen.isBlocked) await frozen.block();
       frozen.freeze();
       await cell.spawn();
+      await cell.pass(lease);
+      await cell.instance.outlastLocks?.();
 
       await expectProgress(cell, await cell.add(3));
       await expectLogged(cell, /executors_lapsed/, 2 * lease);

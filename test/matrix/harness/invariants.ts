@@ -9,7 +9,9 @@ export const stopLimit = 30 + 5 + 2;
 const recoveryLimit = 6 * lease;
 /** MikroORM's default pool, and the listener. */
 const maxConnections = 11;
-const maxFailuresPerSecond = 20;
+const maxFailuresPerMinute = 1200;
+/** Instead of waiting for a single write lock, each of an executor's six loops polls it ten times a second. */
+const maxLockPollsPerMinute = 6 * 600;
 const maxLineLength = 64_000;
 
 /** Progress: these items leave the state `pending`, with the processes that are there. */
@@ -81,7 +83,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   );
   check(
     'Bounds',
-    cell.workers.flatMap(worker => excesses(worker, cell.now)),
+    cell.workers.flatMap(worker => excesses(worker, cell)),
   );
 }
 
@@ -121,14 +123,14 @@ function floods({ log, bornAt }: Worker, now: number): string[] {
   ];
 }
 
-function excesses({ usage: { peakConnections, failedStatements }, bornAt }: Worker, now: number): string[] {
-  const seconds = (now - bornAt) / 1000;
+function excesses({ usage: { peakConnections, peakFailuresPerMinute }, starts }: Worker, { database }: Cell): string[] {
+  const limit = database.hasSingleWriter ? maxLockPollsPerMinute : maxFailuresPerMinute;
+  // Each start of a callback may fail a statement of its own; `maxAttempts` bounds those.
+  const isStorm = peakFailuresPerMinute > limit + starts.length;
 
   return [
     ...(peakConnections > maxConnections ? [`${peakConnections} connections were open at once`] : []),
-    ...(failedStatements > maxFailuresPerSecond * seconds
-      ? [`${failedStatements} statements failed in ${seconds} s`]
-      : []),
+    ...(isStorm ? [`${peakFailuresPerMinute} statements failed in a minute`] : []),
   ];
 }
 

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { asNobody, PostgresServer } from '../../../scripts/postgres-server.ts';
@@ -77,6 +78,14 @@ export class PostgresqlInstance implements DatabaseInstance {
       select client_port from pg_stat_activity join stalled using (pid) where wait_event_type = 'Lock'`);
 
     return ports.filter(port => rows.some(row => row.client_port === this.#proxy.serverSidePortOf(port)));
+  }
+
+  async outlastLocks(): Promise<void> {
+    const waiters = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
+
+    for (let polls = 0; polls < 240 && (await this.#pool.query(waiters)).rowCount! > 0; polls++) {
+      await delay(250);
+    }
   }
 
   refuse({ verb, table }: Write, condition: string): Promise<Restore> {

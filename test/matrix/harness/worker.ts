@@ -14,7 +14,7 @@ export class Worker {
   readonly log: LogLine[] = [];
   readonly starts: Start[] = [];
   readonly bornAt: number;
-  usage: Usage = { peakConnections: 0, failedStatements: 0 };
+  usage: Usage = { peakConnections: 0, peakFailuresPerMinute: 0 };
   isStarted = false;
   isStopped = false;
   isBlocked = false;

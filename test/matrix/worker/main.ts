@@ -22,12 +22,15 @@ const { database } = (await import(setup.database)) as { database: Database };
 const library = (await import(setup.library)) as App['library'];
 const write = new RegExp(`\\b${role.write.verb}( into| from)? \\S*\\b${role.write.table}\\b`);
 let blocksAfterWrite = false;
-let failedStatements = 0;
+const failuresByMinute = new Map<number, number>();
 database.watch({
   sent: sql => {
     if (blocksAfterWrite && write.test(sql)) block();
   },
-  failed: () => void failedStatements++,
+  failed: () => {
+    const minute = Math.floor(time.now / 60_000);
+    failuresByMinute.set(minute, (failuresByMinute.get(minute) ?? 0) + 1);
+  },
 });
 
 const orm = await database.open(setup.address, { entities: [...library.jobEntities] });
@@ -79,7 +82,8 @@ async function advance(to: number, stalled: readonly number[]): Promise<void> {
     isIdle = await sockets.untilIdle(stalled);
   } while (isIdle && time.fireNext(to));
 
-  report({ type: 'advanced', isIdle, waiting: sockets.waiting, peakConnections: sockets.peak, failedStatements });
+  const usage = { peakConnections: sockets.peak, peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()) };
+  report({ type: 'advanced', isIdle, waiting: sockets.waiting, ...usage });
 }
 
 /** Blocks the event loop until the test resumes it. The clocks then show the time that has passed. */

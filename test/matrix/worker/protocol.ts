@@ -29,7 +29,7 @@ export type Report =
 
 export interface Usage {
   readonly peakConnections: number;
-  readonly failedStatements: number;
+  readonly peakFailuresPerMinute: number;
 }
 
 /** A real start of a callback. */
