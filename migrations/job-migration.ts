@@ -31,8 +31,10 @@ export abstract class JobMigration extends Migration {
   }
 
   #besideLiveTraffic(statements: readonly string[]): string[] {
-    const all = [...lockTablesFor(statements, this.#schema()), ...statements.map(skipIfExists)];
-    const isTransactional = this.config.get('migrations').transactional !== false && this.isTransactional();
+    const { transactional, allOrNothing } = this.config.get('migrations');
+    const isTransactional = transactional !== false && this.isTransactional();
+    const locks = lockTablesFor(statements, this.#schema(), isTransactional && allOrNothing !== false);
+    const all = [...locks, ...statements.map(skipIfExists)];
 
     // Locks last until the end of the transaction. PostgreSQL runs the statements of one query in one transaction.
     return isTransactional ? all : [all.join(';\n')];

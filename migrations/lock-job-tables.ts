@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '../src/core/basics/errors.ts';
 
-/** The tables that upgrades alter. MikroORM runs all pending migrations in one transaction, so the first locks for all. */
+/** The tables that upgrades alter. */
 const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_message'];
 
 /**
@@ -22,17 +22,29 @@ export function lockJobTables(schema?: string): string {
   return lockTables(alteredTables, schema);
 }
 
-/** The statement that must precede these, or none if they only create new tables. */
-export function lockTablesFor(statements: readonly string[], schema: string | undefined): string[] {
+/**
+ * The statement that must precede these, or none if they only create new tables.
+ *
+ * @param sharesTransaction whether later migrations run in the same transaction. Then it locks their tables too, because they
+ *   can't wait for them without blocking the application.
+ */
+export function lockTablesFor(
+  statements: readonly string[],
+  schema: string | undefined,
+  sharesTransaction: boolean,
+): string[] {
   const changed = statements.flatMap(sql => /^(?:alter|drop) table .*?"(durable_\w+)"(?!\.)/.exec(sql)?.[1] ?? []);
+  const tables = new Set([...(sharesTransaction ? alteredTables : []), ...changed]);
 
-  return changed.length === 0 ? [] : [lockTables([...new Set([...alteredTables, ...changed])], schema)];
+  return changed.length === 0 ? [] : [lockTables([...tables], schema)];
 }
 
 /**
  * - SHARE UPDATE EXCLUSIVE blocks neither reads nor writes. Waiting for it cancels an autovacuum, which a short try would not.
  * - A try ends before `deadlock_timeout`, so a transaction that takes the tables in another order isn't aborted as a deadlock.
  * - The exception block releases what a failed try has locked. The next try starts with the table that was busy.
+ * - Where busy transactions take the tables in both orders, some always slip in while a try waits. Between two tries, NOWAIT
+ *   looks for a moment in which all tables are free.
  */
 function lockTables(tables: readonly string[], schema: string | undefined): string {
   const prefix = schema === undefined ? '' : `"${schema.replaceAll('"', '""')}".`;
@@ -84,6 +96,15 @@ function lockTables(tables: readonly string[], schema: string | undefined): stri
 
           perform pg_sleep(0.5);
           exit when not exists (select from pg_locks where virtualtransaction = any (holders));
+        end loop;
+
+        for sample in 1..1000 loop
+          begin
+            execute format('lock table %s in access exclusive mode nowait', array_to_string(tables, ', '));
+            return;
+          exception when lock_not_available then
+            perform pg_sleep(0.001);
+          end;
         end loop;
       end loop;
     end

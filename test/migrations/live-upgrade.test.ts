@@ -121,6 +121,14 @@ describe('on postgresql', () => {
     expect(await schemaDiff(orm)).toBe('');
   });
 
+  test('with `allOrNothing: false`, a migration locks only the tables that it alters', async () => {
+    await startApplication('postgresql');
+    const orm = await shipped({ allOrNothing: false });
+    await transactionWith('select 1 from durable_job');
+
+    expect(await orm.migrator.up({ to: jobMigrations[3]!.name })).toHaveLength(1);
+  });
+
   test('a migration fails rather than wait while an earlier one in its transaction blocks the application', async () => {
     await startApplication('postgresql');
     await live.em.execute('create table shop_order (id int)');
