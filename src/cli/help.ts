@@ -8,7 +8,7 @@ export function overview(commands: readonly Command[]): string {
     '',
     ...aligned(commands.map(command => [usageOf(command), command.summary])),
     '',
-    'COMMAND --help has its options and examples.',
+    'Run COMMAND --help for its options and examples.',
   ].join('\n');
 }
 

@@ -65,7 +65,7 @@ function refuseOther({ database }: Connected, meant: string | undefined): void {
     throw new CliError(
       'OTHER_DATABASE',
       exitCodes.refused,
-      `This is the database ${database.name}, not ${meant}. Nothing was changed.`,
+      `--database "${meant}" doesn't match the connected database, ${database.name}. Nothing was changed.`,
     );
   }
 }

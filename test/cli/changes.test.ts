@@ -29,13 +29,13 @@ test('a single job runs again without a question, and the audit trail says who d
 test('what a job needs instead is said, and the exit code is 1', async () => {
   expect(await operator.types('retry', 'a')).toMatchObject({
     code: 1,
-    out: 'shop\n✗ a has no attempts left: `resurrect` gives it new ones\n',
+    out: 'shop\n✗ a has no attempts left: use `resurrect` to retry it with new attempts\n',
   });
   expect(await operator.types('retry', '--state', 'failed')).toMatchObject({
     code: 0,
-    out: 'shop: 0 failed jobs.\n3 have no attempts left: `resurrect` gives them new ones.\n',
+    out: 'shop: 0 failed jobs.\n3 jobs skipped, no attempts left: use `resurrect` to retry with new attempts.\n',
   });
-  expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: "shop\n✗ nix isn't there\n" });
+  expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: "shop\n✗ nix was not found\n" });
 });
 
 test('a list becomes an action by changing its first word', async () => {
@@ -45,9 +45,9 @@ test('a list becomes an action by changing its first word', async () => {
   const { code, out } = await operator.types('resurrect', ...filter, '--yes');
 
   expect(code).toBe(0);
-  expect(out).toContain('shop: 3 failed jobs of mail.send, ended since 31 Dec 2029');
-  expect(out).toContain('would run again, with new attempts.\nID');
-  expect(out).toMatch(/3 are queued\.\n$/);
+  expect(out).toContain('shop: 3 failed jobs named mail.send, finished since 31 Dec 2029');
+  expect(out).toContain('would be retried with new attempts.\nID');
+  expect(out).toMatch(/3 jobs queued\.\n$/);
   expect(await on.jobs.admin.counts()).toMatchObject({ byState: { queued: 4, failed: 0 } });
 });
 
@@ -61,8 +61,8 @@ test('jobs without a bulk call are changed one by one', async () => {
   const later = new Date('2030-02-01T00:00:00Z');
   await on.jobs.submit([aSubmission({ id: 'x', notBefore: later }), aSubmission({ id: 'y', notBefore: later })]);
 
-  expect((await operator.types('run-now', '--name', 'mail.send', '--yes')).out).toContain('2 are due now.');
-  expect((await operator.types('mark-succeeded', '--state', 'failed', '--yes')).out).toContain('3 have succeeded.');
+  expect((await operator.types('run-now', '--name', 'mail.send', '--yes')).out).toContain('2 jobs due now.');
+  expect((await operator.types('mark-succeeded', '--state', 'failed', '--yes')).out).toContain('3 jobs marked as succeeded.');
   expect(await on.jobs.get('x')).toMatchObject({ nextRunAt: new Date('2030-01-01T00:00:00Z') });
 });
 
@@ -94,7 +94,7 @@ async function failAgain(id: string): Promise<void> {
 test('with --json, stdout is one document', async () => {
   const { out, err } = await operator.types('cancel', '--name', 'report.build', '--yes', '--json');
   expect(JSON.parse(out)).toEqual({ matched: 1, affected: 1 });
-  expect(err).toContain('shop: 1 unfinished job of report.build would be cancelled.');
+  expect(err).toContain('shop: 1 unfinished job named report.build would be cancelled.');
 
   const single = await operator.types('resurrect', 'a', 'nix', '--yes', '--json');
   expect(JSON.parse(single.out)).toEqual({
@@ -107,12 +107,12 @@ test('with --json, stdout is one document', async () => {
 
 test('Ctrl+C ends it after a batch, and it says how far it came', async () => {
   const ctrlC = new AbortController();
-  const onWrite = (text: string) => void (text.includes('would run again') && ctrlC.abort());
+  const onWrite = (text: string) => void (text.includes('would be retried') && ctrlC.abort());
   const operator = new Operator(on, { interrupted: ctrlC.signal, onWrite });
   const { code, out } = await operator.types('resurrect', '--state', 'failed', '--yes');
 
   expect(code).toBe(1);
-  expect(out).toMatch(/3 are queued\. Stopped by you/);
+  expect(out).toMatch(/3 jobs queued\. Stopped by Ctrl\+C/);
 });
 
 test('Ctrl+C while it still counts changes nothing', async () => {
@@ -123,12 +123,12 @@ test('Ctrl+C while it still counts changes nothing', async () => {
 });
 
 test.each([
-  [['cancel'], 'Which jobs? Name ids, or filters as for `list`'],
-  [['cancel', 'a', '--state', 'queued'], 'Name ids or filters, not both.'],
-  [['cancel', '--state', 'failed'], '`cancel` is for jobs that are awaiting, queued, running, not failed.'],
+  [['cancel'], 'Specify job IDs or the filters of `list`'],
+  [['cancel', 'a', '--state', 'queued'], 'Specify job IDs or filters, not both.'],
+  [['cancel', '--state', 'failed'], 'Invalid --state "failed" for `cancel`. Use one of: awaiting, queued, running.'],
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
-  [['retry', '--limit', '0'], '--limit has to be a number from 1 on, not 0.'],
-  [['retry', '--since', 'yesterday'], 'yesterday is no time.'],
+  [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
+  [['retry', '--since', 'yesterday'], 'Invalid --since "yesterday". Use a duration'],
 ])('%j is refused', async (args, message) => {
   const { code, err } = await operator.types(...args);
 

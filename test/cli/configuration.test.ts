@@ -155,7 +155,7 @@ function onPostgresql(): void {
 
     await shop.em.fork().execute('drop index staging.durable_job_claim');
     expect(await tables.run(call)).toMatchObject([
-      { problem: expect.stringContaining('the index durable_job_claim.') },
+      { problem: expect.stringContaining('Missing: index durable_job_claim.') },
     ]);
   });
 

@@ -30,7 +30,7 @@ forEachDriver(driver => {
 
     expect(code).toBe(1);
     expect(out).toContain(
-      'lacks what this version needs: the column durable_job.trace_state, the index durable_job_claim.',
+      'The schema is out of date. Missing: column durable_job.trace_state, index durable_job_claim.',
     );
     expect(out).toContain('npx mikro-orm migration:create');
     await on.orm.em.fork().execute('alter table durable_job add column trace_state varchar(512)');
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     await on.jobs.submit(aSubmission({ definition: buildReport }));
 
     expect((await operator.types('doctor')).out).toContain(
-      'No active executor takes report.build@2 from the queue default: 1 job wait',
+      'No active executor handles report.build@2 in queue default: 1 job waiting.',
     );
   });
 });

@@ -10,7 +10,7 @@ const operator = new Operator(on);
 
 test('status is 0 while nothing needs anybody', async () => {
   expect(await operator.types('status')).toMatchObject({ code: 0, err: '' });
-  expect((await operator.types('status')).out).toMatch(/^shop · 16 executors · .*\nAll right\. Nothing waits\.\n$/);
+  expect((await operator.types('status')).out).toMatch(/^shop · 16 executors · .*\nNo problems\. No jobs are waiting\.\n$/);
 });
 
 test('status says what failed and where to go on, and ends with 1', async () => {
@@ -20,7 +20,7 @@ test('status says what failed and where to go on, and ends with 1', async () => 
   const { code, out } = await operator.types('status');
 
   expect(code).toBe(1);
-  expect(out).toMatch(/2 jobs failed, the last at .* mail\.send {2}Error: connect ECONNREFUSED/);
+  expect(out).toMatch(/2 jobs failed, most recently at .* mail\.send {2}Error: connect ECONNREFUSED/);
   expect(out).toContain('→ list --state failed --name mail.send');
   const { status, failed } = JSON.parse((await operator.types('status', '--json')).out);
   expect({ status, count: failed[0].count }).toEqual({ status: 'needs_you', count: 2 });
@@ -45,7 +45,7 @@ test('an id is found in any scope, and other text in what jobs have', async () =
 
   expect((await operator.types('find', 'one')).out).toMatch(/one +acme +queued/);
   expect((await operator.types('find', 'Bonn')).out).toContain('two');
-  expect(await operator.types('find', 'nix')).toMatchObject({ code: 1, out: 'shop · no such jobs\n' });
+  expect(await operator.types('find', 'nix')).toMatchObject({ code: 1, out: 'shop · no matching jobs\n' });
 });
 
 test('show says why, and hides secrets wherever they stand', async () => {
@@ -123,13 +123,13 @@ test.each([
   [['complete'], 'Did you mean `mark-succeeded`?'],
   [['delete'], 'Did you mean `purge`?'],
   [['list', '--sate', 'failed'], 'Did you mean --state?'],
-  [['list', '--state', 'broken'], 'There is no state broken.'],
-  [['list', '--state'], '--state needs a value: --state STATE'],
-  [['list', '--state', '--json'], '--state needs a value'],
+  [['list', '--state', 'broken'], 'Invalid --state "broken". Use one of:'],
+  [['list', '--state'], '--state requires a value: --state STATE'],
+  [['list', '--state', '--json'], '--state requires a value'],
   [['list', '--json=yes'], '--json takes no value.'],
   [['list', 'a'], 'To find a job, use `find`.'],
-  [['show'], 'Which job?'],
-  [['list', '--metadata', 'Bonn'], '--metadata has to be KEY=VALUE, not Bonn.'],
+  [['show'], 'Missing argument: job ID.'],
+  [['list', '--metadata', 'Bonn'], 'Invalid --metadata "Bonn". Use KEY=VALUE.'],
 ])('%j is refused with what was meant', async (args, message) => {
   const { code, out, err } = await operator.types(...args);
 

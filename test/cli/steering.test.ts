@@ -16,11 +16,11 @@ test('a queue is paused, limited and resumed, and the audit trail says who did i
   await on.jobs.submit([aSubmission({ queue: 'mail' }), aSubmission({ queue: 'mail' })]);
 
   expect((await operator.types('pause', 'mail')).out).toContain('✓ mail is paused. 2 queued, 0 running.');
-  expect((await operator.types('limit', 'mail', '3')).out).toContain('✓ mail runs 3 jobs at once at most.');
+  expect((await operator.types('limit', 'mail', '3')).out).toContain('✓ mail has a concurrency limit of 3.');
   expect((await operator.types('queues')).out).toMatch(/mail +2 +0 s +0 of 3 +– {2}paused by ann@alpha/);
   expect(await operator.types('resume', 'mail', '--json')).toMatchObject({
     code: 0,
-    err: 'shop: the queue mail would start jobs again.\n',
+    err: 'shop: queue mail would be resumed.\n',
   });
   expect((await operator.types('limit', 'mail', 'none')).code).toBe(0);
 
@@ -30,7 +30,7 @@ test('a queue is paused, limited and resumed, and the audit trail says who did i
 test('a queue without jobs is probably misspelt', async () => {
   await on.jobs.submit(aSubmission({ queue: 'billing' }));
 
-  expect((await operator.types('pause', 'biling')).err).toContain('It has no jobs now. Did you mean billing?');
+  expect((await operator.types('pause', 'biling')).err).toContain('This queue has no jobs. Did you mean billing?');
 });
 
 test('a queue of a shared database needs its name', async () => {
@@ -79,14 +79,14 @@ test('messages that wait for a person are listed, resent and discarded', async (
     .execute(`update durable_outbox_message set state = 'review', stop_code = 'rejected' where id <> 'm3'`);
 
   const { out } = await operator.types('messages');
-  expect(out).toContain('1 message to be sent');
+  expect(out).toContain('1 message pending');
   expect(out).toMatch(/m1 +order\.placed +billing/);
   expect((await operator.types('messages', 'resend')).code).toBe(2);
-  expect((await operator.types('messages', 'resend', 'm1')).out).toContain('1 will be sent again.');
+  expect((await operator.types('messages', 'resend', 'm1')).out).toContain('1 message queued for resending.');
   expect((await operator.types('messages', 'discard', '--destination', 'billing')).code).toBe(2);
   const named = ['--yes', '--database', 'shop'];
   expect((await operator.types('messages', 'discard', '--destination', 'billing', ...named)).out).toContain(
-    '3 are discarded.',
+    '3 messages discarded.',
   );
   expect(await operator.types('messages', 'resend', 'm1')).toMatchObject({ code: 1 });
   expect(await operator.types('messages', 'replay', 'm1', 'billing')).toMatchObject({ code: 1 });

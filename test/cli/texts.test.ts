@@ -22,7 +22,7 @@ test.each([
 });
 
 test.each(['', '1w', '25:00', '13', '2026-13-40', '-1d', '1e9d'])('--since %j is refused', text => {
-  expect(() => instantOf(text, now)).toThrow('is no time');
+  expect(() => instantOf(text, now)).toThrow(`Invalid --since "${text}"`);
 });
 
 test.each([

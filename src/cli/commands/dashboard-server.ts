@@ -54,6 +54,6 @@ async function firstFree(server: Server, ports: readonly number[]): Promise<numb
   throw new CliError(
     'PORT_IN_USE',
     exitCodes.needsYou,
-    `Port ${ports.join(', ')} is in use. Name another one: --port 4800`,
+    `Port ${ports.join(', ')} is in use. Choose another port, for example --port 4800.`,
   );
 }

@@ -13,10 +13,10 @@ const usualPort = 4747;
 export const dashboard: Command = {
   name: 'dashboard',
   summary:
-    'Opens the dashboard on this machine, for you alone. On a shared database it only looks, unless you say --act.',
+    'Serves a private dashboard on localhost. On a shared database, it is read-only without --act.',
   options: {
-    act: { summary: 'Lets it change jobs on a shared database, too.' },
-    port: { value: 'N', summary: `Otherwise ${usualPort}, or the next free one.` },
+    act: { summary: 'Allows changes on a shared database.' },
+    port: { value: 'N', summary: `The port to listen on. Default: ${usualPort}, or the next free port.` },
   },
   examples: ['dashboard', 'dashboard --act --database shop'],
   isReadOnly: true,
@@ -38,9 +38,9 @@ export const dashboard: Command = {
     if (isJson) {
       screen.jsonLine({ url, mayAct });
     } else {
-      screen.line(nameOf(call), mayAct ? '' : ' · only to look; --act lets you change jobs');
+      screen.line(nameOf(call), mayAct ? '' : ' · read-only; add --act to allow changes');
       screen.line(styled('cyan', url));
-      screen.line('Whoever has this address gets in. Ctrl+C ends it.');
+      screen.line('Anyone with this URL has access. Press Ctrl+C to stop.');
     }
     await untilAborted(interrupted);
     await server.close();
@@ -52,7 +52,7 @@ export const dashboard: Command = {
 function portsOf({ given }: Call): readonly number[] {
   const text = given.text('port');
   if (text !== undefined && !(/^\d{1,5}$/.test(text) && Number(text) <= 65_535)) {
-    throw wrongUse(`--port has to be a number up to 65535, not ${text}.`);
+    throw wrongUse(`Invalid --port "${text}". Use an integer from 0 to 65535.`);
   }
 
   // 0: any free one, if somebody has all of these.

@@ -1,20 +1,20 @@
 import type { JobFilter } from '../../index.ts';
 import { timeOf } from '../screen/times.ts';
 
-/** `of card.charge in queue billing that ended since 13:40`: everything that narrows it, so that a slip is seen. */
+/** `named card.charge in queue billing, finished since 13:40`: everything that narrows it, so that a slip is seen. */
 export function describeFilter(filter: JobFilter, now: number): string {
   const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
   const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
 
   return [
-    names && ` of ${names.join(', ')}`,
+    names && ` named ${names.join(', ')}`,
     queues && ` in queue ${queues.join(', ')}`,
     scope !== undefined && (scope === '' ? ' without a scope' : ` in scope ${scope}`),
-    reasons && ` because of ${reasons.join(', ')}`,
-    labels.length > 0 && ` with ${labels.join(', ')}`,
-    text !== undefined && ` with the text "${text}"`,
+    reasons && ` with reason ${reasons.join(', ')}`,
+    labels.length > 0 && ` with metadata ${labels.join(', ')}`,
+    text !== undefined && ` containing "${text}"`,
     createdFrom && `, created since ${timeOf(createdFrom, now)}`,
-    finishedFrom && `, ended since ${timeOf(finishedFrom, now)}`,
+    finishedFrom && `, finished since ${timeOf(finishedFrom, now)}`,
   ]
     .filter(part => typeof part === 'string')
     .join('');

@@ -22,7 +22,7 @@ const checks: readonly Check[] = [
 
 export const doctor: Command = {
   name: 'doctor',
-  summary: 'Examines the installation, the tables, the server and the executors, and says what to do.',
+  summary: 'Checks the installation, schema, database server and executors, and suggests fixes.',
   options: {},
   examples: ['doctor'],
   isReadOnly: true,
@@ -76,11 +76,11 @@ function tell(call: Call, results: readonly Result[], findings: readonly Finding
   }
   for (const { check, skipped } of results) {
     if (skipped !== null) {
-      screen.line(styled('dim', `? ${check}: couldn't be examined (${skipped})`));
+      screen.line(styled('dim', `? ${check}: check skipped (${skipped})`));
     }
   }
   screen.line(
-    findings.length === 0 ? styled('green', 'All right') : countOf(findings.length, 'finding'),
+    findings.length === 0 ? styled('green', 'No problems found') : countOf(findings.length, 'problem'),
     `, ${countOf(passed.length, 'check')} passed`,
   );
 }

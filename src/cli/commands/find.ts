@@ -8,12 +8,12 @@ import { theWord } from './refuse-words.ts';
 export const find: Command = {
   name: 'find',
   words: 'TEXT',
-  summary: 'Finds a job by its id, or the last jobs that have a text in their id, labels, error or payload.',
+  summary: 'Finds a job by ID, or searches the IDs, metadata, errors and payloads of recent jobs.',
   options: {},
   examples: ['find order-77:charge', 'find ECONNREFUSED'],
   isReadOnly: true,
   run: async call => {
-    const text = theWord(call, 'text');
+    const text = theWord(call, 'search text');
     const found = await foundBy(call.jobs, text);
 
     showJobs(call, found);

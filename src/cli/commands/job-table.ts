@@ -4,7 +4,7 @@ import type { Cell, Column } from '../screen/screen.ts';
 import { styled, type Span } from '../screen/span.ts';
 import { timeOf } from '../screen/times.ts';
 
-export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'WHEN', 'ERROR'].map(title => ({
+export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,
 }));
 

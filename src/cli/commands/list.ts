@@ -13,7 +13,7 @@ const usualLimit = 50;
 
 export const list: Command = {
   name: 'list',
-  summary: 'Lists jobs, the newest first.',
+  summary: 'Lists jobs, newest first.',
   options: filterOptions,
   examples: ['list --state failed --since 1d', 'list --queue billing --metadata orderId=77 --limit 200'],
   isReadOnly: true,
@@ -37,16 +37,16 @@ export function showJobs(call: Call, { jobs, next, searchedTo }: Matching): void
   }
 
   const now = terminal.now();
-  screen.line(nameOf(call), ` · ${jobs.length === 0 ? 'no such jobs' : countOf(jobs.length, 'job')}`);
+  screen.line(nameOf(call), ` · ${jobs.length === 0 ? 'no matching jobs' : countOf(jobs.length, 'job')}`);
   screen.table(
     jobs.length === 0 ? [] : jobColumns,
     jobs.map(job => jobRow(job, now)),
   );
   if (searchedTo !== null) {
     screen.line(
-      styled('dim', `Looked back to ${timeOf(searchedTo, now)}. To look further, narrow it by --state or --since.`),
+      styled('dim', `Searched back to ${timeOf(searchedTo, now)}. To search further, filter by --state or --since.`),
     );
   } else if (next !== null) {
-    screen.line(styled('dim', 'There are more: --limit 1000'));
+    screen.line(styled('dim', 'More jobs match. Raise the limit, for example --limit 1000.'));
   }
 }

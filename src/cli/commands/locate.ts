@@ -12,7 +12,7 @@ export async function locate(jobs: Jobs, id: string, scope: string | undefined):
   const found = (await jobsWithId(jobs, id)).filter(job => scope === undefined || job.scope === scope);
   if (found.length > 1) {
     const scopes = found.map(job => `--scope ${shellWord(job.scope)}`);
-    throw wrongUse(`${found.length} scopes have a job ${id}. Say which: ${scopes.slice(0, 5).join(' or ')}`);
+    throw wrongUse(`Job ${id} exists in ${found.length} scopes. Add ${scopes.slice(0, 5).join(' or ')}`);
   }
 
   return found[0] ?? null;
@@ -25,7 +25,7 @@ export async function theJob(jobs: Jobs, id: string, scope: string | undefined):
     throw new CliError(
       'NOT_FOUND',
       exitCodes.needsYou,
-      `There is no job ${id}. Its transaction was rolled back, or its retention has ended.\nLook for a part of it: find ${shellWord(id)}`,
+      `Job ${id} not found. Its transaction may have been rolled back, or its retention period may have ended.\nTo search for a partial ID, run: find ${shellWord(id)}`,
     );
   }
 

@@ -2,7 +2,7 @@ import type { BulkAnswer, BulkOptions, OutboxControl, OutboxFilter, OutboxState 
 import { exitCodes, wrongUse, type ExitCode } from '../cli-error.ts';
 import { confirm } from '../guard/confirm.ts';
 import { limitOf } from '../options/job-filter.ts';
-import { countOf, numberOf } from '../screen/counts.ts';
+import { countOf } from '../screen/counts.ts';
 import { nameOf } from '../screen/header.ts';
 import { styled } from '../screen/span.ts';
 import type { Call, Command } from './command.ts';
@@ -20,16 +20,16 @@ interface Change {
 const resend: Change = {
   states: ['review'],
   isFinal: false,
-  would: 'would be sent again',
-  done: 'will be sent again',
+  would: 'would be resent',
+  done: 'queued for resending',
   change: (outbox, filter, options) => outbox.resend(filter, options),
 };
 
 const discard: Change = {
   states: ['pending', 'review'],
   isFinal: true,
-  would: 'would never be sent',
-  done: 'are discarded',
+  would: 'would be discarded and never sent',
+  done: 'discarded',
   change: (outbox, filter, options) => outbox.discard(filter, options),
 };
 
@@ -41,7 +41,7 @@ async function changeMessages(call: Call, { states, isFinal, would, done, change
   const now = terminal.now();
   const filter = messageFilterOf(given, now);
   if (words.length === 0 && Object.keys(filter).length === 0) {
-    throw wrongUse('Which messages? Name ids, or filters such as --destination NAME or --since 1d.');
+    throw wrongUse('Specify message IDs, or filters such as --destination NAME or --since 1d.');
   }
   const chosen = { ...filter, ...(words.length > 0 && { ids: words }), createdBefore: new Date(now + 1) };
   const most = limitOf(given) ?? Infinity;
@@ -49,7 +49,7 @@ async function changeMessages(call: Call, { states, isFinal, would, done, change
   const count = Math.min(affected, most);
 
   const head = isJson ? notes : screen;
-  head.line(nameOf(call), `: ${count === 0 ? 'no such messages' : `${countOf(count, 'message')} ${would}`}.`);
+  head.line(nameOf(call), `: ${count === 0 ? 'no matching messages' : `${countOf(count, 'message')} ${would}`}.`);
   if (count > 0) {
     const { messages } = await jobs.outbox.list({ ...chosen, states }, { limit: Math.min(count, examples) });
     head.table(
@@ -69,7 +69,7 @@ async function changeMessages(call: Call, { states, isFinal, would, done, change
   if (isJson) {
     screen.json(total);
   } else if (count > 0) {
-    screen.line(`${numberOf(total.affected)} ${done}.`);
+    screen.line(`${countOf(total.affected, 'message')} ${done}.`);
   }
 
   return total.affected === 0 ? exitCodes.needsYou : exitCodes.fine;
@@ -77,17 +77,17 @@ async function changeMessages(call: Call, { states, isFinal, would, done, change
 
 /** What became of a replay. */
 const replayed = {
-  resent: '✓ is sent again, and handled as if it were new',
-  waits_for_delivery: '✓ is handled as if it were new when your broker delivers it again',
-  not_dead_lettered: "hasn't failed for good",
-  not_found: "isn't there",
+  resent: '✓ will be resent and handled as a new message',
+  waits_for_delivery: '✓ will be handled as a new message when your broker redelivers it',
+  not_dead_lettered: "isn't a dead letter",
+  not_found: 'was not found',
 } as const;
 
 export const messageCommands: readonly Command[] = [
   {
     name: 'messages resend',
     words: '[ID…]',
-    summary: "Sends messages again that couldn't be sent.",
+    summary: "Resends outgoing messages that couldn't be sent.",
     options: messageOptions,
     examples: ['messages resend --destination billing --since 1d'],
     isReadOnly: false,
@@ -96,7 +96,7 @@ export const messageCommands: readonly Command[] = [
   {
     name: 'messages discard',
     words: '[ID…]',
-    summary: 'Gives up outgoing messages, for good. Those behind them, with the same key, go on.',
+    summary: 'Permanently discards outgoing messages, which unblocks later messages with the same key.',
     options: messageOptions,
     examples: ['messages discard 0197f3c2-0000-7000-8000-000000000001'],
     isReadOnly: false,
@@ -105,7 +105,7 @@ export const messageCommands: readonly Command[] = [
   {
     name: 'messages replay',
     words: 'ID CONSUMER',
-    summary: 'Has a received message handled again that has failed for good.',
+    summary: 'Replays a dead letter: a received message that failed permanently.',
     options: {},
     examples: ['messages replay 0197f3c2-0000-7000-8000-000000000001 billing'],
     isReadOnly: false,
@@ -113,10 +113,10 @@ export const messageCommands: readonly Command[] = [
       const { jobs, words, screen, notes, isJson, terminal } = call;
       const [id, consumer, ...others] = words;
       if (id === undefined || consumer === undefined) {
-        throw wrongUse('Say which message, and whose: messages replay ID CONSUMER');
+        throw wrongUse('Specify a message ID and a consumer: messages replay ID CONSUMER');
       }
       refuseWords({ words: others });
-      (isJson ? notes : screen).line(nameOf(call), `: ${consumer} would handle ${id} again.`);
+      (isJson ? notes : screen).line(nameOf(call), `: message ${id} would be replayed for consumer ${consumer}.`);
       await confirm(call, 'one');
 
       const answer = await jobs.inbox.replay(id, consumer, { actor: terminal.actor });

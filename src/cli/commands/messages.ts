@@ -18,26 +18,26 @@ import type { Command } from './command.ts';
 import { refuseWords } from './refuse-words.ts';
 
 export const messageOptions: Options = {
-  name: { value: 'NAME', isList: true, summary: 'The name of the message: order.placed.' },
-  destination: { value: 'NAME', isList: true, summary: 'Where it is sent.' },
-  key: { value: 'KEY', isList: true, summary: 'The key whose messages are sent in order.' },
-  reason: { value: 'REASON', isList: true, summary: `Why it waits for you: ${stopCodes.join(', ')}.` },
-  since: { value: 'TIME', summary: 'Added since 30m, 2h, 1d, 13:40 or 2026-12-24.' },
-  limit: { value: 'N', summary: 'The most messages.' },
+  name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
+  destination: { value: 'NAME', isList: true, summary: 'Filters by destination.' },
+  key: { value: 'KEY', isList: true, summary: 'Filters by ordering key.' },
+  reason: { value: 'REASON', isList: true, summary: `Filters by the reason for review: ${stopCodes.join(', ')}.` },
+  since: { value: 'TIME', summary: 'Only messages created since this time: 30m, 2h, 1d, 13:40 or 2026-12-24.' },
+  limit: { value: 'N', summary: 'The maximum number of messages.' },
 };
 
 export const messages: Command = {
   name: 'messages',
   summary:
-    "Lists messages that wait for you: those that couldn't be sent, and received ones that have failed for good.",
+    "Lists messages that need attention: outgoing ones that couldn't be sent, and received dead letters.",
   options: {
-    state: { value: 'STATE', isList: true, summary: `Of outgoing ones: ${outboxStates.join(', ')}.` },
+    state: { value: 'STATE', isList: true, summary: `Filters outgoing messages by state: ${outboxStates.join(', ')}.` },
     ...messageOptions,
   },
   examples: ['messages', 'messages --state pending --destination billing'],
   isReadOnly: true,
   run: async call => {
-    refuseWords(call, 'To change some, use `messages resend`, `discard` or `replay`.');
+    refuseWords(call, 'To change messages, use `messages resend`, `discard` or `replay`.');
     const { jobs, given, screen, isJson, terminal } = call;
     const now = terminal.now();
     const limit = Math.min(limitOf(given) ?? 50, 200);
@@ -51,10 +51,10 @@ export const messages: Command = {
       return exitCodes.fine;
     }
 
-    const late = counts.lagMs > 0 ? `, the first for ${spanOf(counts.lagMs)}` : '';
+    const late = counts.lagMs > 0 ? `, lag ${spanOf(counts.lagMs)}` : '';
     screen.line(
       nameOf(call),
-      ` · ${countOf(counts.pending, 'message')} to be sent${late} · ${counts.review} wait for you`,
+      ` · ${countOf(counts.pending, 'message')} pending${late} · ${counts.review} in review`,
     );
     screen.table(
       outgoingColumns,
@@ -68,7 +68,7 @@ export const messages: Command = {
   },
 };
 
-export const outgoingColumns = ['ID', 'NAME', 'TO', 'KEY', 'STATE', 'WHY', 'ADDED', 'ERROR'].map(title => ({ title }));
+export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(title => ({ title }));
 
 export function outgoingRow(message: OutboxMessageSnapshot, now: number): readonly Cell[] {
   const { id, name, destination, key, state, stopCode, createdAt, lastError } = message;

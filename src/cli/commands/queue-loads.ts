@@ -81,7 +81,7 @@ function noteOf({ settings, running }: QueueLoadNow, now: number): Span {
     return styled('yellow', `paused${by}, ${spanOf(now - settings.updatedAt.getTime())} ago`);
   }
 
-  return settings?.maxRunning && running >= settings.maxRunning ? 'at its limit' : '';
+  return settings?.maxRunning && running >= settings.maxRunning ? 'at concurrency limit' : '';
 }
 
 function atLeast(count: number, isMore = false): string {

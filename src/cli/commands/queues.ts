@@ -11,12 +11,12 @@ import { refuseWords, theWord } from './refuse-words.ts';
 
 const list: Command = {
   name: 'queues',
-  summary: 'Lists queues: what is due, since when, what runs, and which are paused or limited.',
+  summary: 'Lists queues with their due and running jobs, lag, pause state and concurrency limit.',
   options: {},
   examples: ['queues'],
   isReadOnly: true,
   run: async call => {
-    refuseWords(call, 'To steer a queue, use `pause`, `resume` or `limit`.');
+    refuseWords(call, 'To change a queue, use `pause`, `resume` or `limit`.');
     const { jobs, screen, isJson, terminal } = call;
     const queues = await queueLoads(jobs);
     if (isJson) {
@@ -36,33 +36,33 @@ const list: Command = {
 const pause: Command = {
   name: 'pause',
   words: 'QUEUE',
-  summary: 'Starts no more jobs of a queue. Running ones go on.',
+  summary: 'Pauses a queue. Running jobs continue, but no new ones start.',
   options: {},
   examples: ['pause billing'],
   isReadOnly: false,
   run: call => {
-    const queue = theWord(call, 'queue');
-    return steer(call, queue, 'would start no more jobs', 'is paused', by => call.jobs.queues.pause(queue, by));
+    const queue = theWord(call, 'queue name');
+    return steer(call, queue, 'would be paused', 'is paused', by => call.jobs.queues.pause(queue, by));
   },
 };
 
 const resume: Command = {
   name: 'resume',
   words: 'QUEUE',
-  summary: 'Starts jobs of a paused queue again.',
+  summary: 'Resumes a paused queue.',
   options: {},
   examples: ['resume billing'],
   isReadOnly: false,
   run: call => {
-    const queue = theWord(call, 'queue');
-    return steer(call, queue, 'would start jobs again', 'goes on', by => call.jobs.queues.resume(queue, by));
+    const queue = theWord(call, 'queue name');
+    return steer(call, queue, 'would be resumed', 'is resumed', by => call.jobs.queues.resume(queue, by));
   },
 };
 
 const limit: Command = {
   name: 'limit',
   words: 'QUEUE N',
-  summary: 'Limits how many jobs of a queue run at once, over all executors. `none`: no limit.',
+  summary: 'Sets the concurrency limit of a queue across all executors. `none` removes it.',
   options: {},
   examples: ['limit reports 2', 'limit reports none'],
   isReadOnly: false,
@@ -70,14 +70,14 @@ const limit: Command = {
     const [queue, most, ...others] = call.words;
     if (queue === undefined || most === undefined || !/^([1-9]\d{0,8}|none)$/.test(most)) {
       throw wrongUse(
-        'Say which queue and how many: limit reports 2, or limit reports none. To let none run, use `pause`.',
+        `${most === undefined ? 'Missing argument' : `Invalid limit "${most}"`}. Specify a queue and a positive integer or \`none\`: limit reports 2. To run no jobs, use \`pause\`.`,
       );
     }
     refuseWords({ words: others });
     const maxRunning = most === 'none' ? null : Number(most);
-    const what = maxRunning === null ? 'has no limit' : `runs ${countOf(maxRunning, 'job')} at once at most`;
+    const what = maxRunning === null ? 'no concurrency limit' : `a concurrency limit of ${numberOf(maxRunning)}`;
 
-    return steer(call, queue, `would have this: it ${what}`, what, by => call.jobs.queues.limit(queue, maxRunning, by));
+    return steer(call, queue, `would have ${what}`, `has ${what}`, by => call.jobs.queues.limit(queue, maxRunning, by));
   },
 };
 
@@ -92,10 +92,10 @@ async function steer(
   const { jobs, screen, notes, isJson, terminal } = call;
   const known = (await queueLoads(jobs)).map(load => load.queue);
   const head = isJson ? notes : screen;
-  head.line(nameOf(call), `: the queue ${queue} ${would}.`);
+  head.line(nameOf(call), `: queue ${queue} ${would}.`);
   if (!known.includes(queue)) {
     const meant = closest(queue, known);
-    notes.line(styled('yellow', '! '), `It has no jobs now.${meant === undefined ? '' : ` Did you mean ${meant}?`}`);
+    notes.line(styled('yellow', '! '), `This queue has no jobs.${meant === undefined ? '' : ` Did you mean ${meant}?`}`);
   }
   await confirm(call, 'steer');
 

@@ -15,12 +15,12 @@ const options = { scope: filterOptions.scope! };
 
 const list: Command = {
   name: 'recurring',
-  summary: 'Lists recurring jobs: when they run next, and how the last one went.',
+  summary: 'Lists recurring (cron) jobs with their next run and the state of their last run.',
   options,
   examples: ['recurring'],
   isReadOnly: true,
   run: async call => {
-    refuseWords(call, 'To steer one, use `recurring pause`, `resume`, `run` or `remove`.');
+    refuseWords(call, 'To change a recurring job, use `recurring pause`, `resume`, `run` or `remove`.');
     const { jobs, given, screen, isJson, terminal } = call;
     const recurring = await allRecurring(jobs, given.text('scope'));
     if (isJson) {
@@ -32,7 +32,7 @@ const list: Command = {
     screen.table(
       recurring.length === 0
         ? []
-        : ['ID', 'SCOPE', 'CRON', 'ZONE', 'NAME', 'NEXT', 'LAST', ''].map(title => ({ title })),
+        : ['ID', 'SCOPE', 'CRON', 'TIME ZONE', 'NAME', 'NEXT RUN', 'LAST RUN', ''].map(title => ({ title })),
       recurring.map(job => [
         job.id,
         job.scope,
@@ -60,31 +60,31 @@ interface Action {
 const actions: readonly Action[] = [
   {
     name: 'pause',
-    summary: 'Makes no more jobs until it is resumed.',
+    summary: 'Pauses a recurring job. It enqueues no jobs until it is resumed.',
     reach: 'steer',
-    would: 'would make no more jobs',
+    would: 'would be paused',
     done: 'is paused',
     act: (recurring, id, by) => recurring.pause(id, by),
   },
   {
     name: 'resume',
-    summary: 'Goes on with the next time. What passed meanwhile is left out.',
+    summary: 'Resumes a recurring job at its next occurrence. Missed occurrences are skipped.',
     reach: 'steer',
-    would: 'would go on with its next time',
-    done: 'goes on',
+    would: 'would be resumed at its next occurrence',
+    done: 'is resumed',
     act: (recurring, id, by) => recurring.resume(id, by),
   },
   {
     name: 'run',
-    summary: 'Makes one job now. The next time stays the same.',
+    summary: 'Enqueues one job now. The next occurrence is unchanged.',
     reach: 'one',
-    would: 'would make one job now',
-    done: 'has made a job',
+    would: 'would enqueue one job now',
+    done: 'enqueued a job',
     act: (recurring, id, by) => recurring.runNow(id, by),
   },
   {
     name: 'remove',
-    summary: 'Removes it, but not the jobs that it has made.',
+    summary: 'Removes a recurring job, but not the jobs that it has enqueued.',
     reach: 'delete',
     would: 'would be removed',
     done: 'is removed',
@@ -102,8 +102,8 @@ function commandFor({ name, summary, reach, would, done, act }: Action): Command
     isReadOnly: false,
     run: async call => {
       const { jobs, given, screen, notes, isJson, terminal } = call;
-      const { scope, id } = await theRecurring(jobs, theWord(call, 'recurring job'), given.text('scope'));
-      (isJson ? notes : screen).line(databaseName(call), `: the recurring job ${id} ${would}.`);
+      const { scope, id } = await theRecurring(jobs, theWord(call, 'recurring job ID'), given.text('scope'));
+      (isJson ? notes : screen).line(databaseName(call), `: recurring job ${id} ${would}.`);
       await confirm(call, reach);
 
       const answer = await act(jobs.scope(scope).recurring, id, { actor: terminal.actor });
@@ -128,7 +128,7 @@ async function theRecurring(jobs: Jobs, id: string, scope: string | undefined): 
   }
   if (others.length > 0) {
     const scopes = [found, ...others].slice(0, 5).map(job => `--scope ${shellWord(job.scope)}`);
-    throw wrongUse(`${others.length + 1} scopes have a recurring job ${id}. Say which: ${scopes.join(' or ')}`);
+    throw wrongUse(`Recurring job ${id} exists in ${others.length + 1} scopes. Add ${scopes.join(' or ')}`);
   }
 
   return found;
@@ -151,7 +151,7 @@ async function allRecurring(jobs: Jobs, scope: string | undefined): Promise<read
 }
 
 function notFound(id: string): CliError {
-  return new CliError('NOT_FOUND', exitCodes.needsYou, `There is no recurring job ${id}. \`recurring\` lists them.`);
+  return new CliError('NOT_FOUND', exitCodes.needsYou, `Recurring job ${id} not found. Run \`recurring\` to list them.`);
 }
 
 export const recurringCommands: readonly Command[] = [list, ...actions.map(commandFor)];

@@ -4,7 +4,7 @@ import type { Call } from './command.ts';
 /** A word too many is a mistake: without it, the command would do more than was meant. @throws CliError */
 export function refuseWords({ words }: Pick<Call, 'words'>, advice = ''): void {
   if (words.length > 0) {
-    throw wrongUse(`What is ${words[0]}? ${advice}`.trim());
+    throw wrongUse(`Unexpected argument "${words[0]}". ${advice}`.trim());
   }
 }
 
@@ -12,9 +12,9 @@ export function refuseWords({ words }: Pick<Call, 'words'>, advice = ''): void {
 export function theWord({ words }: Pick<Call, 'words'>, what: string): string {
   const [word, ...others] = words;
   if (word === undefined) {
-    throw wrongUse(`Which ${what}?`);
+    throw wrongUse(`Missing argument: ${what}.`);
   }
-  refuseWords({ words: others }, `This takes one ${what}.`);
+  refuseWords({ words: others }, `This command takes one ${what}.`);
 
   return word;
 }

@@ -17,13 +17,13 @@ const redact = 'secrets';
 export const show: Command = {
   name: 'show',
   words: 'ID',
-  summary: 'Says why a job waits or has failed, with its attempts, payload, relatives and what was done to it.',
+  summary: 'Shows why a job is waiting or has failed, with its attempts, payload, dependencies and audit log.',
   options: { scope: filterOptions.scope! },
   examples: ['show order-77:charge'],
   isReadOnly: true,
   run: async call => {
     const { jobs, given, isJson, screen } = call;
-    const { scope, id } = await theJob(jobs, theWord(call, 'job'), given.text('scope'));
+    const { scope, id } = await theJob(jobs, theWord(call, 'job ID'), given.text('scope'));
     const ofScope = jobs.scope(scope);
     const stored = (await ofScope.get(id, { payload: true }))!;
     const all: Shown = {
@@ -104,7 +104,7 @@ function showAll(call: Call, { job, why, attempts, family, audit }: Shown): void
   }
   if (attempts.length > 0) {
     screen.table(
-      ['ATTEMPT', 'STATE', 'STARTED', 'TOOK', 'REASON', 'EXECUTOR'].map(title => ({ title })),
+      ['ATTEMPT', 'STATE', 'STARTED', 'DURATION', 'REASON', 'EXECUTOR'].map(title => ({ title })),
       attempts.map(({ attempt, state, startedAt, endedAt, failureReason, executorId }) => [
         String(attempt),
         state,
@@ -121,7 +121,7 @@ function showAll(call: Call, { job, why, attempts, family, audit }: Shown): void
   showFamily(call, family);
   if (audit.length > 0) {
     screen.table(
-      ['DONE', 'WHAT', 'BY', 'ANSWER'].map(title => ({ title })),
+      ['TIME', 'ACTION', 'ACTOR', 'RESULT'].map(title => ({ title })),
       audit.map(({ at, action, actor, answer }) => [timeOf(at, now), action, actor, answer ?? '']),
     );
   }
@@ -136,7 +136,7 @@ function showLabels({ screen }: Call, { metadata, uniqueKey, recurringId, result
   });
 
   screen.table(
-    [{ title: 'LABEL' }, { title: '' }],
+    [{ title: 'METADATA' }, { title: '' }],
     labels.map(([label, value]) => [label, value]),
   );
 }
@@ -150,7 +150,7 @@ function showFamily({ screen }: Call, { jobs, edges }: Relatives): void {
   };
 
   screen.table(
-    [{ title: 'FIRST' }, { title: 'THEN' }],
+    [{ title: 'PARENT' }, { title: 'CHILD' }],
     edges.map(({ parentId, childId }) => [cellOf(parentId), cellOf(childId)]),
   );
 }

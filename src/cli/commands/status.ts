@@ -17,8 +17,8 @@ const mostGroups = 5;
 
 export const status: Command = {
   name: 'status',
-  summary: 'Is everything all right? What needs you, and what the queues have.',
-  options: { since: { value: 'TIME', summary: 'Since when failed jobs count: 30m, 2h, 13:40. Otherwise 1d.' } },
+  summary: 'Shows the problems that need attention and the load of each queue.',
+  options: { since: { value: 'TIME', summary: 'Reports failures since this time: 30m, 2h, 13:40. Default: 1d.' } },
   examples: ['status', 'status --since 1h'],
   isReadOnly: true,
   run: async call => {
@@ -60,11 +60,11 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return [[problem.message, '', '→ doctor']];
     case 'lease_expired': {
       const { name, host } = problem.executor;
-      return [[`An executor has been silent for ${spanOf(problem.expiredMs)}`, `${name} on ${host}`, '→ doctor']];
+      return [[`An executor's lease expired ${spanOf(problem.expiredMs)} ago`, `${name} on ${host}`, '→ doctor']];
     }
     case 'executor_unhealthy': {
       const { name, host, problems = [] } = problem.executor;
-      return problems.map(({ code, message }) => [`${name} on ${host} reports ${code}`, message, '→ its log']);
+      return problems.map(({ code, message }) => [`${name} on ${host} reports ${code}`, message, '→ check its log']);
     }
     case 'jobs_orphaned': {
       const jobs = countOf(problem.count, 'running job', problem.isMore);
@@ -77,23 +77,23 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;
-      const detail = code === 'queue_stalled' ? 'its executors run nothing' : '';
-      return [[`The queue ${queue} is ${spanOf(lagMs)} behind`, detail, `→ list --queue ${shellWord(queue)}`]];
+      const detail = code === 'queue_stalled' ? 'its executors are idle' : '';
+      return [[`Queue ${queue} is ${spanOf(lagMs)} behind`, detail, `→ list --queue ${shellWord(queue)}`]];
     }
     case 'jobs_failed':
       return failedFindings(problem.groups, problem.isMore, now);
     case 'messages_late':
-      return [[`Messages have waited for ${spanOf(problem.ageMs)}`, '', '→ messages']];
+      return [[`Outgoing messages have been unsent for ${spanOf(problem.ageMs)}`, '', '→ messages']];
     case 'messages_stopped':
       return [[`${countOf(problem.count, 'message', problem.isMore)} couldn't be sent`, '', '→ messages']];
     case 'messages_dead_lettered':
-      return [[`${countOf(problem.count, 'received message', problem.isMore)} couldn't be handled`, '', '→ messages']];
+      return [[`${countOf(problem.count, 'received message', problem.isMore)} failed permanently`, '', '→ messages']];
   }
 }
 
 function unservedFinding(lane: Lane): Finding {
   const jobs = countOf(lane.due + lane.scheduled, 'job', lane.hasMoreDue || lane.hasMoreScheduled);
-  return [`Nobody runs ${nameOf(lane)}`, `${jobs} wait`, '→ doctor'];
+  return [`No executor handles ${nameOf(lane)}`, `${jobs} waiting`, '→ doctor'];
 }
 
 function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {
@@ -101,7 +101,7 @@ function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now
   const others = groups.length - findings.length;
 
   return others > 0
-    ? [...findings, [`${countOf(others, 'other kind')} of failures`, '', '→ list --state failed']]
+    ? [...findings, [countOf(others, 'more failure group'), '', '→ list --state failed']]
     : findings;
 }
 
@@ -114,7 +114,7 @@ function findingOf(
   const error = withoutSecrets(pattern ?? '', { redact: 'secrets' });
 
   return [
-    `${atLeast(countOf(count, 'job'), isMore)} ${did}, the last at ${timeOf(last, now)}`,
+    `${atLeast(countOf(count, 'job'), isMore)} ${did}, most recently at ${timeOf(last, now)}`,
     `${nameOf({ name, version })}  ${error}`,
     `→ list --state ${state} --name ${shellWord(name)}`,
   ];
@@ -140,6 +140,6 @@ function tell(call: Call, { problems, executors }: Overview, queues: readonly Qu
       queues.map(queue => queueRow(queue, now)),
     );
   } else if (findings.length === 0) {
-    screen.line('All right. Nothing waits.');
+    screen.line('No problems. No jobs are waiting.');
   }
 }

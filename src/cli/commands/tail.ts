@@ -16,8 +16,8 @@ const mostAtOnce = 200;
 
 export const tail: Command = {
   name: 'tail',
-  summary: 'Shows what happens in all processes, as it happens: new jobs, ended ones, and what operators do.',
-  options: { ...filters, since: { ...since!, summary: 'Begins then: 5m, 13:40. Otherwise now.' } },
+  summary: 'Streams new jobs, finished jobs and operator actions from all processes.',
+  options: { ...filters, since: { ...since!, summary: 'Starts at this time: 5m, 13:40. Default: now.' } },
   examples: ['tail', 'tail --state failed --name card.charge', 'tail --json | head'],
   isReadOnly: true,
   run: async call => {
@@ -28,7 +28,7 @@ export const tail: Command = {
     const begin = (createdFrom ?? finishedFrom)?.getTime() ?? terminal.now();
     const told = new Map<string, number>();
     if (!isJson) {
-      screen.line(databaseName(call), ' · Ctrl+C ends this');
+      screen.line(databaseName(call), ' · press Ctrl+C to stop');
     }
 
     while (!interrupted.aborted && !terminal.out.isClosed()) {
@@ -95,7 +95,7 @@ function tell({ screen, isJson }: Call, happening: Happening, now: number): void
 function wordsFor(happening: Happening): readonly Span[] {
   if (happening.event === 'done') {
     const { actor, action, target, answer } = happening.entry;
-    return [styled('bold', action), `  ${target ?? 'many'}${answer === null ? '' : ` → ${answer}`}  by ${actor}`];
+    return [styled('bold', action), `  ${target ?? 'bulk'}${answer === null ? '' : ` → ${answer}`}  by ${actor}`];
   }
 
   const { event, job } = happening;

@@ -21,8 +21,8 @@ export const pooler: Check = {
           {
             level: 'risky',
             problem:
-              'A pooler stands in between and passes no notifications on, so new jobs wait until executors poll.',
-            remedy: ["new Jobs({ orm, notifications: { connectionString: 'postgresql://…' } }), around the pooler"],
+              "A connection pooler doesn't forward notifications, so new jobs wait until an executor polls.",
+            remedy: ["Bypass the pooler: new Jobs({ orm, notifications: { connectionString: 'postgresql://…' } })"],
           },
         ];
   },

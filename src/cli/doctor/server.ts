@@ -14,7 +14,7 @@ export const standby: Check = {
   run: async call => {
     const [row] = await rowsOf<{ readonly is_standby: boolean }>(call, 'select pg_is_in_recovery() as is_standby');
     return row!.is_standby
-      ? [{ level: 'broken', problem: 'This is a standby, which is read-only. Jobs need the primary server.' }]
+      ? [{ level: 'broken', problem: 'The server is a read-only standby. Connect to the primary.' }]
       : [];
   },
 };
@@ -38,8 +38,8 @@ export const clock: Check = {
       : [
           {
             level: 'risky',
-            problem: `The clock of this machine and that of the database differ by ${spanOf(skew)}. Executors expect up to 5 s.`,
-            remedy: ['Synchronise the clocks (NTP), or raise `clockSkew` and `lease` of your executors.'],
+            problem: `The clock skew between this machine and the database is ${spanOf(skew)}. By default, executors tolerate 5 s.`,
+            remedy: ['Synchronize the clocks (NTP), or raise the executor options `clockSkew` and `lease`.'],
           },
         ];
   },
@@ -64,7 +64,7 @@ export const settings: Check = {
         .map((name): Finding => {
           return {
             level: 'risky',
-            problem: `${name} is ${valueOf(name)} ms. That ends statements and transactions of executors under load.`,
+            problem: `${name} is ${valueOf(name)} ms, which can abort executors' statements and transactions under load.`,
             remedy: [`alter role current_user set ${name} = '30s'`],
           };
         }),
@@ -72,7 +72,7 @@ export const settings: Check = {
         ? [
             {
               level: 'risky' as const,
-              problem: 'autovacuum is off, so tables of jobs grow and get slow.',
+              problem: 'autovacuum is off, so the job tables bloat and queries slow down.',
               remedy: ['alter system set autovacuum = on; select pg_reload_conf()'],
             },
           ]
@@ -97,8 +97,8 @@ export const connections: Check = {
       : [
           {
             level: 'risky',
-            problem: `All executors together may use ${wanted} connections, and the server has ${most} for everybody.`,
-            remedy: ['Lower `concurrency` or the pool of your executors, or raise max_connections.'],
+            problem: `Executors may use up to ${wanted} connections in total, but the server allows ${most} across all clients.`,
+            remedy: ['Lower `concurrency` or the pool size of your executors, or raise max_connections.'],
           },
         ];
   },

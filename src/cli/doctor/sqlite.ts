@@ -10,7 +10,7 @@ export const journal: Check = {
       : [
           {
             level: 'risky',
-            problem: `The journal mode is ${row!.journal_mode}: whoever reads makes others wait who write.`,
+            problem: `The journal mode is ${row!.journal_mode}, so readers block writers.`,
             remedy: ['pragma journal_mode = wal'],
           },
         ];
@@ -26,6 +26,6 @@ export const soundness: Check = {
 
     return problems.length === 0
       ? []
-      : [{ level: 'broken', problem: `The file is damaged: ${problems.join('; ')}`, remedy: ['Restore a backup.'] }];
+      : [{ level: 'broken', problem: `The database file is corrupt: ${problems.join('; ')}`, remedy: ['Restore a backup.'] }];
   },
 };

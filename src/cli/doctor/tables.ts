@@ -17,7 +17,7 @@ export const tables: Check = {
       : [
           {
             level: 'broken',
-            problem: `The database lacks what this version needs: ${missing.map(whatIsMissing).join(', ')}.`,
+            problem: `The schema is out of date. Missing: ${missing.map(whatIsMissing).join(', ')}.`,
             remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
           },
         ];
@@ -62,7 +62,7 @@ async function checksOfOtherOwners(call: Call): Promise<readonly string[]> {
   return checks.map(({ name }) => name);
 }
 
-/** `the index durable_job_claim`, of the statement that would make it. */
+/** `index durable_job_claim`, of the statement that would make it. */
 function whatIsMissing(statement: string): string {
   const name = '["`]?([\\w.]+)["`]?';
   const [, index] = new RegExp(`^create (?:unique )?index (?:if not exists )?${name}`, 'i').exec(statement) ?? [];
@@ -70,11 +70,11 @@ function whatIsMissing(statement: string): string {
   const [, altered, column] = new RegExp(`^alter table ${name} add (?:column )?${name}`, 'i').exec(statement) ?? [];
 
   return index
-    ? `the index ${index}`
+    ? `index ${index}`
     : table
-      ? `the table ${table}`
+      ? `table ${table}`
       : column && column !== 'constraint'
-        ? `the column ${altered}.${column}`
+        ? `column ${altered}.${column}`
         : statement.replace(/\s+/g, ' ').slice(0, 200);
 }
 
@@ -91,7 +91,7 @@ export const indexes: Check = {
     return broken.map(({ name }): Finding => {
       return {
         level: 'broken',
-        problem: `The index ${name} is invalid, so nothing reads it: its creation was cut short.`,
+        problem: `Index ${name} is invalid because its creation was interrupted, so queries can't use it.`,
         remedy: [`reindex index concurrently ${name}`],
       };
     });
@@ -116,7 +116,7 @@ export const rights: Check = {
       : [
           {
             level: 'broken',
-            problem: `${first.who} may not read and write ${lacking.map(({ name }) => name).join(', ')}.`,
+            problem: `Role ${first.who} lacks read or write privileges on ${lacking.map(({ name }) => name).join(', ')}.`,
             remedy: lacking.map(({ name }) => `grant select, insert, update, delete on ${name} to ${first.who}`),
           },
         ];

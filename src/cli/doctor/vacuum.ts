@@ -30,17 +30,17 @@ export const vacuum: Check = {
         return held(`A transaction ${since}.`, `select pg_terminate_backend(${pid})`);
       }),
       ...prepared.map(({ gid }) =>
-        held(`The prepared transaction ${gid} was never ended.`, `rollback prepared ${gid}`),
+        held(`Prepared transaction ${gid} was never committed or rolled back.`, `rollback prepared ${gid}`),
       ),
       ...slots.map(({ name }) => {
-        return held(`Nobody reads the replication slot ${name}.`, `select pg_drop_replication_slot(${name})`);
+        return held(`Replication slot ${name} is inactive.`, `select pg_drop_replication_slot(${name})`);
       }),
     ];
   },
 };
 
 function held(problem: string, remedy: string): Finding {
-  return { level: 'risky', problem: `${problem} Vacuum can't clean up behind it.`, remedy: [remedy] };
+  return { level: 'risky', problem: `${problem} It prevents vacuum from removing dead rows.`, remedy: [remedy] };
 }
 
 /** So few are normal. */
@@ -61,7 +61,7 @@ export const deadRows: Check = {
       const [d, l] = [dead, live].map(count => Number(count).toLocaleString('en'));
       return {
         level: 'risky',
-        problem: `${name} has ${d} dead rows and ${l} living ones.`,
+        problem: `${name} has ${d} dead rows and ${l} live rows.`,
         remedy: [`vacuum analyze ${name}`],
       };
     });

@@ -12,8 +12,8 @@ export const unserved: Check = {
       const { queue, queued, isMore } = lane;
       return {
         level: 'broken',
-        problem: `No active executor takes ${nameOf(lane)} from the queue ${queue}: ${countOf(queued, 'job', isMore)} wait.`,
-        remedy: ['Start an executor with its handler and its queue, or `cancel` the jobs.'],
+        problem: `No active executor handles ${nameOf(lane)} in queue ${queue}: ${countOf(queued, 'job', isMore)} waiting.`,
+        remedy: ['Start an executor with this handler and queue, or `cancel` the jobs.'],
       };
     });
   },
@@ -30,8 +30,8 @@ export const lapsed: Check = {
     return silent.map(({ name, host, leaseUntil }): Finding => {
       return {
         level: 'broken',
-        problem: `The executor ${name} on ${host} has been silent since its lease ended, ${spanOf(now - leaseUntil!.getTime())} ago.`,
-        remedy: ['See whether its process still runs. Another executor takes over its jobs.'],
+        problem: `The lease of executor ${name} on ${host} expired ${spanOf(now - leaseUntil!.getTime())} ago.`,
+        remedy: ['Check whether its process is still running. Another executor will recover its jobs.'],
       };
     });
   },

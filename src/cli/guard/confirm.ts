@@ -33,13 +33,13 @@ export async function confirm(call: Call, reach: Reach): Promise<void> {
 
   if (terminal.ask === null) {
     const options = question === 'name' ? `--yes --database ${shellWord(database.name)}` : '--yes';
-    const why = isShared ? `${database.name} isn't yours alone. ` : '';
-    throw notConfirmed(`Nothing was changed. ${why}Where nobody can be asked, add ${options}`);
+    const why = isShared ? `${database.name} is a shared database. ` : '';
+    throw notConfirmed(`Nothing was changed. ${why}To confirm without a terminal, add ${options}`);
   }
   const isRight =
     question === 'name' && !isNamed
-      ? (await terminal.ask('Type the name of the database to go on: ')).trim() === database.name
-      : /^y(es)?$/i.test((await terminal.ask('Go on? (y/N) ')).trim());
+      ? (await terminal.ask('Type the database name to continue: ')).trim() === database.name
+      : /^y(es)?$/i.test((await terminal.ask('Continue? (y/N) ')).trim());
   if (!isRight) {
     throw notConfirmed('Nothing was changed.');
   }

@@ -22,7 +22,7 @@ export function instantOf(text: string, now: number): Date {
   // Without a time, a date would be midnight in London.
   const at = new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
-    throw wrongUse(`${text} is no time. Say 30m, 2h, 1d, 13:40 or 2026-12-24.`);
+    throw wrongUse(`Invalid --since "${text}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24.`);
   }
 
   return at;

@@ -12,15 +12,15 @@ import { instantOf } from './instant.ts';
 
 /** The filters of `list`, and of every command that changes jobs. */
 export const filterOptions: Options = {
-  state: { value: 'STATE', isList: true, summary: `${jobStates.join(', ')}.` },
-  queue: { value: 'QUEUE', isList: true, summary: 'The queue.' },
-  name: { value: 'NAME', isList: true, summary: 'The definition: card.charge.' },
-  scope: { value: 'SCOPE', summary: "The scope; '' for jobs without one. Otherwise all." },
-  reason: { value: 'REASON', isList: true, summary: 'Why they failed: timeout, handler_error, …' },
-  since: { value: 'TIME', summary: 'Created since 30m, 2h, 1d, 13:40 or 2026-12-24. Of finished states: ended since.' },
-  metadata: { value: 'KEY=VALUE', isList: true, summary: 'A label.' },
-  text: { value: 'TEXT', summary: 'Text in ids, labels, errors or payloads.' },
-  limit: { value: 'N', summary: 'The most jobs.' },
+  state: { value: 'STATE', isList: true, summary: `Filters by state: ${jobStates.join(', ')}.` },
+  queue: { value: 'QUEUE', isList: true, summary: 'Filters by queue.' },
+  name: { value: 'NAME', isList: true, summary: 'Filters by job name, such as card.charge.' },
+  scope: { value: 'SCOPE', summary: "Filters by scope; '' selects jobs without a scope. Default: all scopes." },
+  reason: { value: 'REASON', isList: true, summary: 'Filters by failure reason: timeout, handler_error, …' },
+  since: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.' },
+  metadata: { value: 'KEY=VALUE', isList: true, summary: 'Filters by a metadata entry.' },
+  text: { value: 'TEXT', summary: 'Searches IDs, metadata, errors and payloads.' },
+  limit: { value: 'N', summary: 'The maximum number of jobs.' },
 };
 
 /** @throws CliError for what is no filter, so that a slip doesn't widen what is changed */
@@ -54,7 +54,7 @@ export function isOfFinished(states: readonly JobState[] | undefined = []): bool
 export function limitOf(given: Given): number | undefined {
   const text = given.text('limit');
   if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) {
-    throw wrongUse(`--limit has to be a number from 1 on, not ${text}.`);
+    throw wrongUse(`Invalid --limit "${text}". Use an integer from 1 to 999999999.`);
   }
 
   return text === undefined ? undefined : Number(text);
@@ -65,7 +65,7 @@ export function oneOf<T extends string>(given: Given, option: string, known: rea
   const values = given.list(option)!.flatMap(value => value.split(','));
   const unknown = values.find(value => !known.includes(value as T));
   if (unknown !== undefined) {
-    throw wrongUse(`There is no ${option} ${unknown}. There are ${known.join(', ')}.`);
+    throw wrongUse(`Invalid --${option} "${unknown}". Use one of: ${known.join(', ')}.`);
   }
 
   return values as T[];
@@ -76,7 +76,7 @@ function labelsOf(labels: readonly string[]): Readonly<Record<string, string>> {
     labels.map(label => {
       const [, key, value] = /^([^=]+)=(.*)$/s.exec(label) ?? [];
       if (key === undefined) {
-        throw wrongUse(`--metadata has to be KEY=VALUE, not ${label}.`);
+        throw wrongUse(`Invalid --metadata "${label}". Use KEY=VALUE.`);
       }
       return [key, value!];
     }),

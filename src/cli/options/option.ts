@@ -34,10 +34,10 @@ export class Given {
 
 /** Every command takes these. */
 export const commonOptions: Options = {
-  json: { summary: 'Answers one JSON document, with the fields of the API.' },
-  config: { value: 'FILE', summary: "The MikroORM configuration. Otherwise it's found as `npx mikro-orm` finds it." },
-  context: { value: 'NAME', summary: 'The `contextName` of one of several ORMs.' },
-  database: { value: 'NAME', summary: 'The database that you mean. On any other one, nothing happens.' },
-  yes: { summary: "Doesn't ask." },
-  help: { summary: 'Shows this.' },
+  json: { summary: 'Prints one JSON document, with the same fields as the API.' },
+  config: { value: 'FILE', summary: 'The MikroORM configuration file. Default: the one that `npx mikro-orm` uses.' },
+  context: { value: 'NAME', summary: 'Selects one of several ORM configurations by its `contextName`.' },
+  database: { value: 'NAME', summary: 'The expected database name. The command aborts on any other database.' },
+  yes: { summary: 'Skips the confirmation prompt.' },
+  help: { summary: 'Shows this help.' },
 };

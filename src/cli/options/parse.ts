@@ -56,7 +56,7 @@ function commandOf(words: readonly string[], commands: readonly Command[]): Comm
   const names = commands.map(({ name }) => name);
   const meant = saidByOthers[first] ?? closest(first, names);
   throw wrongUse(
-    `There is no command \`${first}\`.${meant === undefined ? ' `--help` lists them.' : ` Did you mean \`${meant}\`?`}`,
+    `Unknown command \`${first}\`.${meant === undefined ? ' Run `--help` to list the commands.' : ` Did you mean \`${meant}\`?`}`,
   );
 }
 
@@ -72,7 +72,7 @@ function checkOption({ name, rawName, value, isInline }: Typed, taken: Options, 
   if (option === undefined) {
     const meant = closest(name, Object.keys(taken));
     throw wrongUse(
-      `${command === null ? '' : `\`${command.name}\` has `}no option ${rawName}.` +
+      `Unknown option ${rawName}${command === null ? '' : ` for \`${command.name}\``}.` +
         (meant === undefined ? '' : ` Did you mean --${meant}?`),
     );
   }
@@ -80,6 +80,6 @@ function checkOption({ name, rawName, value, isInline }: Typed, taken: Options, 
     throw wrongUse(`${rawName} takes no value.`);
   }
   if (option.value !== undefined && (value === undefined || (!isInline && value.startsWith('--')))) {
-    throw wrongUse(`${rawName} needs a value: ${rawName} ${option.value}`);
+    throw wrongUse(`${rawName} requires a value: ${rawName} ${option.value}`);
   }
 }

@@ -9,7 +9,7 @@ export async function configurationByOurselves(which: WhichOrm, folder: string):
   const places = which.config === undefined ? placesIn(folder) : [which.config];
   const file = places.find(place => fs.existsSync(path.resolve(folder, place)));
   if (file === undefined) {
-    throw nothingFound(places, 'For one in TypeScript, install @mikro-orm/cli.');
+    throw nothingFound(places, 'To load a TypeScript configuration, install @mikro-orm/cli.');
   }
 
   const exported = await defaultOf(defaultOf(await importFile(path.resolve(folder, file))));
@@ -49,5 +49,5 @@ async function optionsOf(exported: unknown, context: string, file: string): Prom
     }
   }
 
-  throw noConfiguration(`${file} has no ORM whose contextName is '${context}'.`);
+  throw noConfiguration(`${file} exports no configuration with contextName '${context}'. Select one with --context NAME.`);
 }

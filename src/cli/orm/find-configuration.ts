@@ -37,7 +37,7 @@ interface MikroOrmCli {
  */
 export async function findConfiguration(which: WhichOrm, folder: string): Promise<Configuration> {
   if (which.config !== undefined && !fs.existsSync(path.resolve(folder, which.config))) {
-    throw noConfiguration(`There is no file ${which.config}.`);
+    throw noConfiguration(`Invalid --config "${which.config}": file not found.`);
   }
   const entry = resolvedFrom(folder, '@mikro-orm/cli');
 
@@ -50,7 +50,7 @@ export async function findConfiguration(which: WhichOrm, folder: string): Promis
       throw error;
     }
     const message = error instanceof Error ? error.message : String(error);
-    throw noConfiguration(`The MikroORM configuration can't be loaded: ${message}`, error);
+    throw noConfiguration(`Failed to load the MikroORM configuration: ${message}`, error);
   }
 }
 

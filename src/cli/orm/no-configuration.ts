@@ -7,7 +7,7 @@ export function noConfiguration(message: string, cause?: unknown): CliError {
 /** @param places where it was looked for */
 export function nothingFound(places: readonly string[], more = ''): CliError {
   return noConfiguration(
-    `There is no MikroORM configuration here. Looked for ${places.join(', ')}.\n` +
-      `Go to the folder of your application, or name the file: --config FILE${more === '' ? '' : `\n${more}`}`,
+    `No MikroORM configuration found. Searched for ${places.join(', ')}.\n` +
+      `Run the command in your application's directory, or add --config FILE${more === '' ? '' : `\n${more}`}`,
   );
 }

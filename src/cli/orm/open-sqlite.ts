@@ -27,7 +27,7 @@ export async function openSqlite(
   const isFile = server === null && location !== '' && location !== ':memory:' && !/^\w{2,}:/.test(location);
   if (isFile && !fs.existsSync(location)) {
     // SQLite would create an empty one.
-    throw noDatabase(`There is no database file ${location}.`);
+    throw noDatabase(`Database file ${location} not found.`);
   }
 
   const orm = await opened(options);

@@ -12,7 +12,7 @@ export async function opened(options: Options): Promise<MikroORM> {
     return orm;
   } catch (error) {
     await orm.close(true).catch(() => {});
-    throw noDatabase(`The database doesn't answer: ${reasonOf(error)}`, error);
+    throw noDatabase(`Failed to connect to the database: ${reasonOf(error)}`, error);
   }
 }
 

@@ -16,5 +16,5 @@ export function reasonOf(error: unknown): string {
   }
 
   const { message = '', code = '' } = innermost ?? {};
-  return message.split(' - ').at(-1) || code || 'it gave no reason';
+  return message.split(' - ').at(-1) || code || 'unknown error';
 }

@@ -67,7 +67,7 @@ test('the exit code says who has to do something', async () => {
   expect(await host.types('cancel', '--name', 'mail.send')).toMatchObject({ code: 2 });
 
   const missing = await host.types('list', '--config', 'missing.config.js');
-  expect(missing).toMatchObject({ code: 3, err: expect.stringContaining('There is no database file missing.db.') });
+  expect(missing).toMatchObject({ code: 3, err: expect.stringContaining('Database file missing.db not found.') });
   const empty = await host.types('status', '--config', 'empty.config.js');
   expect(empty).toMatchObject({ code: 3, err: expect.stringContaining('npx mikro-orm migration:create') });
 });
@@ -97,7 +97,7 @@ test('without @mikro-orm/cli, JavaScript is found, also one of several ORMs in C
   const nothing = new Host({ 'package.json': manifest('module') }, ['core']);
   const { code, err } = await nothing.types('list');
   expect(code).toBe(3);
-  expect(err).toContain('Looked for ./dist/mikro-orm.config.js');
+  expect(err).toContain('Searched for ./dist/mikro-orm.config.js');
   nothing.remove();
 });
 
@@ -125,7 +125,7 @@ test('Ctrl+C ends a change between two batches, and what it says is true', async
   change.process.kill('SIGINT');
   const { code, out } = await change.ended;
 
-  const [, said = ''] = /([\d,]+) are cancelled.*Stopped by you/.exec(out) ?? [];
+  const [, said = ''] = /([\d,]+) jobs cancelled.*Stopped by Ctrl\+C/.exec(out) ?? [];
   const { cancelled } = (await withJobs(jobs => jobs.admin.counts())).byState;
   expect(code).toBe(1);
   expect(cancelled).toBe(Number(said.replace(',', '')));
@@ -156,7 +156,7 @@ if (drivers.includes('postgresql')) {
     expect(await shop.runs(program)).toMatchObject({ out: 'refused\n' });
     expect(await shop.types('doctor')).toMatchObject({
       code: 0,
-      out: expect.stringContaining('All right, 13 checks passed'),
+      out: expect.stringContaining('No problems found, 13 checks passed'),
     });
     const away = await shop.types('status', '--config', 'away.config.js');
     expect(away).toMatchObject({ code: 3, err: expect.stringContaining('ECONNREFUSED') });

@@ -4,16 +4,16 @@ import type { Given, Options } from '../../options/option.ts';
 import type { Change } from './change.ts';
 import { oneByOne } from './one-by-one.ts';
 
-const notFound = { not_found: "isn't there" };
+const notFound = { not_found: 'was not found' };
 const returns = {
   queued: '✓ is queued',
-  awaiting: '✓ waits for its parents again',
-  not_finished: "hasn't finished: cancel it first, or wait",
-  succeeded: 'has succeeded',
-  parents_not_succeeded: "waits for jobs that haven't succeeded: bring those back, with --children",
+  awaiting: '✓ is awaiting its parent jobs',
+  not_finished: "hasn't finished: cancel it first, or wait until it finishes",
+  succeeded: 'has already succeeded',
+  parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
   ...notFound,
 };
-const children: Options = { children: { summary: 'Also the jobs that were cancelled because of them.' } };
+const children: Options = { children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' } };
 const dead = ['failed', 'interrupted', 'cancelled'] as const satisfies readonly JobState[];
 
 function withChildren(given: Given) {
@@ -27,51 +27,51 @@ function deadFilter(filter: JobFilter) {
 
 const retry: Change = {
   name: 'retry',
-  summary: 'Runs jobs again, with the attempts that they have left.',
+  summary: 'Retries jobs with their remaining attempts.',
   options: children,
   examples: ['retry order-77:charge', 'retry --state interrupted --queue billing'],
   states: dead,
   usualStates: ['failed'],
-  would: 'would run again, with the attempts that they have left',
+  would: 'would be retried with their remaining attempts',
   one: (jobs, id, { actor, given }) => jobs.retry(id, { actor, ...withChildren(given) }),
-  answers: { ...returns, no_starts_left: 'has no attempts left: `resurrect` gives it new ones' },
+  answers: { ...returns, no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts' },
   many: (jobs, filter, options, given) =>
     jobs.deadLetters.retry(deadFilter(filter), { ...options, ...withChildren(given) }),
-  done: 'are queued',
-  others: 'have no attempts left: `resurrect` gives them new ones',
+  done: 'queued',
+  others: 'skipped, no attempts left: use `resurrect` to retry with new attempts',
 };
 
 const resurrect: Change = {
   name: 'resurrect',
-  summary: 'Runs jobs again, with as many attempts as they had at first.',
+  summary: 'Retries jobs with new attempts, as many as they originally had.',
   options: children,
   examples: ['resurrect order-77:charge', 'resurrect --state failed --name card.charge --since 1d'],
   states: dead,
   usualStates: ['failed'],
-  would: 'would run again, with new attempts',
+  would: 'would be retried with new attempts',
   one: (jobs, id, { actor, given }) => jobs.resurrect(id, { actor, ...withChildren(given) }),
   answers: returns,
   many: (jobs, filter, options, given) =>
     jobs.deadLetters.resurrect(deadFilter(filter), { ...options, ...withChildren(given) }),
-  done: 'are queued',
+  done: 'queued',
 };
 
 const cancel: Change = {
   name: 'cancel',
-  summary: "Cancels jobs that haven't finished.",
-  options: { because: { value: 'TEXT', summary: 'Why; stored with the job.' } },
+  summary: 'Cancels unfinished jobs.',
+  options: { because: { value: 'TEXT', summary: 'The reason, which is stored with the job.' } },
   examples: ["cancel order-77:charge --because 'wrong month'", 'cancel --name report.build --state queued'],
   states: activeStates,
   would: 'would be cancelled',
   one: (jobs, id, { actor, given }) => jobs.cancel(id, { actor, ...reasonOf(given) }),
   answers: {
     cancelled: '✓ is cancelled',
-    requested: '✓ is running, and was told to stop',
-    finished: 'had finished before',
+    requested: '✓ is running: cancellation requested',
+    finished: 'has already finished',
     ...notFound,
   },
   many: (jobs, filter, options, given) => jobs.admin.cancelAll(filter, { ...options, ...reasonOf(given) }),
-  done: 'are cancelled, or were told to stop',
+  done: 'cancelled (for running jobs, cancellation was requested)',
 };
 
 function reasonOf(given: Given) {
@@ -81,16 +81,16 @@ function reasonOf(given: Given) {
 
 const markSucceeded: Change = {
   name: 'mark-succeeded',
-  summary: 'Says that the work of failed or interrupted jobs was done after all. This is final.',
-  options: { result: { value: 'TEXT', summary: 'What the handler would have returned.' } },
+  summary: "Marks failed or interrupted jobs as succeeded. This can't be undone.",
+  options: { result: { value: 'TEXT', summary: 'The result to store in place of a return value from the handler.' } },
   examples: ['mark-succeeded order-4:charge --result charge/ch_17'],
   states: ['failed', 'interrupted'],
   usualStates: ['interrupted'],
-  would: 'would count as succeeded, for good',
+  would: 'would be permanently marked as succeeded',
   one: (jobs, id, { actor, given }) => jobs.markSucceeded(id, { actor, resultRef: given.text('result') ?? null }),
   answers: {
-    succeeded: '✓ has succeeded',
-    cancelled: 'was cancelled, and stays so',
+    succeeded: '✓ is marked as succeeded',
+    cancelled: "was cancelled and can't be marked as succeeded",
     not_finished: "hasn't finished",
     ...notFound,
   },
@@ -100,7 +100,7 @@ const markSucceeded: Change = {
       return (await ofScope.markSucceeded(id, how)) === 'succeeded';
     });
   },
-  done: 'have succeeded',
+  done: 'marked as succeeded',
 };
 
 const purge: Change = {
@@ -111,12 +111,12 @@ const purge: Change = {
   deletes: true,
   states: finishedStates,
   usualStates: ['failed'],
-  would: 'would be deleted for good',
+  would: 'would be permanently deleted',
   one: async (jobs, id, { actor }) => {
     const { affected } = await jobs.purge({ ids: [id] }, { limit: 1, actor });
     return affected === 1 ? 'purged' : 'kept';
   },
-  answers: { purged: '✓ is deleted', kept: "hasn't finished, or another job waits for it", ...notFound },
+  answers: { purged: '✓ is deleted', kept: "hasn't finished, or another job depends on it", ...notFound },
   many: async (jobs, filter, options) => {
     const { scope, ...others } = filter;
     if (scope !== undefined) {
@@ -124,21 +124,21 @@ const purge: Change = {
     }
     if (filter.states?.includes('succeeded')) {
       throw wrongUse(
-        "Succeeded jobs are deleted of one scope at a time: add --scope NAME, or --scope '' for jobs without one.",
+        "Succeeded jobs can only be deleted one scope at a time: add --scope NAME, or --scope '' for jobs without a scope.",
       );
     }
     return jobs.deadLetters.purge(deadFilter(filter), options);
   },
-  done: 'are deleted',
+  done: 'deleted',
 };
 
 const runNow: Change = {
   name: 'run-now',
-  summary: 'Starts queued jobs early, also those that wait for a retry.',
+  summary: 'Makes queued jobs due now, including delayed jobs and pending retries.',
   options: {},
   examples: ['run-now order-77:charge', 'run-now --name mail.send'],
   states: ['queued'],
-  would: 'would be due now',
+  would: 'would become due now',
   one: (jobs, id, { actor }) => jobs.runNow(id, { actor }),
   answers: { due: '✓ is due now', not_queued: "isn't queued", ...notFound },
   many: (jobs, filter, options) => {
@@ -149,7 +149,7 @@ const runNow: Change = {
       async (ofScope, id) => (await ofScope.runNow(id, { ...actorOf(options), onlyIf: filter })) === 'due',
     );
   },
-  done: 'are due now',
+  done: 'due now',
 };
 
 function actorOf({ actor }: BulkOptions) {

@@ -21,12 +21,12 @@ export function commandFor(change: Change): Command {
       const isFiltered = Object.keys(filterOptions).some(option => call.given.has(option) && option !== 'scope');
       if (call.words.length > 0) {
         if (isFiltered) {
-          throw wrongUse('Name ids or filters, not both.');
+          throw wrongUse('Specify job IDs or filters, not both.');
         }
         return changeByIds(call, change, () => confirm(call, reachOf(change, call.words.length > 1)));
       }
       if (!isFiltered && !call.given.has('scope')) {
-        throw wrongUse(`Which jobs? Name ids, or filters as for \`list\`: ${examples.at(-1)}`);
+        throw wrongUse(`Specify job IDs or the filters of \`list\`, for example: ${examples.at(-1)}`);
       }
 
       return changeMatching(call, change, () => confirm(call, reachOf(change, true)));

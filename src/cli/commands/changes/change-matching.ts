@@ -30,8 +30,8 @@ export async function changeMatching(call: Call, change: Change, confirmed: () =
   const what = countOf(preview, `${statesText(filter.states!)} job`, isMore);
   head.line(nameOf(call), `: ${what}${describeFilter(filter, now)}${preview === 0 ? '' : ` ${change.would}`}.`);
   if (change.others !== undefined && others > 0) {
-    const which = examined === null ? (preview === 0 ? '' : ' others') : ` of the newest ${numberOf(examined)}`;
-    head.line(`${numberOf(others)}${which} ${change.others}.`);
+    const which = examined === null ? '' : ` of the newest ${numberOf(examined)}`;
+    head.line(`${countOf(others, preview === 0 || examined !== null ? 'job' : 'other job')}${which} ${change.others}.`);
   }
   if (preview > 0) {
     const { jobs } = await call.jobs.admin.list(filter, { limit: Math.min(examples, preview) });
@@ -51,7 +51,7 @@ export async function changeMatching(call: Call, change: Change, confirmed: () =
     screen.json({ ...answer, ...(isStopped && { isStopped }) });
   } else if (preview > 0) {
     screen.line(
-      `${numberOf(answer.affected)} ${change.done}.${isStopped ? ' Stopped by you: the others are as they were.' : ''}`,
+      `${countOf(answer.affected, 'job')} ${change.done}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
     );
   }
 
@@ -65,7 +65,7 @@ function filterOf({ given }: Call, { name, states, usualStates = states }: Chang
   const filter = jobFilterOf(given, now, usualStates);
   const impossible = filter.states!.find(state => !states.includes(state));
   if (impossible !== undefined) {
-    throw wrongUse(`\`${name}\` is for jobs that are ${states.join(', ')}, not ${impossible}.`);
+    throw wrongUse(`Invalid --state "${impossible}" for \`${name}\`. Use one of: ${states.join(', ')}.`);
   }
 
   return filter;

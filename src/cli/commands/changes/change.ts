@@ -14,7 +14,7 @@ export interface Change {
   readonly states: readonly JobState[];
   /** Of these, those that are meant where no state is named. @default all */
   readonly usualStates?: readonly JobState[];
-  /** `would run again` */
+  /** `would be retried` */
   readonly would: string;
   /** Does it to one job. */
   readonly one: (jobs: ScopedJobs<never>, id: string, how: How) => Promise<string>;
@@ -22,7 +22,7 @@ export interface Change {
   readonly answers: Readonly<Record<string, string>>;
   /** Does it to all that match. */
   readonly many: (jobs: Jobs, filter: JobFilter, options: BulkOptions, given: Given) => Promise<BulkAnswer>;
-  /** `are queued` */
+  /** `queued` */
   readonly done: string;
   /** What is said of jobs that match and are passed over. @default nothing */
   readonly others?: string;
