@@ -63,7 +63,7 @@ async function failuresOfDashboard() {
   const [code] = await ended;
 
   return [
-    ...(page.includes('things need you') ? [] : [`example:dashboard showed\n${page}`]),
+    ...(page.includes('problems need attention') ? [] : [`example:dashboard showed\n${page}`]),
     ...(code === 0 ? [] : [`example:dashboard ended with ${code}`]),
   ];
 }

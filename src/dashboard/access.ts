@@ -1,18 +1,18 @@
 import { InvalidOptionError } from '../index.ts';
 import { actionRules, pageRules, rights, type ActionName, type PageName, type Reaches, type Right } from './rules.ts';
 
-/** What a person may see and do. Your application decides it for each request. */
+/** The permissions of a dashboard user. Your application supplies them with each request. */
 export interface DashboardAccess {
-  /** Who it is, up to 255 characters. Stored with every change. */
+  /** The user's name, up to 255 characters. It is recorded in the audit log with every change. */
   readonly actor: string;
   /**
-   * `read`: looks only. `act`: does everything. A list: looks, and does these. `repair` is for payloads, queues and
-   * priorities; `retry` also starts jobs early.
+   * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair` covers
+   * editing a job's payload, queue and priority; `retry` also covers "Run now".
    */
   readonly may: 'read' | 'act' | readonly Right[];
-  /** Whose jobs. Only `all` opens queues, executors and messages, which belong to no scope. */
+  /** The scopes whose jobs the user can access. Queues, executors and messages have no scope, so they require `'all'`. */
   readonly scopes: 'all' | readonly string[];
-  /** Hidden fields of every form, for the CSRF protection of your application. @default none */
+  /** Hidden fields added to every form, such as your application's CSRF token. @default none */
   readonly formFields?: Readonly<Record<string, string>>;
 }
 
@@ -77,26 +77,26 @@ const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields'] satis
 
 function checkActor(actor: unknown): void {
   if (typeof actor !== 'string' || actor.trim() === '' || actor.length > 255) {
-    throw new InvalidOptionError('access.actor', 'say who it is, in 1 to 255 characters', actor);
+    throw new InvalidOptionError('access.actor', 'be a non-blank string of up to 255 characters', actor);
   }
 }
 
 function checkMay(may: unknown): void {
   const isList = Array.isArray(may) && may.every(right => rights.includes(right as Right));
   if (may !== 'read' && may !== 'act' && !isList) {
-    throw new InvalidOptionError('access.may', `be 'read', 'act' or a list of ${rights.join(', ')}`, may);
+    throw new InvalidOptionError('access.may', `be 'read', 'act' or an array of ${rights.join(', ')}`, may);
   }
 }
 
 function checkScopes(scopes: unknown): void {
   if (scopes !== 'all' && !(Array.isArray(scopes) && scopes.every(scope => typeof scope === 'string'))) {
-    throw new InvalidOptionError('access.scopes', `be 'all' or a list of scopes`, scopes);
+    throw new InvalidOptionError('access.scopes', `be 'all' or an array of scopes`, scopes);
   }
 }
 
 function checkFormFields(formFields: unknown): void {
   const isRecord = typeof formFields === 'object' && formFields !== null && !Array.isArray(formFields);
   if (formFields !== undefined && !(isRecord && Object.values(formFields).every(value => typeof value === 'string'))) {
-    throw new InvalidOptionError('access.formFields', 'be an object of strings', formFields);
+    throw new InvalidOptionError('access.formFields', 'be an object with string values', formFields);
   }
 }

@@ -50,7 +50,7 @@ export async function answerTo({ request, access, options, nonce, turns }: Asked
   } catch (error) {
     const view = viewOf(error);
     if (view === null) {
-      options.logger.error({ event: 'dashboard_failed', error }, "a page of the dashboard couldn't be shown");
+      options.logger.error({ event: 'dashboard_failed', error }, 'failed to render a dashboard page');
     }
 
     return show(view ?? failed);
@@ -79,14 +79,14 @@ const names = Object.keys(pages) as PageName[];
 async function act(context: Context, request: Request): Promise<Done | View> {
   if (!isSameOrigin(request, context.options.origins)) {
     throw new ForbiddenError(
-      'This form was not sent by a page of this site, or a proxy changes the `Host` header: then name the address in `origins`.',
+      'Cross-origin form submission rejected. If a proxy rewrites the `Host` header, add the public origin to the `origins` option.',
     );
   }
 
   const form = await readForm(request);
   const name = form.get('action') ?? '';
   if (!Object.hasOwn(actions, name)) {
-    throw new BadRequestError('There is no such action.');
+    throw new BadRequestError('Unknown action.');
   }
   if (!context.access.mayDo(name as ActionName)) {
     throw new ForbiddenError();
@@ -133,23 +133,28 @@ function menuFor({ query, access }: Context, view: View): MenuEntry[] {
 function viewOf(error: unknown): View | null {
   if (error instanceof Refusal) {
     return {
-      title: titles[error.status] ?? 'Refused',
+      title: titles[error.status] ?? 'Request rejected',
       status: error.status,
       refresh: 0,
       body: html`<p>${error.message}</p>`,
     };
   }
   if (error instanceof InvalidOptionError) {
-    return { title: 'That can’t be read', status: 400, refresh: 0, body: html`<p>${error.message}</p>` };
+    return { title: 'Invalid request', status: 400, refresh: 0, body: html`<p>${error.message}</p>` };
   }
   if (error instanceof QueryTooSlowError) {
-    const text = 'The database ended a search, as it took too long. It may be busy: the page tries again by itself.';
-    return { title: 'This takes too long', status: 503, body: notice({ kind: 'warn', text }) };
+    const text = 'The query timed out. The database may be busy. This page retries automatically.';
+    return { title: 'Query timeout', status: 503, body: notice({ kind: 'warn', text }) };
   }
   if (error instanceof AmbientTransactionError) {
     const text =
-      'The application has opened a transaction for this request. Leave the dashboard’s address out of that.';
-    return { title: 'Not inside a transaction', status: 500, refresh: 0, body: notice({ kind: 'bad', text }) };
+      'The application has opened a transaction for this request. Exclude the dashboard’s route from the middleware that opens it.';
+    return {
+      title: 'The dashboard can’t run inside a transaction',
+      status: 500,
+      refresh: 0,
+      body: notice({ kind: 'bad', text }),
+    };
   }
 
   return null;
@@ -157,14 +162,14 @@ function viewOf(error: unknown): View | null {
 
 /** Without the error, which may have whole statements in it. */
 const failed: View = {
-  title: 'This didn’t work',
+  title: 'Internal error',
   status: 500,
-  body: html`<p>The application’s log says why. The page tries again by itself.</p>`,
+  body: html`<p>See the application log for details. This page retries automatically.</p>`,
 };
 
 const titles: Readonly<Record<number, string>> = {
-  400: 'That can’t be read',
-  403: 'Not allowed',
+  400: 'Invalid request',
+  403: 'Access denied',
   404: 'Not found',
   503: 'Busy',
 };

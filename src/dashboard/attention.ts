@@ -36,14 +36,14 @@ function concernsOf(
         { kind: 'bad', text: html`${problem.message}`, href: linkTo({ page: 'overview' }), label: 'Check again' },
       ];
     case 'lease_expired': {
-      const text = html`The executor ${shown(problem.executor.name)} has been silent for ${duration(problem.expiredMs)}.`;
+      const text = html`Executor ${shown(problem.executor.name)} is unresponsive: its lease expired
+      ${duration(problem.expiredMs)} ago.`;
       return [concern('bad', text, toExecutors)];
     }
     case 'executor_unhealthy': {
       const { name, problems = [] } = problem.executor;
       return problems.map(({ code, message }) => {
-        const text = html`The executor ${shown(name)} reports ${shown(code)}.
-          <span class="sub">${shown(message)}</span>`;
+        const text = html`Executor ${shown(name)} reports ${shown(code)}. <span class="sub">${shown(message)}</span>`;
         return concern('bad', text, toExecutors);
       });
     }
@@ -55,14 +55,14 @@ function concernsOf(
     case 'jobs_unserved':
       return unservedJobs(problem.lanes, executors);
     case 'recurring_overdue': {
-      const text = html`The recurring job ${shown(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
+      const text = html`Recurring job ${shown(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
       return [concern('bad', text, linkTo({ page: 'recurring' }))];
     }
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;
-      const reason = code === 'queue_stalled' && ', and its executors run nothing';
-      const text = html`The queue ${shown(queue)} is ${duration(lagMs)} behind${reason}.`;
+      const reason = code === 'queue_stalled' && ', and its executors are idle';
+      const text = html`Queue ${shown(queue)} is ${duration(lagMs)} behind${reason}.`;
       return [concern('warn', text, linkTo({ page: 'jobs', view: 'waiting', queue }))];
     }
     case 'jobs_failed':
@@ -72,37 +72,37 @@ function concernsOf(
       return [concern('warn', text, linkTo({ page: 'messages', view: 'waiting' }))];
     }
     case 'messages_stopped': {
-      const wait = problem.count === 1 ? 'message waits' : 'messages wait';
-      const text = html`${numberText(problem.count, problem.isMore)} outgoing ${wait} for your decision.`;
-      return [{ kind: 'warn', text, href: linkTo({ page: 'messages' }), label: 'Decide' }];
+      const need = problem.count === 1 ? 'message needs' : 'messages need';
+      const text = html`${numberText(problem.count, problem.isMore)} outgoing ${need} review.`;
+      return [{ kind: 'warn', text, href: linkTo({ page: 'messages' }), label: 'Review' }];
     }
     case 'messages_dead_lettered': {
       const messages = problem.count === 1 ? 'message' : 'messages';
-      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} couldn’t be handled.`;
+      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} failed permanently.`;
       return [concern('warn', text, linkTo({ page: 'messages', view: 'received' }))];
     }
   }
 }
 
 function concern(kind: Concern['kind'], text: Html, href: string): Concern {
-  return { kind, text, href, label: 'Look' };
+  return { kind, text, href, label: 'View' };
 }
 
 function unservedJobs(unserved: readonly Lane[], executors: readonly ExecutorSnapshot[]): Concern[] {
   const href = linkTo({ page: 'executors' });
   const count = unserved.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0);
   const isMore = unserved.some(({ hasMoreDue, hasMoreScheduled }) => hasMoreDue || hasMoreScheduled);
-  const waiting = `${jobsText(count, isMore)} ${count === 1 && !isMore ? 'waits' : 'wait'}`;
+  const waiting = `${jobsText(count, isMore)} ${count === 1 && !isMore ? 'is' : 'are'} waiting`;
   const [first, ...others] = unserved;
   if (first === undefined) {
     return [];
   }
   if (executors.length === 0) {
-    return [{ kind: 'bad', text: html`No executor is active, and ${waiting}.`, href, label: 'What to do' }];
+    return [{ kind: 'bad', text: html`No executor is active, and ${waiting}.`, href, label: 'How to fix' }];
   }
 
   const names = html`${shown(`${first.name}@${first.version}`)}${others.length > 0 && html` and ${others.length} more`}`;
-  return [{ kind: 'bad', text: html`Nobody runs ${names}: ${waiting}.`, href, label: 'What to do' }];
+  return [{ kind: 'bad', text: html`No executor handles ${names}: ${waiting}.`, href, label: 'How to fix' }];
 }
 
 function deadJobs(groups: readonly DeadLetterGroup[], isMore: boolean, options: CheckedOptions, now: Date): Concern[] {
@@ -113,10 +113,11 @@ function deadJobs(groups: readonly DeadLetterGroup[], isMore: boolean, options: 
 
     return {
       kind: isFailed ? 'bad' : 'warn',
-      text: html`${jobsText(group.count, isMore)} of ${shown(group.name)} ${verb}${group.count > 1 && ', the last one'}
+      text: html`${numberText(group.count, isMore)} ${shown(group.name)}
+        ${group.count === 1 && !isMore ? 'job' : 'jobs'} ${verb}${group.count > 1 && ', most recently'}
         ${age(group.last, now)}. <span class="sub">${groupText(group, options)}</span>`,
       href: linkToGroup(group, null, '24h'),
-      label: 'Look',
+      label: 'View',
     };
   });
   if (others.length === 0) {
@@ -129,9 +130,9 @@ function deadJobs(groups: readonly DeadLetterGroup[], isMore: boolean, options: 
     {
       kind: 'bad',
       text: html`${numberText(count, isMore)} more failed in ${others.length} other
-      ${others.length === 1 ? 'way' : 'ways'}.`,
+      ${others.length === 1 ? 'group' : 'groups'}.`,
       href: linkTo({ page: 'failed', within: '24h' }),
-      label: 'Look',
+      label: 'View',
     },
   ];
 }

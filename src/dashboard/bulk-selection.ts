@@ -4,7 +4,7 @@ import type { ListFilter } from './list-filter.ts';
 import type { Context } from './pages/page.ts';
 import type { BulkName } from './parts/bulk-buttons.ts';
 import { readableMatches } from './readable-matches.ts';
-import { BadRequestError } from './refusals.ts';
+import { BadRequestError, invalidValue } from './refusals.ts';
 
 /** Jobs to do something with: those of one scope, or of all that match. */
 export interface Part {
@@ -47,7 +47,7 @@ export async function plannedForList(context: Context, name: BulkName, until: Da
   const part = changeableOf(name, list, until);
   if (part.scope === null && part.filter.group === undefined && part.filter.states?.includes('succeeded')) {
     throw new BadRequestError(
-      'Succeeded jobs are deleted scope by scope. Choose one in the filter, or the jobs without a scope.',
+      'Succeeded jobs can only be deleted one scope at a time. Filter by a scope, or by jobs without a scope.',
     );
   }
   const whole = { name, list, parts: [part], until };
@@ -108,7 +108,7 @@ function changeableOf(name: BulkName, { scope, filter }: Part, until: Date): Par
  */
 export function plannedForTicked(context: Context, name: BulkName, until: Date, ticked: readonly string[]): Planned {
   if (ticked.length > maxAtOnce) {
-    throw new BadRequestError(`One step changes ${maxAtOnce.toLocaleString('en')} jobs at most.`);
+    throw new BadRequestError(`Too many jobs selected. Select at most ${maxAtOnce.toLocaleString('en')}.`);
   }
 
   // With the text, the count would tell whether a job has it in what is hidden.
@@ -132,5 +132,5 @@ function keyIn(text: string): JobKey {
     // It is no key of ours, either.
   }
 
-  throw new BadRequestError('The form doesn’t name its jobs as this page does.');
+  throw invalidValue('job', text, 'Select the jobs from the list again.');
 }

@@ -8,26 +8,26 @@ import { checkedOptions, type DashboardOptions } from './options.ts';
 import { assetResponse, pageResponse } from './responses.ts';
 import { Turns } from './turns.ts';
 
-/** Pages for operators. Mount it at one address of your application, for GET and POST. */
+/** The web dashboard. Mount it on one route of your application, for GET and POST. */
 export interface Dashboard {
   /**
-   * Answers a request of `fetch`, as Hono, Next and others have it.
+   * Handles a Fetch API request, as used by Hono, Next.js and others.
    *
-   * @param access what this person may see and do; null: nothing
+   * @param access the user's permissions; `null` denies access
    */
   fetch(request: Request, access: DashboardAccess | null): Promise<Response>;
   /**
-   * Answers a request of `node:http`, Express or Fastify. Pass Fastify's `request` and `reply` themselves, so that its hooks run.
+   * Handles a `node:http`, Express or Fastify request. With Fastify, pass `request` and `reply` instead of `.raw`, so that its hooks run.
    * Never rejects.
    *
-   * @param access what this person may see and do; null: nothing
+   * @param access the user's permissions; `null` denies access
    */
   node(request: NodeRequest, response: NodeResponse, access: DashboardAccess | null): Promise<void>;
 }
 
 /**
- * Makes a dashboard of your jobs. It has no login of its own: your application says for each request who asks, and what they
- * may see and do.
+ * Creates the web dashboard. It has no authentication of its own: your application authenticates each request and passes the
+ * user's permissions.
  *
  * ```ts
  * const dashboard = createDashboard({ jobs });
@@ -42,16 +42,18 @@ export function createDashboard(options: DashboardOptions): Dashboard {
 
   const answer = async (request: Request, access: DashboardAccess | null): Promise<Response> => {
     const nonce = randomBytes(16).toString('base64');
-    const closed = (text: string) => pageResponse(barePage({ title: 'Closed', text, nonce }), nonce, 403);
+    const closed = (text: string) => pageResponse(barePage({ title: 'Access denied', text, nonce }), nonce, 403);
     let known: Access | null;
     try {
       known = checkedAccess(access);
     } catch (error) {
       // Never with the value, which may be anything of the application's.
-      return closed(error instanceof InvalidOptionError ? `\`${error.option}\` has to ${error.rule}.` : 'No access.');
+      return closed(
+        error instanceof InvalidOptionError ? `\`${error.option}\` must ${error.rule}.` : 'Invalid `access` argument.',
+      );
     }
     if (known === null) {
-      return closed('You may not open this page.');
+      return closed('You don’t have permission to view this page.');
     }
 
     const asset = new URL(request.url).searchParams.get('asset');
@@ -68,7 +70,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
       } catch (error) {
         // Express 4 would leave the request open.
         await send(new Response(null, { status: 500 }), response);
-        checked.logger.error({ event: 'dashboard_failed', error }, "a request of the dashboard couldn't be answered");
+        checked.logger.error({ event: 'dashboard_failed', error }, 'failed to handle a dashboard request');
       }
     },
   });

@@ -1,7 +1,7 @@
 import { failureReasons, type JobFilter, type JobOrder, type JobState } from '../index.ts';
 import type { ListFilter } from './list-filter.ts';
 import type { Context } from './pages/page.ts';
-import { BadRequestError } from './refusals.ts';
+import { BadRequestError, invalidValue } from './refusals.ts';
 
 export interface JobView {
   readonly label: string;
@@ -15,16 +15,26 @@ export interface JobView {
 /** What the list of jobs can show, in the order of its tabs. */
 export const jobViews = {
   all: { label: 'All', order: 'created' },
-  waiting: { label: 'Queued', states: ['queued'], order: 'due', about: 'They wait for their time or their turn.' },
+  waiting: {
+    label: 'Queued',
+    states: ['queued'],
+    order: 'due',
+    about: 'Jobs that are scheduled for later, or due and waiting for an executor.',
+  },
   running: { label: 'Running', states: ['running'], order: 'created' },
-  awaiting: { label: 'Awaiting', states: ['awaiting'], order: 'created', about: 'They wait for other jobs.' },
+  awaiting: {
+    label: 'Awaiting',
+    states: ['awaiting'],
+    order: 'created',
+    about: 'Jobs that are waiting for their parent jobs.',
+  },
   succeeded: { label: 'Succeeded', states: ['succeeded'], order: 'ended' },
   failed: { label: 'Failed', states: ['failed'], order: 'ended' },
   interrupted: {
     label: 'Interrupted',
     states: ['interrupted'],
     order: 'ended',
-    about: 'Their process ended while they ran. Their work may have been done.',
+    about: 'Jobs whose process stopped while they were running. Their work may have been completed.',
   },
   cancelled: { label: 'Cancelled', states: ['cancelled'], order: 'ended' },
 } as const satisfies Readonly<Record<string, JobView>>;
@@ -64,7 +74,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'reach'
   ).map(given);
   if (group !== undefined && (definition ?? reason ?? given('before')) !== undefined) {
     throw new BadRequestError(
-      'A group of failed jobs has its own definition, reason and end. Remove one of the filters.',
+      'The group filter can’t be combined with the name, reason or before filter. Remove one of them.',
     );
   }
 
@@ -114,7 +124,7 @@ function labelIn(text: string | undefined): Pick<JobFilter, 'metadata'> {
 
   const [, key, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
   if (key === undefined) {
-    throw new BadRequestError('A label is its name, an equals sign and its value, such as orderId=77.');
+    throw invalidValue('metadata filter', text, 'Use key=value, such as orderId=77.');
   }
   return { metadata: { [key.trim()]: value!.trim() } };
 }
@@ -133,7 +143,7 @@ function periodIn(order: JobOrder, given: (field: ListField) => string | undefin
 export function beginOf(period: string | undefined, now: Date): Date | undefined {
   return period === undefined
     ? undefined
-    : new Date(now.getTime() - periods[oneOf('time', Object.keys(periods), period)]!.ms);
+    : new Date(now.getTime() - periods[oneOf('time range', Object.keys(periods), period)]!.ms);
 }
 
 /** Only as ISO 8601 has it: `Date` would take 1.2.2026 for a day in January. @throws BadRequestError */
@@ -144,14 +154,14 @@ export function instantIn(text: string | undefined): Date | undefined {
 
   const at = new Date(text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
-    throw new BadRequestError('A time is written as 2026-12-24 or 2026-12-24T14:00Z.');
+    throw invalidValue('time', text, 'Use ISO 8601, such as 2026-12-24 or 2026-12-24T14:00Z.');
   }
   return at;
 }
 
 function oneOf<T extends string>(what: string, known: readonly T[], text: string): T {
   if (!known.includes(text as T)) {
-    throw new BadRequestError(`The ${what} has to be one of these: ${known.join(', ')}.`);
+    throw invalidValue(what, text, `Use one of: ${known.join(', ')}.`);
   }
   return text as T;
 }

@@ -28,7 +28,7 @@ export function layout({ context, view, menu, nonce, told }: Frame): Html {
     title: `${view.title} · ${options.title}`,
     nonce,
     refresh: view.refresh ?? 5,
-    body: html` <a class="skip" href="#main">Skip to the content</a>
+    body: html` <a class="skip" href="#main">Skip to content</a>
       <header class="bar">
         <a class="brand" href="?">${shown(options.title)}</a>
         <form class="search" role="search">
@@ -37,8 +37,8 @@ export function layout({ context, view, menu, nonce, told }: Frame): Html {
             type="search"
             name="find"
             value="${query.get('find')}"
-            placeholder="Find an id, an order number, an error …"
-            aria-label="Find jobs"
+            placeholder="Search by job ID, metadata, error or payload"
+            aria-label="Search jobs"
             aria-keyshortcuts="/"
             autocomplete="off"
             spellcheck="false"
@@ -46,15 +46,15 @@ export function layout({ context, view, menu, nonce, told }: Frame): Html {
           />
         </form>
         <div class="who">
-          <span class="actor" title="Your changes are stored with this name">${shown(access.actor)}</span>
+          <span class="actor" title="Your changes are recorded under this name">${shown(access.actor)}</span>
           <span data-polling></span>
-          <span data-live="time"><span class="sr">Read at </span>${clockTime(now)}</span>
+          <span data-live="time"><span class="sr">Updated at </span>${clockTime(now)}</span>
           <a class="refresh button quiet" href="?${query.toString()}">Refresh</a>
         </div>
         <button class="menu-button button quiet" type="button" popovertarget="menu">Menu</button>
       </header>
       <div class="frame">
-        <nav id="menu" popover aria-label="Pages">
+        <nav id="menu" popover aria-label="Main">
           <ul>
             ${menu.map(entryOf)}
           </ul>

@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
-/** A request of `node:http` or Express, or one of Fastify, which wraps it. */
+/** A `node:http`, Express or Fastify request. */
 export type NodeRequest =
   (IncomingMessage & { readonly body?: unknown }) | { readonly raw: IncomingMessage; readonly body?: unknown };
 
-/** A response of `node:http` or Express, or a reply of Fastify. */
+/** A `node:http` or Express response, or a Fastify reply. */
 export type NodeResponse = ServerResponse | FastifyReply;
 
 interface FastifyReply {

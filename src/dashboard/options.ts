@@ -10,42 +10,47 @@ import type { DashboardJobs } from './reach.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
-  /** What it shows: your `Jobs`. */
+  /** The `Jobs` instance to display. */
   readonly jobs: DashboardJobs;
-  /** Their schemas check edited payloads. Without its definition, a payload can't be edited. @default none */
+  /** Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition. @default none */
   readonly definitions?: readonly AnyDefinition[];
-  /** Stands above every page, for example `'shop · production'`. @default 'Jobs' */
+  /** The title in the header of every page, for example `'shop · production'`. @default 'Jobs' */
   readonly title?: string;
-  /** Links on the page of a job: to an order, to a trace. They must be relative, http or https. @default none */
+  /** Returns links for a job's detail page, such as to an order or a trace. URLs must be relative, http or https. @default none */
   readonly links?: (job: JobDetails) => readonly DashboardLink[];
   /**
-   * What of payloads nobody sees. `'secrets'`: values whose key has a word such as `password`, `token` or `card`. `'all'`: whole
-   * payloads. A function decides for each value; its path is like `/card/number`. `'none'`: nothing is hidden.
+   * Which payload values are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token` or `card`,
+   * `'all'` hides whole payloads, and `'none'` hides nothing. A function is called for each value, with a path such as `/card/number`.
    *
    * @default 'secrets'
    */
   readonly redact?: 'secrets' | 'all' | 'none' | Redact;
   /**
-   * Origins that may send forms, such as `'https://admin.example.org'`. Needed only behind a proxy that changes the `Host` header, for
-   * browsers that reach it by plain http.
+   * Additional origins that may submit forms, such as `'https://admin.example.org'`. Required only if browsers connect over plain
+   * HTTP through a proxy that rewrites the `Host` header.
    *
-   * @default the address of the page itself
+   * @default the dashboard's own origin
    */
   readonly origins?: readonly string[];
-  /** How late a queue may be, as for `jobs.health()`. @default any lag is accepted while executors are working */
+  /** The maximum acceptable queue lag, as in `jobs.health()`. @default any lag is accepted while executors are working */
   readonly maxLag?: HealthOptions['maxLag'];
-  /** The clock of your `Jobs`, if you gave it one. @default the wall clock of this process */
+  /** The custom clock of your `Jobs` instance, if it has one. @default the system clock */
   readonly clock?: Clock;
-  /** Gets the errors of pages that couldn't be shown. @default the console */
+  /** Receives the errors of failed requests. @default the console */
   readonly logger?: Logger;
 }
 
+/** A link on a job's detail page. */
 export interface DashboardLink {
   readonly label: string;
   readonly href: string;
 }
 
-/** @param path a JSON pointer: `/lines/0/price` */
+/**
+ * Returns `true` to redact a payload value.
+ *
+ * @param path a JSON pointer, such as `/lines/0/price`
+ */
 export type Redact = (path: string, value: unknown, job: JobDetails) => boolean;
 
 export type CheckedOptions = Required<Omit<DashboardOptions, 'maxLag'>> & Pick<DashboardOptions, 'maxLag'>;
@@ -53,7 +58,7 @@ export type CheckedOptions = Required<Omit<DashboardOptions, 'maxLag'>> & Pick<D
 /** @throws InvalidOptionError */
 export function checkedOptions(options: DashboardOptions): CheckedOptions {
   if (typeof options !== 'object' || options === null || typeof options.jobs?.scope !== 'function') {
-    throw new InvalidOptionError('jobs', 'be your `Jobs`: `createDashboard({ jobs })`', options?.jobs);
+    throw new InvalidOptionError('jobs', 'be a `Jobs` instance: `createDashboard({ jobs })`', options?.jobs);
   }
   const unknown = Object.keys(options).find(option => !known.includes(option));
   if (unknown !== undefined) {
@@ -62,12 +67,12 @@ export function checkedOptions(options: DashboardOptions): CheckedOptions {
 
   const { definitions = [], title = 'Jobs', links = () => [], redact = 'secrets', origins = [] } = options;
   const { jobs, maxLag, clock = systemClock, logger = consoleLogger } = options;
-  check('definitions', 'be a list of what `defineJob` made', definitions, isListOf(has('createFromJson')));
-  check('title', 'be text', title, value => typeof value === 'string' && value.trim() !== '');
+  check('definitions', 'be an array of definitions from `defineJob()`', definitions, isListOf(has('createFromJson')));
+  check('title', 'be a non-blank string', title, value => typeof value === 'string' && value.trim() !== '');
   check('links', 'be a function', links, isFunction);
   check('redact', `be 'secrets', 'all', 'none' or a function`, redact, isRedact);
-  check('origins', 'be a list such as https://admin.example.org', origins, isListOf(isOrigin));
-  check('clock', 'have a `now()`', clock, has('now'));
+  check('origins', 'be an array of origins such as https://admin.example.org', origins, isListOf(isOrigin));
+  check('clock', 'have a `now()` method', clock, has('now'));
   check('logger', 'have the methods of a pino logger', logger, has('error'));
 
   const given = { jobs, definitions, title, links, redact, origins, clock, logger };

@@ -19,7 +19,7 @@ import type { Access } from './access.ts';
 import { deadLetterFilter, type ListFilter } from './list-filter.ts';
 import { ForbiddenError, NotFoundError } from './refusals.ts';
 
-/** What the dashboard needs of `Jobs`. */
+/** The subset of `Jobs` that the dashboard uses. */
 export interface DashboardJobs {
   readonly admin: Admin;
   readonly deadLetters: DeadLetters;

@@ -10,7 +10,7 @@ export async function readForm({ body }: Request): Promise<URLSearchParams> {
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
     length += chunk.length;
     if (length > maxFormBytes) {
-      throw new BadRequestError(`The form is too big: the limit is ${maxFormBytes / 1e6} MB.`);
+      throw new BadRequestError(`The form is too large: the limit is ${maxFormBytes / 1e6} MB.`);
     }
     chunks.push(chunk);
   }

@@ -1,3 +1,5 @@
+import { plain } from './html.ts';
+
 /** What a page or an action throws to end a request. `create-dashboard.ts` makes a page of it. */
 export abstract class Refusal extends Error {
   abstract readonly status: number;
@@ -7,7 +9,7 @@ export abstract class Refusal extends Error {
 export class NotFoundError extends Refusal {
   readonly status = 404;
 
-  constructor(message = 'There is no such page, or nothing here that you may see.') {
+  constructor(message = 'This page doesn’t exist, or you don’t have permission to view it.') {
     super(message);
   }
 }
@@ -15,7 +17,7 @@ export class NotFoundError extends Refusal {
 export class ForbiddenError extends Refusal {
   readonly status = 403;
 
-  constructor(message = 'You may not open or do this.') {
+  constructor(message = 'You don’t have permission for this page or action.') {
     super(message);
   }
 }
@@ -25,10 +27,19 @@ export class BadRequestError extends Refusal {
   readonly status = 400;
 }
 
+const maxQuotedLength = 40;
+
+/** Names a field, its value and the fix. The value is truncated, so that a crafted link can't put a message of its own on the page. */
+export function invalidValue(field: string, value: string, fix: string): BadRequestError {
+  const quoted = value.length > maxQuotedLength ? `${value.slice(0, maxQuotedLength)}…` : value;
+
+  return new BadRequestError(`Invalid ${field} "${plain(quoted)}". ${fix}`);
+}
+
 export class BusyError extends Refusal {
   readonly status = 503;
 
   constructor() {
-    super('Too many pages wait for the database. Try again in a moment.');
+    super('Too many dashboard requests are waiting for the database. Try again in a moment.');
   }
 }

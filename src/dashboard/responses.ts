@@ -29,7 +29,7 @@ export function redirectTo(to: string): Response {
 export function assetResponse(name: string): Response {
   const asset = assetNamed(name);
   if (asset === undefined) {
-    return new Response('There is no such file.', { status: 404, headers: always });
+    return new Response('File not found.', { status: 404, headers: always });
   }
 
   return new Response(asset.text, {

@@ -44,7 +44,7 @@ export type Reaches = 'scopes' | 'all';
 export type PageName = keyof typeof pageRules;
 export type ActionName = keyof typeof actionRules;
 
-/** What `may` can list. */
+/** The permissions that `may` accepts. */
 export const rights = [
   'retry',
   'cancel',

@@ -55,7 +55,7 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
       done = end;
     } else if (isAltered(placeholder, hidden)) {
       throw new BadRequestError(
-        `${placeholder} stands for no stored value. Put back what was there, or write a value of your own.`,
+        `${placeholder} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
       );
     }
   }
@@ -65,7 +65,7 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
   const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
   const left = candidates.find(placeholder => whole.includes(JSON.stringify(placeholder).slice(1, -1)));
   if (left !== undefined) {
-    throw new BadRequestError(`${left} may stand only where it was. Put it back there, or write a value of your own.`);
+    throw new BadRequestError(`${left} can’t be moved. Return it to its original position, or enter a new value.`);
   }
 
   return whole;

@@ -75,11 +75,11 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await open('');
     await write(page.getByRole('searchbox'), `order-${again}:receipt`);
     await page.keyboard.press('Enter');
-    await page.getByText('was cancelled with it').waitFor();
+    await page.getByText('was cancelled because it depends on').waitFor();
     await press(page.getByRole('link', { name: `order-${again}:charge` }).first());
-    await press(page.locator('summary', { hasText: 'Run again' }));
-    await press(page.getByRole('button', { name: 'Run again' }));
-    await page.getByText('It runs again').waitFor();
+    await press(page.locator('summary', { hasText: 'Retry' }));
+    await press(page.getByRole('button', { name: 'Retry' }));
+    await page.getByText('The job was requeued').waitFor();
     await fits(page, 'the job');
   });
 
@@ -89,7 +89,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     const payload = page.getByLabel('Payload');
     const text = (await payload.inputValue()).replace(`"${edited}"`, `"</textarea>\\u0000 \\"  ${way}"`);
     await write(payload, text);
-    await press(page.getByRole('button', { name: 'Save and run' }));
+    await press(page.getByRole('button', { name: 'Save and retry' }));
     await page.getByText('edited').first().waitFor();
     await open(`page=edit&scope=&id=order-${edited}:charge`);
     assert.equal(await payload.inputValue(), text);
@@ -140,15 +140,15 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await press(row.getByRole('button', { name: 'Pause' }));
     await page.getByText('The queue is paused.').waitFor();
     await press(row.getByRole('button', { name: 'Resume' }));
-    await page.getByText('The queue goes on.').waitFor();
+    await page.getByText('The queue was resumed.').waitFor();
 
     await press(page.locator('summary', { hasText: 'Pause another queue' }));
-    await write(page.getByLabel('Name of the queue'), 'letters');
+    await write(page.getByLabel('Queue name'), 'letters');
     await press(page.locator('.tools').getByRole('button', { name: 'Pause' }));
-    await page.getByText('look whether its name is right').waitFor();
+    await page.getByText('check the spelling of its name').waitFor();
     const empty = page.getByRole('row').filter({ hasText: 'letters' });
     await press(empty.getByRole('button', { name: 'Resume' }));
-    await page.getByText('The queue goes on.').waitFor();
+    await page.getByText('The queue was resumed.').waitFor();
     await fits(page, 'the list of queues');
   });
 });

@@ -16,7 +16,7 @@ sendsBack('payload and queue of a job that is edited', async ({ page, open, jobs
   await open(`page=edit&${key}`);
   await page.getByLabel('Priority').fill('7');
 
-  await send(page, 'Save and run');
+  await send(page, 'Save and retry');
 
   const { state, priority, queue, repairedPayload } = await own.get(id, { payload: true });
   assert.deepEqual([state, priority, queue, repairedPayload], ['queued', 7, text, null]);
@@ -42,7 +42,7 @@ sendsBack('the reason for cancelling', async ({ page, open, jobs, own }) => {
   await page.locator('summary', { hasText: 'Cancel' }).click();
   await page.getByLabel('Reason').fill(text);
 
-  await send(page, 'Cancel the job');
+  await send(page, 'Cancel job');
 
   assert.equal((await own.get(id)).cancelReason, text);
 });
@@ -52,12 +52,12 @@ sendsBack('a filter, and the job that is ticked', async ({ page, open, jobs, own
   const filter = { page: 'jobs', view: 'failed', scope: text, queue: text, text: id };
   await open(new URLSearchParams(filter));
   await page.locator('summary', { hasText: 'Filter' }).click();
-  await send(page, 'Show');
+  await send(page, 'Apply');
   assert.deepEqual(Object.fromEntries(new URL(page.url()).searchParams), filter);
 
   await page.locator('td.pick input').check();
-  await send(page, 'Run them again');
-  await send(page, 'Run 1 job again');
+  await send(page, 'Retry selected');
+  await send(page, 'Retry 1 job');
 
   assert.equal((await own.get(id)).state, 'queued');
 });
@@ -88,9 +88,9 @@ const message = { id, name: 'note', version: '1', content: '{}' };
 sendsBack('the id of an outgoing message', async ({ page, open, jobs, orm }) => {
   await orm.em.fork().transactional(em => jobs.outbox.add(em, message));
   await open('page=messages&view=waiting');
-  await page.locator('summary', { hasText: 'Give up' }).click();
+  await page.locator('summary', { hasText: 'Discard' }).click();
 
-  await send(page, 'Give up the message');
+  await send(page, 'Discard message');
 
   assert.equal((await jobs.outbox.list({ states: ['review'], reasons: ['discarded'] })).messages[0].id, id);
 });
@@ -99,7 +99,7 @@ sendsBack('id and consumer of a received message', async ({ page, open, jobs }) 
   await jobs.unitOfWork.consume(message, id, () => Promise.reject(new PermanentError(hostile)));
   await open('page=messages&view=received');
 
-  await send(page, 'Handle again');
+  await send(page, 'Replay');
 
   assert.deepEqual((await jobs.inbox.list()).messages, []);
 });

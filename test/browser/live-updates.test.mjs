@@ -49,7 +49,7 @@ live('what has the focus is left alone until it loses it', async ({ page, jobs }
 
   await page.locator(':focus').blur();
   await looksAfter(page, 5000);
-  assert.match(await textOf(page, 'buttons'), /Run again/);
+  assert.match(await textOf(page, 'buttons'), /Retry/);
 });
 
 live('an open form keeps what was typed, also without the focus', async ({ page }) => {
@@ -93,7 +93,7 @@ live('a hidden tab fetches nothing, and catches up when it is shown', async ({ p
 const moves = {
   'a key': page => page.keyboard.press('Shift'),
   'the mouse': page => page.mouse.move(300, 300),
-  'a tap, which moves no pointer': page => page.getByRole('button', { name: 'Go on' }).dispatchEvent('click'),
+  'a tap, which moves no pointer': page => page.getByRole('button', { name: 'Resume' }).dispatchEvent('click'),
 };
 for (const [name, move] of Object.entries(moves)) {
   live(`a page pauses after 30 minutes alone, and goes on with ${name}`, async ({ page }) => {
@@ -101,11 +101,11 @@ for (const [name, move] of Object.entries(moves)) {
     assert.equal(await looksIn(page, 0), 1);
 
     assert.equal(await looksIn(page, 5000), 0);
-    assert.match(await pollingText(page), /Paused/);
+    assert.match(await pollingText(page), /Updates paused/);
     assert.equal(await looksIn(page, 60 * minute), 0);
 
     await move(page);
-    await page.getByText('Paused').waitFor({ state: 'hidden' });
+    await page.getByText('Updates paused').waitFor({ state: 'hidden' });
     assert.equal(await looksIn(page, 0), 1);
     await looksAfter(page, 5000);
   });
@@ -119,7 +119,7 @@ for (const [name, answer] of Object.entries(errors)) {
     async ({ page }) => {
       await page.route(/since=/, answer);
       for (const seconds of [5, 10, 20, 40, 60, 60]) await looksAfter(page, seconds * 1000);
-      assert.match(await pollingText(page), /trying again/);
+      assert.match(await pollingText(page), /Connection lost, retrying/);
 
       await page.unrouteAll();
       await looksAfter(page, minute);
@@ -151,7 +151,7 @@ live(
 
     await looksAfter(page, 5000);
 
-    assert.match(await pollingText(page), /no longer there/);
+    assert.match(await pollingText(page), /no longer exists/);
   },
   { expected },
 );
@@ -159,12 +159,12 @@ live(
 live('what an action answered goes away when the job has moved on', async ({ page, open, jobs }) => {
   await open('page=job&scope=&id=first&told=retry.queued');
   await looksAfter(page, 5000);
-  assert.equal(await page.getByText('It runs again').count(), 1);
+  assert.equal(await page.getByText('The job was requeued').count(), 1);
   await jobs.cancel('first');
 
   await looksAfter(page, 5000);
 
-  assert.equal(await page.getByText('It runs again').count(), 0);
+  assert.equal(await page.getByText('The job was requeued').count(), 0);
 });
 
 /** A test that begins on the page of the waiting job `first`. */

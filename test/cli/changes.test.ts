@@ -35,7 +35,7 @@ test('what a job needs instead is said, and the exit code is 1', async () => {
     code: 0,
     out: 'shop: 0 failed jobs.\n3 jobs skipped, no attempts left: use `resurrect` to retry with new attempts.\n',
   });
-  expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: "shop\n✗ nix was not found\n" });
+  expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });
 
 test('a list becomes an action by changing its first word', async () => {
@@ -62,7 +62,9 @@ test('jobs without a bulk call are changed one by one', async () => {
   await on.jobs.submit([aSubmission({ id: 'x', notBefore: later }), aSubmission({ id: 'y', notBefore: later })]);
 
   expect((await operator.types('run-now', '--name', 'mail.send', '--yes')).out).toContain('2 jobs due now.');
-  expect((await operator.types('mark-succeeded', '--state', 'failed', '--yes')).out).toContain('3 jobs marked as succeeded.');
+  expect((await operator.types('mark-succeeded', '--state', 'failed', '--yes')).out).toContain(
+    '3 jobs marked as succeeded.',
+  );
   expect(await on.jobs.get('x')).toMatchObject({ nextRunAt: new Date('2030-01-01T00:00:00Z') });
 });
 

@@ -10,7 +10,9 @@ const operator = new Operator(on);
 
 test('status is 0 while nothing needs anybody', async () => {
   expect(await operator.types('status')).toMatchObject({ code: 0, err: '' });
-  expect((await operator.types('status')).out).toMatch(/^shop · 16 executors · .*\nNo problems\. No jobs are waiting\.\n$/);
+  expect((await operator.types('status')).out).toMatch(
+    /^shop · 16 executors · .*\nNo problems\. No jobs are waiting\.\n$/,
+  );
 });
 
 test('status says what failed and where to go on, and ends with 1', async () => {

@@ -90,14 +90,14 @@ forEachDriver(driver => {
 
     expect([health.status, health.problems]).toEqual(['ok', undefined]);
     expect([cli.code, json.status]).toEqual([0, 'ok']);
-    expect(page).toContain('Everything is all right');
+    expect(page).toContain('No problems found');
   }); // prettier-ignore
 
   test.each<Trouble>([
     {
       name: 'an expired lease',
       arrange: () => on.store.register(anExecutor({ leaseUntil: on.clock.now() })), after: 3 * minute,
-      code: 'lease_expired', check: 'executors', shown: /has been silent for 3 min/,
+      code: 'lease_expired', check: 'executors', shown: /lease expired 3 min ago/,
     },
     {
       name: 'a problem that an executor reports',
@@ -122,57 +122,57 @@ forEachDriver(driver => {
     {
       name: 'a due job and no executor',
       arrange: () => submit().then(() => execute('delete from durable_executor')),
-      code: 'jobs_unserved', check: 'queues', shown: /1 job wait/,
+      code: 'jobs_unserved', check: 'queues', shown: /1 job (is )?waiting/,
     },
     {
       name: 'a due job without a handler',
       arrange: unserved,
-      code: 'jobs_unserved', check: 'queues', shown: /Nobody runs report\.build@2/,
+      code: 'jobs_unserved', check: 'queues', shown: /No executor handles report\.build@2/,
     },
     {
       name: 'a scheduled job without a handler',
       arrange: () => unserved({ notBefore: new Date('2031-01-01') }),
-      code: 'jobs_unserved', check: null, shown: /Nobody runs report\.build@2/,
+      code: 'jobs_unserved', check: null, shown: /No executor handles report\.build@2/,
     },
     {
       name: 'a due job that idle executors leave',
       arrange: submit, after: 6 * minute,
-      code: 'queue_stalled', check: 'queues', shown: /is 6 min behind.* its executors run nothing/,
+      code: 'queue_stalled', check: 'queues', shown: /is 6 min behind.* its executors are idle/,
     },
     {
       name: 'a failed job',
       arrange: () => failJob(on, aSubmission()),
-      code: 'jobs_failed', check: null, shown: /1 job .*failed/,
+      code: 'jobs_failed', check: null, shown: /1 (mail\.send )?job failed/,
     },
     {
       name: 'an interrupted job',
       arrange: () => failJob(on, aSubmission(), { outcome: 'interrupted', reason: 'lease_lapsed' }),
-      code: 'jobs_failed', check: null, shown: /1 job .*interrupted/,
+      code: 'jobs_failed', check: null, shown: /1 (mail\.send )?job (was )?interrupted/,
     },
     {
       name: 'a message and no relay',
       arrange: message, after: 2 * hour + minute,
-      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+      code: 'messages_late', check: 'messages', shown: /unsent for 2 h/,
     },
     {
       name: 'a message that keeps being retried',
       arrange: () => message(`failure_count = 9, next_send_at = ${on.clock.now() + 3 * hour * 1000}`), after: 2 * hour + minute,
-      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+      code: 'messages_late', check: 'messages', shown: /unsent for 2 h/,
     },
     {
       name: 'a message whose relay died while sending it',
       arrange: () => message(`state = 'sending', lock_token = '3f0c7c0e-5a53-4a1c-8f0e-0a4d3f6f2f11', lease_until = 1`), after: 2 * hour + minute,
-      code: 'messages_late', check: 'messages', shown: /(waited|unsent) for 2 h/,
+      code: 'messages_late', check: 'messages', shown: /unsent for 2 h/,
     },
     {
       name: 'a message in review',
       arrange: stoppedMessage,
-      code: 'messages_stopped', check: 'messages', shown: /1 message couldn't be sent|1 outgoing message waits/,
+      code: 'messages_stopped', check: 'messages', shown: /1 message couldn't be sent|1 outgoing message needs review/,
     },
     {
       name: 'a dead-lettered received message',
       arrange: deadLetteredMessage,
-      code: 'messages_dead_lettered', check: 'messages', shown: /1 received message couldn.t be handled/,
+      code: 'messages_dead_lettered', check: 'messages', shown: /1 received message failed permanently/,
     },
   ])('health(), status and the dashboard all report $name', async ({ code, check, shown, ...situation }) => {
     const { health, cli, json, page } = await verdictsIn(situation);
@@ -180,7 +180,7 @@ forEachDriver(driver => {
 
     expect([health.problems, health.status, notOk]).toEqual([[code], ...(check ? ['degraded', [check]] : ['ok', []])]);
     expect([cli.code, json.status, cli.out]).toEqual([1, 'needs_you', expect.stringMatching(shown)]);
-    expect(page).toContain('1 thing needs you');
+    expect(page).toContain('1 problem needs attention');
     expect(page).toMatch(shown);
   }); // prettier-ignore
 
@@ -192,7 +192,7 @@ forEachDriver(driver => {
 
     expect([health.status, health.problems]).toEqual(['down', ['schema_missing']]);
     expect([cli.code, cli.out]).toEqual([1, expect.stringContaining('not found: durable_job_audit')]);
-    expect(page).toMatch(/1 thing needs you.*not found: durable_job_audit/);
+    expect(page).toMatch(/1 problem needs attention.*not found: durable_job_audit/);
   });
 
   test('the problems of an executor are in health() and on its page, but not in the public NestJS indicator', async () => {

@@ -143,15 +143,15 @@ test('the page of a job shows no audit entry of a job with the same id in anothe
 
   const { text } = await visitor.get(address, { actor: 'eve', may: 'read', scopes: ['acme'] });
 
-  expect(text).toMatch(/Done to it.*operator-of-acme/s);
+  expect(text).toMatch(/<h2>Audit log.*operator-of-acme/s);
   expect(text).not.toContain('operator-of-globex');
 });
 
 test('who sees some scopes only has no way to what belongs to none', () => {
   const reach = new Reach(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
 
-  expect(() => reach.everywhere()).toThrow('You may not open or do this.');
-  expect(() => reach.list(null, {}, {})).toThrow('You may not open or do this.');
+  expect(() => reach.everywhere()).toThrow('You don’t have permission for this page or action.');
+  expect(() => reach.list(null, {}, {})).toThrow('You don’t have permission for this page or action.');
 });
 
 test('an attempt that runs keeps the job from being changed', async () => {

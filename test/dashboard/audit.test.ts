@@ -15,6 +15,6 @@ test('who did what to which job is told, by person and by job', async () => {
   expect(await textFor({})).toMatch(/ben cancel order-2 .*ann cancel order-1 .*wrong order .*cancelled/);
   expect(await textFor({ actor: 'ann' })).not.toContain('order-2');
   expect(await textFor({ target: 'order-2' })).not.toContain('order-1');
-  expect(await textFor({ did: 'purge' })).toContain('Nobody has done anything');
+  expect(await textFor({ did: 'purge' })).toContain('No audit entries');
   expect((await visitor.get({ page: 'audit', did: 'dance' })).status).toBe(400);
 });

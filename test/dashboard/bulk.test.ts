@@ -29,7 +29,7 @@ forEachDriver(driver => {
       for (const id of ['a', 'b']) await failJob(on, aSubmission({ id }));
       on.clock.advance(1000);
       const preview = await visitor.get(address);
-      expect(textOf(preview.text)).toContain('Run 2 jobs again?');
+      expect(textOf(preview.text)).toContain('Retry 2 jobs?');
       expect((await statesOf()).failed).toBe(2);
 
       await failJob(on, aSubmission({ id: 'later' }));
@@ -84,7 +84,7 @@ forEachDriver(driver => {
       const preview = await visitor.get(withText);
       await visitor.post(withText, formOf(preview));
 
-      expect(textOf(preview.text)).toContain('Run 1 job again? Failed jobs of all scopes · Text 77');
+      expect(textOf(preview.text)).toContain('Retry 1 job? Failed jobs in all scopes · Text 77');
       expect([(await on.jobs.get('listed'))!.state, (await on.jobs.get('other'))!.state]).toEqual(['queued', 'failed']);
     });
 
@@ -139,7 +139,7 @@ forEachDriver(driver => {
 
       const { text } = await visitor.post(cancel, { ...form, typed: '501' });
 
-      expect(textOf(text)).toContain('Cancel 502 jobs? There are more such jobs now');
+      expect(textOf(text)).toContain('Cancel 502 jobs? More jobs match now');
       expect((await statesOf()).queued).toBe(502);
     });
 
@@ -147,10 +147,8 @@ forEachDriver(driver => {
       for (const scope of ['', 'acme']) await failJob(on, aSubmission({ scope }));
       on.clock.advance(1000);
 
-      expect(textOf((await visitor.get({ ...address, scope: '' })).text)).toContain('Run 2 jobs again?');
-      expect(textOf((await visitor.get({ ...address, scope: '', unscoped: 'yes' })).text)).toContain(
-        'Run 1 job again?',
-      );
+      expect(textOf((await visitor.get({ ...address, scope: '' })).text)).toContain('Retry 2 jobs?');
+      expect(textOf((await visitor.get({ ...address, scope: '', unscoped: 'yes' })).text)).toContain('Retry 1 job?');
     });
 
     test('go on after a thousand', async () => {
@@ -160,7 +158,7 @@ forEachDriver(driver => {
       const { headers } = await visitor.post(cancel, { ...formOf(await visitor.get(cancel)), typed: '1003' });
 
       const next = await visitor.get(Object.fromEntries(new URLSearchParams(headers.get('location')!)));
-      expect(textOf(next.text)).toContain('1,000 jobs were cancelled. 3 are left: go on below.');
+      expect(textOf(next.text)).toContain('1,000 jobs were cancelled. 3 remaining: continue below.');
       expect(textOf(next.text)).toContain('Cancel 3 jobs?');
     });
   });
@@ -217,8 +215,8 @@ forEachDriver(driver => {
       const ticked = { action: 'bulk-retry', job: ['["acme","a"]', '["acme","b"]'] };
 
       const preview = await visitor.post({ page: 'jobs' }, ticked);
-      expect(textOf(preview.text)).toContain('Run 2 jobs again?');
-      expect(textOf(preview.text)).toContain('1 were interrupted: their work may have been done already.');
+      expect(textOf(preview.text)).toContain('Retry 2 jobs?');
+      expect(textOf(preview.text)).toContain('1 job was interrupted: the work may already have been completed.');
       await visitor.post({ page: 'jobs' }, formOf(preview));
 
       const states = [...(await on.jobs.admin.find('a')), ...(await on.jobs.admin.find('b'))];
@@ -234,7 +232,7 @@ forEachDriver(driver => {
       await on.store.claim(aClaim());
 
       const { text } = await visitor.post({}, { action: 'bulk-purge', job: '["","a"]' });
-      expect(textOf(text)).toContain('None of these jobs can be changed this way now.');
+      expect(textOf(text)).toContain('This action doesn’t apply to any of these jobs in their current state.');
     });
 
     test.each<Record<string, string>>([{}, { job: 'a' }, { job: '[1,2]' }, { until: 'tomorrow' }])(

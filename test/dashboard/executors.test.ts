@@ -23,8 +23,8 @@ test('an executor says what it serves', async () => {
     },
   });
 
-  expect(text).toContain('mail.send@1, report.build@2 from the queue mail');
-  expect(text).not.toContain('Nobody runs these');
+  expect(text).toContain('mail.send@1, report.build@2 from queue mail');
+  expect(text).not.toContain('Unhandled jobs');
 });
 
 const mail = [{ name: 'mail.send', version: '1' }];
@@ -32,13 +32,13 @@ const report = (version: string) => [{ name: 'report.build', version }];
 
 test.each([
   ['no executor', [], 'No executor is active'],
-  ['another handler', [{ metadata: { definitions: mail } }], 'Add its handler to an executor'],
-  ['another version', [{ metadata: { definitions: report('1') } }], 'There are handlers for version 1 only: add one for version 2'],
-  ['another queue', [{ metadata: { definitions: report('2'), queues: ['reports'] } }], 'leave out the queue default : add it to their queues'],
+  ['another handler', [{ metadata: { definitions: mail } }], 'Add a handler for this job to an executor'],
+  ['another version', [{ metadata: { definitions: report('1') } }], 'Handlers exist for version 1 only: add one for version 2'],
+  ['another queue', [{ metadata: { definitions: report('2'), queues: ['reports'] } }], 'don’t process queue default : add it to their queues'],
 ] as const)('jobs that nobody runs are named with what to do: %s', async (_, executors, wayOut) => {
   await on.jobs.submit(aSubmission({ definition: buildReport }));
 
   const text = await textWith(...executors);
-  expect(text).toContain('report.build@2 default 1 job');
+  expect(text).toMatch(/Unhandled jobs .* report\.build@2 default 1 job/);
   expect(text).toContain(wayOut);
 }); // prettier-ignore

@@ -34,8 +34,8 @@ test('jobs that failed alike are one row, the largest group first', async () => 
 
 test('a group runs again after a preview, and nothing else does', async () => {
   await failSome();
-  const address = await addressOf('Run all again');
-  expect(textOf((await visitor.get(address)).text)).toContain('Run 3 jobs again?');
+  const address = await addressOf('Retry all');
+  expect(textOf((await visitor.get(address)).text)).toContain('Retry 3 jobs?');
 
   // Whatever fails meanwhile isn't swept along.
   on.clock.advance(1000);
@@ -64,7 +64,7 @@ test('people who see some scopes only see the groups of one at a time', async ()
   const textFor = async (query: Record<string, string>) =>
     textOf((await visitor.get({ page: 'failed', ...query }, eve)).text);
 
-  expect(await textFor({})).toContain('No job has failed');
+  expect(await textFor({})).toContain('No failed jobs');
   expect(await textFor({ scope: 'acme' })).toContain('no answer for');
   expect((await visitor.get({ page: 'failed', scope: '' }, eve)).status).toBe(404);
 });
@@ -76,7 +76,7 @@ test('the groups of tonight leave out what failed before, and so do their button
   const tonight = { page: 'failed', within: '12h' };
 
   expect((await visitor.get(tonight)).text).not.toContain('no such card');
-  expect(textOf((await visitor.get(await addressOf('Run all again', tonight))).text)).toContain('Run 1 job again?');
+  expect(textOf((await visitor.get(await addressOf('Retry all', tonight))).text)).toContain('Retry 1 job?');
 });
 
 test('of more jobs than are looked at, no number is exact, and earlier ones are a click away', async () => {
@@ -93,8 +93,8 @@ test('a search that has given up doesn’t say that no job has failed', async ()
 
   const text = textOf((await visitor.get({ page: 'failed', scope: 'acme' })).text);
 
-  expect(text).toMatch(/None was found among the jobs that ended since .* Search further/);
-  expect(text).not.toContain('No job has failed');
+  expect(text).toMatch(/No failures found among the jobs that finished since .* Search further/);
+  expect(text).not.toContain('No failed jobs');
 });
 
 test('the pages of a group are full although other errors stand between its jobs', async () => {

@@ -30,14 +30,14 @@ forEachDriver(driver => {
     await on.jobs.submit([parent, aSubmission({ id: 'order-1', after: [parent] })]);
     await failJob(on, parent);
 
-    expect(await read()).toContain('Open the job it waited for');
-    expect(await read()).not.toMatch(/Run again(?!:)|Edit…/);
+    expect(await read()).toContain('View parent job');
+    expect(await read()).not.toMatch(/Retry\b(?!:)|Edit…/);
   });
 
   test('who edits a scheduled job is told that it keeps its time', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1', notBefore: new Date('2030-01-04T00:00:00Z') }));
 
-    expect(textOf((await visitor.get({ ...at, page: 'edit' })).text)).toContain('It stays due in 3 d .');
+    expect(textOf((await visitor.get({ ...at, page: 'edit' })).text)).toContain('The job remains due in 3 d .');
   });
 
   test('a form that comes back untouched changes neither payload nor queue', async () => {
@@ -53,7 +53,7 @@ forEachDriver(driver => {
     await failJob(on, charge.createFromJson(payload, { id: 'order-1' }));
 
     expect(await send({ action: 'repair', payload: '{"amount":1,"card":"‹hidden /card/number›"}' })).toContain(
-      'stands for no stored value',
+      'doesn’t match a stored value',
     );
     expect(await stateOf()).toBe('failed');
   });
@@ -62,8 +62,8 @@ forEachDriver(driver => {
     test('it is due later, and can be started now', async () => {
       await on.jobs.submit(aSubmission({ id: 'order-1', notBefore: new Date('2030-01-01T04:00:00Z') }));
 
-      expect(await read()).toContain('It is due in 4 h .');
-      expect(await send({ action: 'run-now' })).toContain('It is due now, and starts at its turn.');
+      expect(await read()).toContain('The job is due in 4 h .');
+      expect(await send({ action: 'run-now' })).toContain('The job is due now and will start in queue order.');
       expect(await read()).not.toContain('Run now');
     });
 
@@ -71,7 +71,7 @@ forEachDriver(driver => {
       await on.jobs.submit(aSubmission({ id: 'order-1', queue: 'billing' }));
       await on.jobs.queues.pause('billing', { actor: 'ben' });
 
-      expect(await read()).toContain('The queue billing is paused by ben , since now .');
+      expect(await read()).toContain('Queue billing was paused by ben now .');
       expect((await visitor.get(at, { ...everything, scopes: [''] })).text).not.toContain('>ben<');
       await on.jobs.queues.resume('billing');
     });
@@ -80,7 +80,9 @@ forEachDriver(driver => {
       const parent = aSubmission({ id: 'parent' });
       await on.jobs.submit([parent, aSubmission({ id: 'order-1', after: [parent] })]);
 
-      expect(await read()).toMatch(/It waits for parent \( queued \) and starts when all of them have succeeded/);
+      expect(await read()).toMatch(
+        /The job is waiting for parent \( queued \) and starts when all of them have succeeded/,
+      );
     });
 
     test('it runs, which is told with the name of its executor to who may know executors', async () => {
@@ -96,8 +98,8 @@ forEachDriver(driver => {
       await failJob(on, aSubmission({ id: 'order-1' }), { error: 'Error: no <route>\n    at connect' });
 
       const text = await read();
-      expect(text).toContain('The handler threw in its last attempt');
-      expect(text).toContain('Last error Error: no <route> Stack and causes at connect');
+      expect(text).toContain('All attempts were exhausted');
+      expect(text).toContain('Last error Error: no <route> Stack trace and causes at connect');
     });
   });
 
@@ -108,7 +110,7 @@ forEachDriver(driver => {
       await failJob(on, parent);
       await on.store.resolve({ limit: 10 });
 
-      expect(await send({ action: 'retry', children: 'yes' })).toContain('It runs again: it is queued now.');
+      expect(await send({ action: 'retry', children: 'yes' })).toContain('The job was requeued.');
       expect([await stateOf(), await stateOf('child')]).toEqual(['queued', 'awaiting']);
       expect((await on.jobs.get('order-1'))!.changedBy).toBe('ann');
     });
@@ -116,7 +118,7 @@ forEachDriver(driver => {
     test('runs again with the attempts that it has left, if that is wanted', async () => {
       await failJob(on, aSubmission({ id: 'order-1', maxAttempts: 3 }), { reason: 'permanent_error' });
 
-      expect(await read()).toContain('Only with the 2 attempts it has left');
+      expect(await read()).toContain('Use only the 2 remaining attempts');
       await send({ action: 'retry', budget: 'rest' });
       expect((await on.jobs.get('order-1'))!.attemptLimit).toBe(3);
     });
@@ -124,14 +126,14 @@ forEachDriver(driver => {
     test('counts as succeeded when its work was done', async () => {
       await failJob(on, aSubmission({ id: 'order-1' }));
 
-      expect(await send({ action: 'mark-succeeded' })).toContain('It counts as succeeded.');
+      expect(await send({ action: 'mark-succeeded' })).toContain('The job was marked as succeeded.');
       expect(await stateOf()).toBe('succeeded');
     });
 
     test('is deleted only when that was confirmed', async () => {
       await failJob(on, aSubmission({ id: 'order-1' }));
 
-      expect(await send({ action: 'purge' })).toContain('It wasn’t deleted');
+      expect(await send({ action: 'purge' })).toContain('The job wasn’t deleted');
       expect(await send({ action: 'purge', confirmed: 'yes' })).toContain('The job was deleted');
       expect(await on.jobs.get('order-1')).toBeNull();
     });
@@ -139,10 +141,12 @@ forEachDriver(driver => {
 
   test('an interrupted job asks whether its work was done, if there is somebody who may answer', async () => {
     await failJob(on, aSubmission({ id: 'order-1' }), { outcome: 'interrupted', reason: 'lease_lapsed' });
-    const question = /Was its work done\? Yes, mark it as succeeded No, run it again/;
+    const question = /Was the work completed\? Yes, mark as succeeded No, retry/;
 
     expect(await read()).toMatch(question);
-    expect(textOf((await visitor.get(at, { ...everything, may: 'read' })).text)).not.toContain('Was its work done?');
+    expect(textOf((await visitor.get(at, { ...everything, may: 'read' })).text)).not.toContain(
+      'Was the work completed?',
+    );
   });
 
   test('actions that don’t fit the state are told with the reason, to those who have the right', async () => {
@@ -151,15 +155,15 @@ forEachDriver(driver => {
 
     const text = textOf((await visitor.get(at, { ...everything, may: ['repair', 'cancel', 'purge'] })).text);
 
-    expect(text).toContain('What can’t be done now Edit: not while it runs. Delete: cancel it first.');
-    expect((await visitor.get(at, { ...everything, may: 'read' })).text).not.toContain('can’t be done');
+    expect(text).toContain('Unavailable actions Edit: the job is running. Delete: cancel the job first.');
+    expect((await visitor.get(at, { ...everything, may: 'read' })).text).not.toContain('Unavailable actions');
   });
 
   test('a running job is asked to stop', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1' }));
     await on.store.claim(aClaim());
 
-    expect(await send({ action: 'cancel', reason: 'wrong order' })).toContain('It is asked to stop');
+    expect(await send({ action: 'cancel', reason: 'wrong order' })).toContain('Cancellation requested.');
     expect((await on.jobs.get('order-1'))!.cancelReason).toBe('wrong order');
   });
 
@@ -170,7 +174,7 @@ forEachDriver(driver => {
     await send({ action: 'retry' });
 
     expect(await read()).toMatch(
-      /Done to it ann ran it again 2030-01-01 00:00:01 UTC ann cancelled it 2030-01-01 00:00:00 UTC · password=‹hidden›/,
+      /Audit log ann retried it 2030-01-01 00:00:01 UTC ann cancelled it 2030-01-01 00:00:00 UTC · password=‹hidden›/,
     );
   });
 
@@ -195,7 +199,7 @@ forEachDriver(driver => {
       const edited = (await formOf()).replaceAll('\n', '\r\n');
 
       expect(await send({ action: 'repair', payload: edited, queue: 'billing', priority: '5' })).toContain(
-        'It runs again with what you have changed.',
+        'Changes saved. The job was requeued.',
       );
       expect(await on.jobs.get('order-1', { payload: true })).toMatchObject({
         payload,
@@ -216,8 +220,8 @@ forEachDriver(driver => {
 
     test.each([
       ['{"amount":-5,"card":"‹hidden /card›"}', 'amount'],
-      ['{"amount":5', 'This is no JSON'],
-      ['{"amount":5,"card":"x","note":"‹hidden /card›"}', 'may stand only where it was'],
+      ['{"amount":5', 'Invalid JSON'],
+      ['{"amount":5,"card":"x","note":"‹hidden /card›"}', 'can’t be moved'],
     ])('%s is refused, and stays in the form', async (edited, said) => {
       await failed();
       const { status, text } = await visitor.post(at, { action: 'repair', payload: edited });
@@ -254,7 +258,7 @@ forEachDriver(driver => {
       const [, revision] = /name="revision" value="(\d+)"/.exec((await visitor.get({ ...at, page: 'edit' })).text)!;
       await on.jobs.cancel('order-1');
 
-      expect(await send({ action: 'repair', priority: '5', revision: revision! })).toContain('is cancelled now');
+      expect(await send({ action: 'repair', priority: '5', revision: revision! })).toContain('is now cancelled');
       expect(await stateOf()).toBe('cancelled');
     });
 
@@ -262,15 +266,17 @@ forEachDriver(driver => {
       const notBefore = new Date('2030-01-02T00:00:00Z');
       await on.jobs.submit(charge.createFromJson(payload, { id: 'order-1', notBefore }));
 
-      expect(await send({ action: 'repair', payload: '{"amount":5,"card":"x"}' })).toContain('It is saved');
+      expect(await send({ action: 'repair', payload: '{"amount":5,"card":"x"}' })).toContain(
+        'Changes saved. They apply when the job runs.',
+      );
 
       expect(await on.jobs.get('order-1')).toMatchObject({ state: 'queued', nextRunAt: notBefore });
     });
 
     test.each([
-      ['payload', '{"amount":-5,"card":"x"}', 'The payload has to fit the schema of its definition (amount: '],
-      ['priority', '1.5', 'The priority has to be'],
-      ['queue', 'q'.repeat(256), 'The queue has to'],
+      ['payload', '{"amount":-5,"card":"x"}', 'The payload must fit the schema of its definition (amount: '],
+      ['priority', '1.5', 'The priority must be'],
+      ['queue', 'q'.repeat(256), 'The queue must'],
     ])('a wrong %s is told at its field', async (name, value, said) => {
       await failed();
 
@@ -295,8 +301,8 @@ forEachDriver(driver => {
     test('can’t be edited without its definition, which the page says', async () => {
       await failJob(on, aSubmission({ id: 'order-1' }));
 
-      expect(textOf((await visitor.get({ ...at, page: 'edit' })).text)).toContain('name the definition of mail.send');
-      expect(await send({ action: 'repair', payload: '{"a":1}' })).toContain('the payload can’t be checked');
+      expect(textOf((await visitor.get({ ...at, page: 'edit' })).text)).toContain('add the definition of mail.send');
+      expect(await send({ action: 'repair', payload: '{"a":1}' })).toContain('The payload can’t be validated');
     });
   });
 

@@ -64,10 +64,10 @@ forEachDriver(driver => {
       await on.jobs.submit(aSubmission());
       const since = new Date(on.clock.now() / 1000).toISOString();
       on.clock.advance(1000);
-      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).not.toContain('· show');
+      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).not.toContain('· Refresh');
 
       await on.jobs.submit(someSubmissions(2));
-      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).toContain('2 new jobs · show');
+      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).toContain('2 new jobs · Refresh');
     });
 
     test('of somebody with two scopes has one at a time, and never another one', async () => {

@@ -22,12 +22,12 @@ test('an outgoing message waits, and can be given up', async () => {
 
   const { headers } = await visitor.post({ page: 'messages', view: 'waiting' }, { action: 'discard-message', id: message.id });
   expect(headers.get('location')).toBe('?page=messages&view=waiting&told=discard-message.done');
-  expect(await textOfView('discarded')).toContain('Given up by ann');
+  expect(await textOfView('discarded')).toContain('Discarded by ann');
 }); // prettier-ignore
 
 test('a message that was refused is sent again', async () => {
   await on.orm.em.fork().execute(`update durable_outbox_message set state = 'review', stop_code = 'refused'`);
-  expect(await textOfView('stopped')).toContain('The receiver refused it');
+  expect(await textOfView('stopped')).toContain('Rejected by the receiver');
 
   await visitor.post({}, { action: 'resend-message', id: message.id });
   expect(await textOfView('waiting')).toContain(message.id);
@@ -42,5 +42,5 @@ test('a received message that failed is handled again', async () => {
 
   const { headers } = await visitor.post({}, { action: 'replay-message', id: 'pay-1', consumer: 'billing' });
   expect(headers.get('location')).toContain('replay-message.waits_for_delivery');
-  expect(await textOfView('received')).toContain('Every received message was handled');
+  expect(await textOfView('received')).toContain('No dead letters');
 });

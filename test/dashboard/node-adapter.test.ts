@@ -73,7 +73,7 @@ describe('a server of Node', () => {
     const [response] = (await once(request, 'response')) as [IncomingMessage];
 
     expect(response.statusCode).toBe(400);
-    expect(await textOf(response)).toContain('The form is too big: the limit is 4 MB.');
+    expect(await textOf(response)).toContain('The form is too large: the limit is 4 MB.');
     expect(await on.jobs.get('order-1')).toMatchObject({ state: 'failed' });
     request.destroy();
   });

@@ -15,7 +15,7 @@ async function textOfPage(of = visitor): Promise<string> {
 }
 
 test('it is the first page, and says when everything is all right', async () => {
-  expect(await textOfPage()).toContain('Everything is all right');
+  expect(await textOfPage()).toContain('No problems found');
 });
 
 test('failed jobs are told by what went wrong, with a link to them', async () => {
@@ -25,7 +25,7 @@ test('failed jobs are told by what went wrong, with a link to them', async () =>
   await failJob(on, aSubmission({ id: 'order-2' }), { outcome: 'interrupted', reason: 'lease_lapsed' });
   const { text } = await visitor.get();
 
-  expect(textOf(text)).toMatch(/2 things need you.* 2 jobs of mail.send failed.*1 job of mail.send was interrupted/);
+  expect(textOf(text)).toMatch(/2 problems need attention.* 2 mail.send jobs failed.*1 mail.send job was interrupted/);
   const [, href] = /href="(\?page=jobs&#38;view=failed&#38;group=[^"]+)"/.exec(text)!;
   const listed = textOf((await visitor.get(Object.fromEntries(new URLSearchParams(href!.replaceAll('&#38;', '&'))))).text);
   expect(listed).toMatch(/order-1 .*order-0 /);
@@ -36,35 +36,35 @@ test('failures of another day need nobody any more', async () => {
   await failJob(on, aSubmission());
   on.clock.advance(86_400_001);
 
-  expect(await textOfPage()).toContain('Everything is all right');
+  expect(await textOfPage()).toContain('No problems found');
 });
 
 test('jobs that nobody runs, and executors that are silent, come first', async () => {
   await on.orm.em.fork().execute('delete from durable_executor');
   await on.jobs.submit(aSubmission({ definition: buildReport }));
-  expect(await textOfPage()).toContain('No executor is active, and 1 job waits.');
-  expect(await textOfPage()).toContain('not served nobody runs report.build');
+  expect(await textOfPage()).toContain('No executor is active, and 1 job is waiting.');
+  expect(await textOfPage()).toContain('unhandled no executor handles report.build');
 
   const definitions = [{ name: sendMail.name, version: sendMail.version }];
   await on.store.register(anExecutor({ leaseUntil: on.clock.now(), metadata: { definitions } }));
   on.clock.advance(180_000);
-  expect(await textOfPage()).toMatch(/The executor billing has been silent for 3 min.*Nobody runs report.build@2 : 1 job waits/); // prettier-ignore
+  expect(await textOfPage()).toMatch(/Executor billing is unresponsive: its lease expired 3 min ago.*No executor handles report.build@2 : 1 job is waiting/); // prettier-ignore
 });
 
 test('a received message that has failed for good needs somebody, for a day', async () => {
   await on.jobs.unitOfWork.consume({ id: 'payment-1', name: 'paid', version: '1', content: '{}' }, 'billing', () => {
     throw new PermanentError('no such order');
   });
-  expect(await textOfPage()).toContain('1 received message couldn’t be handled.');
+  expect(await textOfPage()).toContain('1 received message failed permanently.');
 
   on.clock.advance(86_400_001);
-  expect(await textOfPage()).toContain('Everything is all right');
+  expect(await textOfPage()).toContain('No problems found');
 });
 
 test('a queue is late when it waits for longer than it may', async () => {
   await on.jobs.submit(aSubmission());
   on.clock.advance(240_000);
 
-  expect(await textOfPage(new Visitor(on, { maxLag: '5m' }))).toContain('Everything is all right');
-  expect(await textOfPage(new Visitor(on, { maxLag: '3m' }))).toContain('The queue default is 4 min behind.');
+  expect(await textOfPage(new Visitor(on, { maxLag: '5m' }))).toContain('No problems found');
+  expect(await textOfPage(new Visitor(on, { maxLag: '3m' }))).toContain('Queue default is 4 min behind.');
 });

@@ -53,7 +53,7 @@ forEachDriver(driver => {
 
     const { headers } = await pause(' mail ');
     expect(textOf((await visitor.get({ page: 'queues', told: 'pause-queue.empty' })).text)).toContain(
-      'look whether its name is right',
+      'check the spelling of its name',
     );
     expect(headers.get('location')).toBe('?page=queues&told=pause-queue.empty');
     expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
@@ -70,7 +70,7 @@ forEachDriver(driver => {
     const cap = (to: string) => visitor.post({ page: 'queues' }, { action: 'limit-queue', queue: 'default', cap: to });
 
     await cap('1');
-    expect(await textOfQueues()).toContain('1 of 1 at its cap');
+    expect(await textOfQueues()).toContain('1 of 1 at concurrency limit');
 
     expect((await cap('0')).status).toBe(400);
     expect((await cap('many')).status).toBe(400);
@@ -92,7 +92,7 @@ forEachDriver(driver => {
     await textOfQueues();
     await on.jobs.submit(aSubmission({ definition: buildReport }));
 
-    expect(textOf((await open()).text)).toContain('Nothing waits or runs');
+    expect(textOf((await open()).text)).toContain('No queued or running jobs');
     expect(await textOfQueues()).toContain('default 1');
     on.clock.advance(3000);
     expect(textOf((await open()).text)).toContain('default 1');

@@ -23,7 +23,7 @@ test('the next five dates stand in the zone of the schedule, and as instants', a
 
   expect(text).toContain('in 2 h · Tue 1 Jan 03:00');
   expect(text.match(/0[1-9] 02:00:00/g)).toHaveLength(5);
-  expect(text).toContain('not yet');
+  expect(text).toContain('no runs yet');
 });
 
 test('a run at once leads to its job, which is the last result from then on', async () => {

@@ -118,6 +118,18 @@ test('what isn’t there is said on a page', async () => {
   expect(textOf(text)).toContain('Not found');
 });
 
+test.each<[Record<string, string>, string]>([
+  [{ label: 'orderId:77' }, 'Invalid metadata filter "orderId:77". Use key=value'],
+  [{ within: '2h' }, 'Invalid time range "2h". Use one of: 1h, 12h, 24h, 7d.'],
+  [{ before: '<b>\u202e' }, 'Invalid time "<b>[U+202E]". Use ISO 8601'],
+  [{ view: 'x'.repeat(500) }, `Invalid view "${'x'.repeat(40)}…". Use one of: all,`],
+])('an invalid filter is reported with its value and the fix: %#', async (filter, message) => {
+  const { status, text } = await visitor.get({ page: 'jobs', ...filter });
+
+  expect(status).toBe(400);
+  expect(textOf(text)).toContain(message);
+});
+
 test('an open transaction of the request is named', async () => {
   const { status, text } = await on.orm.em.fork().transactional(() => visitor.get());
 
@@ -131,7 +143,7 @@ test('a search that took too long can be narrowed where it was made', async () =
 
   const { status, text } = await new Visitor(on, { jobs }).get({ page: 'jobs', queue: 'billing', text: 'x' });
   expect(status).toBe(503);
-  expect(textOf(text)).toMatch(/Queue billing ✕ Text x ✕.*took too long/);
+  expect(textOf(text)).toMatch(/Queue billing ✕ Text x ✕.*The search timed out/);
 });
 
 test('a failure is told to the log, not to the page', async () => {
@@ -185,6 +197,6 @@ describe('a form', () => {
     const { text, ...others } = await cancelWith(50);
 
     expect(others).toMatchObject({ status: 400, read: 5, state: 'queued' });
-    expect(text).toContain('The form is too big: the limit is 4 MB.');
+    expect(text).toContain('The form is too large: the limit is 4 MB.');
   });
 });

@@ -81,7 +81,7 @@ describe('secrets', () => {
     '{"‹hidden /card›":1}',
     '["‹hidden /card›"]',
   ])('can’t be moved to where they would be shown: %s', edited => {
-    expect(() => restored(edited, redacted(text, 'secrets', job).hidden)).toThrow('may stand only where it was');
+    expect(() => restored(edited, redacted(text, 'secrets', job).hidden)).toThrow('can’t be moved');
   });
 
   test('are hidden in other texts, too', () => {

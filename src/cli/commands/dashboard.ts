@@ -12,8 +12,7 @@ const usualPort = 4747;
 
 export const dashboard: Command = {
   name: 'dashboard',
-  summary:
-    'Serves a private dashboard on localhost. On a shared database, it is read-only without --act.',
+  summary: 'Serves a private dashboard on localhost. On a shared database, it is read-only without --act.',
   options: {
     act: { summary: 'Allows changes on a shared database.' },
     port: { value: 'N', summary: `The port to listen on. Default: ${usualPort}, or the next free port.` },

@@ -28,8 +28,7 @@ export const messageOptions: Options = {
 
 export const messages: Command = {
   name: 'messages',
-  summary:
-    "Lists messages that need attention: outgoing ones that couldn't be sent, and received dead letters.",
+  summary: "Lists messages that need attention: outgoing ones that couldn't be sent, and received dead letters.",
   options: {
     state: { value: 'STATE', isList: true, summary: `Filters outgoing messages by state: ${outboxStates.join(', ')}.` },
     ...messageOptions,
@@ -52,10 +51,7 @@ export const messages: Command = {
     }
 
     const late = counts.lagMs > 0 ? `, lag ${spanOf(counts.lagMs)}` : '';
-    screen.line(
-      nameOf(call),
-      ` · ${countOf(counts.pending, 'message')} pending${late} · ${counts.review} in review`,
-    );
+    screen.line(nameOf(call), ` · ${countOf(counts.pending, 'message')} pending${late} · ${counts.review} in review`);
     screen.table(
       outgoingColumns,
       outgoing.messages.map(message => outgoingRow(message, now)),
@@ -68,7 +64,9 @@ export const messages: Command = {
   },
 };
 
-export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(title => ({ title }));
+export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(
+  title => ({ title }),
+);
 
 export function outgoingRow(message: OutboxMessageSnapshot, now: number): readonly Cell[] {
   const { id, name, destination, key, state, stopCode, createdAt, lastError } = message;

@@ -95,7 +95,10 @@ async function steer(
   head.line(nameOf(call), `: queue ${queue} ${would}.`);
   if (!known.includes(queue)) {
     const meant = closest(queue, known);
-    notes.line(styled('yellow', '! '), `This queue has no jobs.${meant === undefined ? '' : ` Did you mean ${meant}?`}`);
+    notes.line(
+      styled('yellow', '! '),
+      `This queue has no jobs.${meant === undefined ? '' : ` Did you mean ${meant}?`}`,
+    );
   }
   await confirm(call, 'steer');
 

@@ -151,7 +151,11 @@ async function allRecurring(jobs: Jobs, scope: string | undefined): Promise<read
 }
 
 function notFound(id: string): CliError {
-  return new CliError('NOT_FOUND', exitCodes.needsYou, `Recurring job ${id} not found. Run \`recurring\` to list them.`);
+  return new CliError(
+    'NOT_FOUND',
+    exitCodes.needsYou,
+    `Recurring job ${id} not found. Run \`recurring\` to list them.`,
+  );
 }
 
 export const recurringCommands: readonly Command[] = [list, ...actions.map(commandFor)];

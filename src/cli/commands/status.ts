@@ -100,9 +100,7 @@ function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now
   const findings = groups.slice(0, mostGroups).map(group => findingOf(group, isMore, now));
   const others = groups.length - findings.length;
 
-  return others > 0
-    ? [...findings, [countOf(others, 'more failure group'), '', '→ list --state failed']]
-    : findings;
+  return others > 0 ? [...findings, [countOf(others, 'more failure group'), '', '→ list --state failed']] : findings;
 }
 
 function findingOf(

@@ -20,8 +20,7 @@ export const pooler: Check = {
       : [
           {
             level: 'risky',
-            problem:
-              "A connection pooler doesn't forward notifications, so new jobs wait until an executor polls.",
+            problem: "A connection pooler doesn't forward notifications, so new jobs wait until an executor polls.",
             remedy: ["Bypass the pooler: new Jobs({ orm, notifications: { connectionString: 'postgresql://…' } })"],
           },
         ];

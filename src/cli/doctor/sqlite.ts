@@ -26,6 +26,12 @@ export const soundness: Check = {
 
     return problems.length === 0
       ? []
-      : [{ level: 'broken', problem: `The database file is corrupt: ${problems.join('; ')}`, remedy: ['Restore a backup.'] }];
+      : [
+          {
+            level: 'broken',
+            problem: `The database file is corrupt: ${problems.join('; ')}`,
+            remedy: ['Restore a backup.'],
+          },
+        ];
   },
 };

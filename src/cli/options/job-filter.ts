@@ -17,7 +17,10 @@ export const filterOptions: Options = {
   name: { value: 'NAME', isList: true, summary: 'Filters by job name, such as card.charge.' },
   scope: { value: 'SCOPE', summary: "Filters by scope; '' selects jobs without a scope. Default: all scopes." },
   reason: { value: 'REASON', isList: true, summary: 'Filters by failure reason: timeout, handler_error, …' },
-  since: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.' },
+  since: {
+    value: 'TIME',
+    summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.',
+  },
   metadata: { value: 'KEY=VALUE', isList: true, summary: 'Filters by a metadata entry.' },
   text: { value: 'TEXT', summary: 'Searches IDs, metadata, errors and payloads.' },
   limit: { value: 'N', summary: 'The maximum number of jobs.' },

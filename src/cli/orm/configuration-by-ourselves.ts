@@ -49,5 +49,7 @@ async function optionsOf(exported: unknown, context: string, file: string): Prom
     }
   }
 
-  throw noConfiguration(`${file} exports no configuration with contextName '${context}'. Select one with --context NAME.`);
+  throw noConfiguration(
+    `${file} exports no configuration with contextName '${context}'. Select one with --context NAME.`,
+  );
 }

@@ -8,22 +8,22 @@ import { BadRequestError } from '../refusals.ts';
 import { good, warn, type Action, type Done } from './action.ts';
 
 export const bulkRetry = bulkAction('bulk-retry', {
-  one: 'The job runs again.',
-  done: '{n} jobs run again.',
-  none: 'No job runs again: they wait for jobs that have failed or were cancelled, or have moved on meanwhile.',
-  part: '{n} jobs run again. {left} are left: go on below.',
+  one: 'The job was requeued.',
+  done: '{n} jobs were requeued.',
+  none: 'No jobs were requeued: they depend on failed or cancelled jobs, or have changed since the preview.',
+  part: '{n} jobs were requeued. {left} remaining: continue below.',
 });
 export const bulkCancel = bulkAction('bulk-cancel', {
-  one: 'The job was cancelled. If it runs, it ends when its handler notices.',
-  done: '{n} jobs were cancelled. Running ones end when their handlers notice.',
-  none: 'No job was cancelled: they have ended, or were asked to stop already.',
-  part: '{n} jobs were cancelled. {left} are left: go on below.',
+  one: 'The job was cancelled. If it is running, it stops when its handler reacts to the abort signal.',
+  done: '{n} jobs were cancelled. Running jobs stop when their handlers react to the abort signal.',
+  none: 'No jobs were cancelled: they have finished, or their cancellation was already requested.',
+  part: '{n} jobs were cancelled. {left} remaining: continue below.',
 });
 export const bulkPurge = bulkAction('bulk-purge', {
   one: 'The job was deleted.',
   done: '{n} jobs were deleted.',
-  none: 'No job was deleted: others wait for them, or they have moved on meanwhile.',
-  part: '{n} jobs were deleted. {left} are left: go on below.',
+  none: 'No jobs were deleted: other jobs depend on them, or they have changed since the preview.',
+  part: '{n} jobs were deleted. {left} remaining: continue below.',
 });
 
 /** Shows first what it would do, and does it when the form of that page comes back. */
@@ -40,10 +40,10 @@ function bulkAction(name: BulkName, answers: Readonly<Record<'one' | 'done' | 'p
         return previewOf(context, planned);
       }
       if (form.has('count') && form.get('typed')?.trim() !== form.get('count')) {
-        return previewOf(context, planned, 'The number isn’t right. Nothing was changed.');
+        return previewOf(context, planned, 'The number you typed doesn’t match. Nothing was changed.');
       }
       if (form.has('most') && (await countsOf(context, planned)).count > Number(form.get('most'))) {
-        return previewOf(context, planned, 'There are more such jobs now than you have seen. Nothing was changed.');
+        return previewOf(context, planned, 'More jobs match now than in the preview. Nothing was changed.');
       }
 
       return carryOut(context, planned);
@@ -60,7 +60,7 @@ async function plannedIn(context: Context, name: BulkName, form: URLSearchParams
     return { ...plannedForTicked(context, name, instant, ticked), next: form.get('next') };
   }
   if (until === undefined) {
-    throw new BadRequestError('No job was selected.');
+    throw new BadRequestError('No jobs were selected.');
   }
 
   return plannedForList(context, name, until);

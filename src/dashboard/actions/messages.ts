@@ -1,19 +1,22 @@
 import { BadRequestError } from '../refusals.ts';
 import { good, warn, type Action } from './action.ts';
 
-const unchanged = warn('Somebody else was faster. Nothing was changed.');
+const unchanged = warn('The message is no longer in a state that allows this action. Nothing was changed.');
 
-export const resendMessage = onOutgoing('resend', 'The message is sent again.');
-export const discardMessage = onOutgoing('discard', 'The message was given up. Those behind it go on.');
+export const resendMessage = onOutgoing('resend', 'The message will be resent.');
+export const discardMessage = onOutgoing(
+  'discard',
+  'The message was discarded. Later messages with the same key are unblocked.',
+);
 
 export const replayMessage: Action = {
   answers: {
-    resent: good('The message is sent and handled again.'),
+    resent: good('The message will be resent and handled again.'),
     waits_for_delivery: good(
-      'It is handled again with its next delivery: have your broker deliver it, for example from its dead-letter queue.',
+      'The message will be handled on its next delivery. Redeliver it from your broker, for example from the dead-letter queue.',
     ),
     not_dead_lettered: unchanged,
-    not_found: warn('There is no such message any more.'),
+    not_found: warn('The message no longer exists.'),
   },
   run: async ({ reach, access }, form) => {
     const consumer = fieldOf(form, 'consumer');
@@ -41,7 +44,7 @@ function onOutgoing(change: 'resend' | 'discard', done: string): Action {
 function fieldOf(form: URLSearchParams, name: string): string {
   const value = form.get(name);
   if (value === null) {
-    throw new BadRequestError('The form names no message.');
+    throw new BadRequestError(`Missing form field "${name}".`);
   }
 
   return value;

@@ -1,12 +1,12 @@
 import type { QueueControl } from '../../index.ts';
-import { BadRequestError } from '../refusals.ts';
+import { BadRequestError, invalidValue } from '../refusals.ts';
 import type { ActionName } from '../rules.ts';
 import { good, warn, type Action } from './action.ts';
 
 export const pauseQueue: Action = {
   answers: {
-    done: good('The queue is paused. Jobs that run go on, and no more start.'),
-    empty: warn('The queue is paused. It has no jobs now, so look whether its name is right.'),
+    done: good('The queue is paused. Running jobs continue, but no new ones start.'),
+    empty: warn('The queue is paused. It has no jobs, so check the spelling of its name.'),
   },
   run: async ({ reach, access, query }, form) => {
     const typed = form.get('typed')?.trim();
@@ -22,14 +22,18 @@ export const pauseQueue: Action = {
   },
 };
 
-export const resumeQueue = onQueue('resume-queue', 'The queue goes on.', (queues, name, how) =>
+export const resumeQueue = onQueue('resume-queue', 'The queue was resumed.', (queues, name, how) =>
   queues.resume(name, how),
 );
 
-export const limitQueue = onQueue('limit-queue', 'The cap of the queue was changed.', (queues, name, how, form) => {
+export const limitQueue = onQueue('limit-queue', 'The concurrency limit was updated.', (queues, name, how, form) => {
   const cap = form.get('cap')?.trim() ?? '';
   if (cap !== '' && !(Number.isInteger(Number(cap)) && Number(cap) >= 1)) {
-    throw new BadRequestError('A cap is a whole number from 1 on, or empty for none. To run no jobs, pause the queue.');
+    throw invalidValue(
+      'concurrency limit',
+      cap,
+      'Use a positive integer, or leave it empty for no limit. To run no jobs, pause the queue.',
+    );
   }
 
   return queues.limit(name, cap === '' ? null : Number(cap), how);
@@ -56,7 +60,7 @@ function onQueue(name: ActionName, done: string, change: Change): Action {
 function queueIn(form: URLSearchParams): string {
   const queue = form.get('queue');
   if (queue === null) {
-    throw new BadRequestError('The form names no queue.');
+    throw new BadRequestError('Missing form field "queue".');
   }
 
   return queue;

@@ -3,11 +3,11 @@ import { BadRequestError } from '../refusals.ts';
 import type { ActionName } from '../rules.ts';
 import { good, warn, type Action, type Answer, type Done } from './action.ts';
 
-const gone = warn('There is no such recurring job any more.');
+const gone = warn('The recurring job no longer exists.');
 
 export const runRecurring = onRecurring(
   'run-recurring',
-  good('It runs now: this is its job.'),
+  good('The recurring job enqueued this job.'),
   async (recurring, { scope, id }, actor) => {
     const job = await recurring.runNow(id, { actor });
     return job === null ? null : { page: 'job', scope, id: job.id };
@@ -16,13 +16,13 @@ export const runRecurring = onRecurring(
 
 export const pauseRecurring = onRecurring(
   'pause-recurring',
-  good('It is paused, and makes no more jobs.'),
+  good('The recurring job is paused and enqueues no more jobs.'),
   async (recurring, { id }, actor) => ((await recurring.pause(id, { actor })) ? { page: 'recurring' } : null),
 );
 
 export const resumeRecurring = onRecurring(
   'resume-recurring',
-  good('It goes on with its next date. What it has missed is left out.'),
+  good('The recurring job resumes at its next occurrence. Missed occurrences are skipped.'),
   async (recurring, { id }, actor) => ((await recurring.resume(id, { actor })) ? { page: 'recurring' } : null),
 );
 
@@ -35,7 +35,7 @@ function onRecurring(name: ActionName, done: Answer, change: Change): Action {
     run: async ({ reach, access }, form) => {
       const [scope, id] = [form.get('scope'), form.get('id')];
       if (scope === null || id === null) {
-        throw new BadRequestError('The form names no recurring job.');
+        throw new BadRequestError('Missing form field "scope" or "id".');
       }
 
       const to = await change(reach.in(scope).recurring, { scope, id }, access.actor);

@@ -17,14 +17,14 @@ import { good, warn, type Action } from './action.ts';
 /** Changes payload, queue or priority of a job that waits, or runs a finished one again with them. */
 export const repair: Action = {
   answers: {
-    queued: good('It runs again with what you have changed.'),
-    repaired: good('It is saved, and runs with what you have changed when its turn comes.'),
-    awaiting: good('It runs with what you have changed, when the jobs that it waits for have succeeded.'),
-    succeeded: warn('It has succeeded meanwhile. Nothing was changed.'),
-    parents_not_succeeded: warn('A job that it waits for failed or was cancelled. Run that one again first.'),
-    not_waiting: warn('It has just started or ended. Nothing was changed.'),
-    not_finished: warn('It is running. Cancel it first, and wait until it has ended.'),
-    not_found: warn('There is no such job any more.'),
+    queued: good('Changes saved. The job was requeued.'),
+    repaired: good('Changes saved. They apply when the job runs.'),
+    awaiting: good('Changes saved. The job will run when its parent jobs have succeeded.'),
+    succeeded: warn('The job has already succeeded. Nothing was changed.'),
+    parents_not_succeeded: warn('A parent job failed or was cancelled. Retry the parent first.'),
+    not_waiting: warn('The job has just started or finished. Nothing was changed.'),
+    not_finished: warn('The job is running. Cancel it first, and wait until it has stopped.'),
+    not_found: warn('The job no longer exists.'),
   },
   run: async (context, form) => {
     const { scope, id } = keyOf(context);
@@ -88,7 +88,7 @@ function repairedBy({ options }: Context, text: string, job: JobDetails): Submis
 
   const definition = definitionOf(options, job);
   if (definition === undefined) {
-    throw new BadRequestError('Without its definition, the payload can’t be checked.');
+    throw new BadRequestError('The payload can’t be validated without the job’s definition.');
   }
   return definition.createFromJson(payload, { id: job.id, scope: job.scope });
 }
@@ -102,7 +102,7 @@ function checkJson(text: string): void {
   try {
     JSON.parse(text);
   } catch (error) {
-    throw new BadRequestError(`This is no JSON: ${(error as Error).message}`);
+    throw new BadRequestError(`Invalid JSON: ${(error as Error).message}`);
   }
 }
 
@@ -117,7 +117,7 @@ function mistakeOf(error: unknown, { options }: Context, job: JobDetails): Mista
   if (error instanceof InvalidSubmissionError || error instanceof InvalidOptionError) {
     const name = error instanceof InvalidOptionError ? error.option : error.field;
     const field = name === 'queue' || name === 'priority' ? name : 'payload';
-    return { field, error: clean(`The ${name} has to ${error.rule}.`) };
+    return { field, error: clean(`The ${name} must ${error.rule}.`) };
   }
 
   throw error;

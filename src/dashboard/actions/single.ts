@@ -3,23 +3,21 @@ import { keyOf } from '../job-in-address.ts';
 import type { ActionName } from '../rules.ts';
 import { good, warn, type Action, type Answer, type Done } from './action.ts';
 
-const gone = warn('There is no such job any more.');
-const unfinished = warn('It hasn’t finished, so there is nothing to do again. Nothing was changed.');
+const gone = warn('The job no longer exists.');
+const unfinished = warn('The job hasn’t finished yet. Nothing was changed.');
 
 const ofReturn = {
-  queued: good('It runs again: it is queued now.'),
-  awaiting: good('It runs again, when the jobs that it waits for have succeeded.'),
-  succeeded: warn('It has succeeded meanwhile. Nothing was changed.'),
-  parents_not_succeeded: warn(
-    'A job that it waits for failed or was cancelled. Run that one again, with the jobs that wait for it.',
-  ),
+  queued: good('The job was requeued.'),
+  awaiting: good('The job will run again when its parent jobs have succeeded.'),
+  succeeded: warn('The job has already succeeded. Nothing was changed.'),
+  parents_not_succeeded: warn('A parent job failed or was cancelled. Retry the parent, including its dependent jobs.'),
   not_finished: unfinished,
   not_found: gone,
 } as const;
 
 /** Runs a job again with new attempts, or with those it has left. */
 export const retry = onJob('retry', {
-  answers: { ...ofReturn, no_starts_left: warn('It has no attempts left. Run it again with new ones.') },
+  answers: { ...ofReturn, no_starts_left: warn('The job has no attempts left. Retry it with new attempts.') },
   act: (jobs, id, form, actor) => {
     const how = { actor, children: form.get('children') === 'yes' };
     return form.get('budget') === 'rest' ? jobs.retry(id, how) : jobs.resurrect(id, how);
@@ -28,8 +26,8 @@ export const retry = onJob('retry', {
 
 export const runNow = onJob('run-now', {
   answers: {
-    due: good('It is due now, and starts at its turn.'),
-    not_queued: warn('It isn’t queued any more.'),
+    due: good('The job is due now and will start in queue order.'),
+    not_queued: warn('The job is no longer queued.'),
     not_found: gone,
   },
   act: (jobs, id, _, actor) => jobs.runNow(id, { actor }),
@@ -37,9 +35,9 @@ export const runNow = onJob('run-now', {
 
 export const cancel = onJob('cancel', {
   answers: {
-    cancelled: good('It is cancelled, and won’t start.'),
-    requested: good('It is asked to stop, and ends as soon as its handler notices.'),
-    finished: warn('It had finished already.'),
+    cancelled: good('The job was cancelled and won’t start.'),
+    requested: good('Cancellation requested. The job stops when its handler reacts to the abort signal.'),
+    finished: warn('The job has already finished.'),
     not_found: gone,
   },
   act: (jobs, id, form, actor) => {
@@ -51,9 +49,9 @@ export const cancel = onJob('cancel', {
 export const markSucceeded = onJob('mark-succeeded', {
   answers: {
     succeeded: good(
-      'It counts as succeeded. Jobs that still wait for it can start; those that were cancelled stay so until you run them again.',
+      'The job was marked as succeeded. Dependent jobs that are still awaiting it can start; cancelled ones stay cancelled until you retry them.',
     ),
-    cancelled: warn('It was cancelled, and stays so.'),
+    cancelled: warn('The job was cancelled and can’t be marked as succeeded.'),
     not_finished: unfinished,
     not_found: gone,
   },
@@ -63,7 +61,7 @@ export const markSucceeded = onJob('mark-succeeded', {
 export const purge: Action = {
   answers: {
     purged: good('The job was deleted, with its payload, attempts and errors.'),
-    kept: warn('It wasn’t deleted: it hasn’t finished, or another job waits for it.'),
+    kept: warn('The job wasn’t deleted: it hasn’t finished, or another job depends on it.'),
   },
   run: async (context, form) => {
     const { scope, id } = keyOf(context);

@@ -3,9 +3,9 @@
   const root = document.documentElement;
   const find = (selector, within = document) => [...within.querySelectorAll(selector)];
   const choices = {
-    theme: { label: 'Colours', auto: 'System', light: 'Light', dark: 'Dark' },
-    times: { label: 'Times', local: 'Local', utc: 'UTC' },
-    keys: { label: 'Shortcut /', on: 'On', off: 'Off' },
+    theme: { label: 'Theme', auto: 'System', light: 'Light', dark: 'Dark' },
+    times: { label: 'Time zone', local: 'Local', utc: 'UTC' },
+    keys: { label: 'Search shortcut (/)', on: 'On', off: 'Off' },
   };
   const stored = name => `mikro-orm-jobs.${name}`;
   // Some browsers refuse to keep anything.
@@ -83,7 +83,7 @@
     const news = find('[data-live=news]')[0];
     if (!news || news.querySelector('a')) return;
     const link = Object.assign(document.createElement('a'), { className: 'button', href: location.href });
-    link.textContent = 'The list has changed · show';
+    link.textContent = 'List changed · Refresh';
     news.append(link);
   }
 
@@ -103,9 +103,9 @@
     if (Date.now() - lastMove > pause) {
       const button = Object.assign(document.createElement('button'), {
         className: 'button quiet',
-        textContent: 'Go on',
+        textContent: 'Resume',
       });
-      return tell('Paused ', button);
+      return tell('Updates paused ', button);
     }
 
     const address = new URL(location.href);
@@ -113,16 +113,16 @@
     try {
       const response = await fetch(address, { headers: { accept: 'text/html' } });
       if (response.redirected || response.status === 401 || response.status === 403) {
-        return tell('You are signed out. Load the page again.');
+        return tell('You are signed out. Reload the page.');
       }
-      if (response.status === 404) return tell('This is no longer there.');
+      if (response.status === 404) return tell('This item no longer exists.');
       if (!response.ok) throw new Error(String(response.status));
       renew(new DOMParser().parseFromString(await response.text(), 'text/html'));
       failures = 0;
       tell('');
     } catch {
       failures++;
-      tell('No connection, trying again');
+      tell('Connection lost, retrying');
     }
     plan();
   }

@@ -10,8 +10,8 @@ import { actionsOnJobs } from '../reach.ts';
 import type { Page } from './page.ts';
 
 export const auditPage: Page = {
-  menu: 'Audit',
-  question: 'Who did what, and when?',
+  menu: 'Audit log',
+  question: 'Operator actions, newest first',
   show: async ({ query, reach }) => {
     const cursor = query.get('cursor');
     const { entries, next, searchedTo } = await reach
@@ -19,7 +19,7 @@ export const auditPage: Page = {
       .admin.audit(filterIn(query), cursor === null ? {} : { cursor });
 
     return {
-      title: 'Audit',
+      title: 'Audit log',
       body: html`${filterForm(query)}
         <div data-live="entries">${entries.length === 0 ? nothing : tableOf(entries)}</div>
         <nav class="pager row" aria-label="Earlier entries">
@@ -46,7 +46,7 @@ function filterForm(query: URLSearchParams): Html {
 
   return html`<form class="row filters ends-level">
     <input type="hidden" name="page" value="audit" />
-    ${field({ label: 'Person', input: input('actor') })}
+    ${field({ label: 'Actor', input: input('actor') })}
     ${field({
       label: 'Action',
       input: html`<select name="did">
@@ -55,20 +55,20 @@ function filterForm(query: URLSearchParams): Html {
       </select>`,
     })}
     ${field({ label: 'Job, queue or message', input: input('target') })}
-    <button class="button">Show</button>
+    <button class="button">Apply</button>
   </form>`; // prettier-ignore
 }
 
 function tableOf(entries: readonly AuditEntry[]): Html {
   return table({
-    caption: 'What people did, the last thing first',
+    caption: 'Audit entries, newest first',
     rows: entries,
     columns: [
-      { label: 'When', kind: 'small', cell: ({ at }) => time(at) },
-      { label: 'Person', kind: 'main', cell: ({ actor }) => shown(actor) },
-      { label: 'Did', kind: 'small', cell: ({ action }) => auditLabels[action] },
-      { label: 'To', kind: 'wide', cell: targetOf },
-      { label: 'Answer', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
+      { label: 'Time', kind: 'small', cell: ({ at }) => time(at) },
+      { label: 'Actor', kind: 'main', cell: ({ actor }) => shown(actor) },
+      { label: 'Action', kind: 'small', cell: ({ action }) => auditLabels[action] },
+      { label: 'Target', kind: 'wide', cell: targetOf },
+      { label: 'Result', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
     ],
   }); // prettier-ignore
 }
@@ -77,7 +77,7 @@ function targetOf({ id, scope, target, action, details }: AuditEntry): Content {
   const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`); // prettier-ignore
   const more = about.length > 0 && html`<span class="sub cut">${shown(about.join(', '))}</span>`;
   if (target === null) {
-    return html`<a href="${linkTo({ page: 'audit', call: id })}">many jobs at once</a>${more}`;
+    return html`<a href="${linkTo({ page: 'audit', call: id })}">bulk action</a>${more}`;
   }
 
   const isJob = scope !== null && actionsOnJobs.includes(action);
@@ -85,7 +85,7 @@ function targetOf({ id, scope, target, action, details }: AuditEntry): Content {
 }
 
 const nothing = empty({
-  title: 'Nobody has done anything',
-  text: 'Every change that somebody makes here stands in this list, and so do calls of your code with an `actor`.',
+  title: 'No audit entries',
+  text: 'Changes made in the dashboard appear here, as do API calls that pass an `actor`.',
   code: `await jobs.scope('acme').cancel('order-1', { actor: 'ann', reason: 'wrong order' });`,
 });

@@ -20,7 +20,7 @@ export const bulkPage: Page = {
   show: async context => {
     const name = context.query.get('do') ?? '';
     if (!Object.hasOwn(bulkLabels, name)) {
-      throw new BadRequestError('There is no such action.');
+      throw new BadRequestError('Unknown action.');
     }
     if (!context.access.mayDo(name as BulkName)) {
       throw new ForbiddenError();
@@ -48,9 +48,9 @@ export async function previewOf(context: Context, planned: Planned, error?: stri
       refresh: 0,
       body: next
         ? html`<p>
-            None was found so far, but there are more jobs to look at. ${further(context, until, next)} ${back(context)}
+            No matches so far, but there are more jobs to search. ${further(context, until, next)} ${back(context)}
           </p>`
-        : html`<p>None of these jobs can be changed this way now. ${back(context)}</p>`,
+        : html`<p>This action doesn’t apply to any of these jobs in their current state. ${back(context)}</p>`,
     };
   }
 
@@ -62,7 +62,7 @@ export async function previewOf(context: Context, planned: Planned, error?: stri
     body: html`<div class="stack">
       ${error !== undefined && notice({ kind: 'bad', text: error })}
       ${list !== undefined && html`<p>${filterText(context.query, list)}</p>`}
-      ${next && notice({ kind: 'plain', text: 'More jobs may have this text. The next step searches further.' })}
+      ${next && notice({ kind: 'plain', text: 'More jobs may contain this text. The search continues after this batch.' })}
       <ul class="bare">
         ${consequences(name, counts).map(text => html`<li>${text}</li>`)}
       </ul>
@@ -77,22 +77,23 @@ function consequences(name: BulkName, { count, byState }: Counted): Content[] {
   switch (name) {
     case 'bulk-retry':
       return [
-        'They get as many new attempts as when they were submitted. Jobs that were cancelled because of them come back, too.',
-        cancelled > 0 &&
-          'Those that wait for a job that has failed or was cancelled stay as they are: run that one again.',
+        'Each job gets as many new attempts as it had when it was enqueued. Dependent jobs that were cancelled as a result are requeued too.',
+        cancelled > 0 && 'Jobs with a failed or cancelled parent are skipped: retry the parent instead.',
         interrupted > 0 &&
-          html`<strong>${interrupted.toLocaleString('en')} were interrupted:</strong> their work may have been done
-            already.`,
+          html`<strong>${jobsText(interrupted)} ${interrupted === 1 ? 'was' : 'were'} interrupted:</strong> the work may
+            already have been completed.`,
       ].filter(Boolean);
     case 'bulk-cancel':
       return [
-        'They won’t start. Jobs that wait for them are cancelled, too.',
-        running > 0 && `${running.toLocaleString('en')} are running: they end when their handlers notice.`,
+        'The jobs won’t start. Their dependent jobs are cancelled too.',
+        running > 0 &&
+          `${jobsText(running)} ${running === 1 ? 'is' : 'are'} running. A running job stops when its handler reacts to the abort signal.`,
       ].filter(Boolean);
     case 'bulk-purge':
       return [
-        'They are deleted for good, with their payloads, attempts and errors. Jobs that others wait for stay.',
-        count > maxAtOnce && `It takes several steps of ${maxAtOnce.toLocaleString('en')} jobs.`,
+        'The jobs are permanently deleted, with their payloads, attempts and errors. Jobs that others depend on are skipped.',
+        count > maxAtOnce &&
+          `Jobs are deleted in batches of ${maxAtOnce.toLocaleString('en')}, each with its own confirmation.`,
       ].filter(Boolean);
   }
 }
@@ -104,13 +105,13 @@ async function examplesOf(context: Context, parts: readonly Part[]): Promise<Htm
   }
 
   return table({
-    caption: 'Some of these jobs',
+    caption: 'Sample of the affected jobs',
     rows: pages.flatMap(({ jobs }) => jobs).slice(0, examples),
     columns: [
-      { label: 'For example', kind: 'main', cell: ({ scope, id, name, queue }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
+      { label: 'Sample jobs', kind: 'main', cell: ({ scope, id, name, queue }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
         <span class="sub">${scope !== '' && html`${shown(scope)} · `}${shown(name)} · ${shown(queue)}</span>` },
       { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
-      { label: 'Note', kind: 'wide', cell: job => jobNote(job, context) },
+      { label: 'Details', kind: 'wide', cell: job => jobNote(job, context) },
     ],
   }); // prettier-ignore
 }
@@ -135,7 +136,7 @@ function confirmation(
       confirmed: 'yes',
     },
     content: html` ${ticked.map(job => html`<input type="hidden" name="job" value="${job}" />`)}
-      ${isTyped && field({ label: `To go on, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
+      ${isTyped && field({ label: `To confirm, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
       <div class="row">
         <button class="button ${name === 'bulk-retry' ? 'primary' : 'danger'}">${label}</button> ${back(context)}
       </div>`,
@@ -149,5 +150,5 @@ function further({ query }: Context, until: Date, next: string): Html {
 
 function back({ query }: Context): Html {
   const href = linkWith(query, { page: 'jobs', do: null, until: null, further: null, told: null, n: null, left: null });
-  return html`<a class="button quiet" href="${href}">Back to the list</a>`;
+  return html`<a class="button quiet" href="${href}">Back to jobs</a>`;
 }

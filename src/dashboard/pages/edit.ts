@@ -60,12 +60,12 @@ export function editView(context: Context, job: JobDetails, refused?: Refused): 
         content: html` ${payloadField(context, job, refused)}
           <div class="fields">
             ${field({ label: 'Queue', error: errorAt('queue', refused), input: html`<input name="queue" value="${given('queue', job.queue)}" required maxlength="255" ${marked('queue', refused)} />` })}
-            ${field({ label: 'Priority', error: errorAt('priority', refused), hint: 'Higher first', input: html`<input name="priority" type="number" value="${given('priority', job.priority)}" required ${marked('priority', refused)} />` })}
+            ${field({ label: 'Priority', error: errorAt('priority', refused), hint: 'Higher priorities run first', input: html`<input name="priority" type="number" value="${given('priority', job.priority)}" required ${marked('priority', refused)} />` })}
           </div>
           <p class="quiet">${whatFollows(job, context.now)}</p>
           <div class="row">
-            <button class="button primary">${job.finishedAt === null ? 'Save' : 'Save and run'}</button>
-            <a class="button quiet" href="${linkTo({ page: 'job', scope, id })}">Back to the job</a>
+            <button class="button primary">${job.finishedAt === null ? 'Save' : 'Save and retry'}</button>
+            <a class="button quiet" href="${linkTo({ page: 'job', scope, id })}">Back to job</a>
           </div>`,
       })}
     `,
@@ -78,16 +78,16 @@ export function definitionOf({ definitions }: CheckedOptions, job: JobDetails): 
 
 function whyRefused({ state }: JobDetails, { mistake }: Refused): string {
   return mistake === undefined
-    ? `Nothing was saved: the job has changed since you opened this form, and is ${state} now. Save again if you still mean it.`
-    : `Nothing was saved: look at the ${mistake.field}.`;
+    ? `Nothing was saved: the job has changed since you opened this form, and is now ${state}. Save again to apply your changes anyway.`
+    : `Nothing was saved: the ${mistake.field} is invalid.`;
 }
 
 function whatFollows({ finishedAt, nextRunAt }: JobDetails, now: Date): Content {
   if (finishedAt !== null) {
-    return 'It then runs again, with new attempts.';
+    return 'The job will be retried with new attempts.';
   }
 
-  return nextRunAt > now ? html`It stays due ${age(nextRunAt, now)}.` : 'It goes on waiting for its turn.';
+  return nextRunAt > now ? html`The job remains due ${age(nextRunAt, now)}.` : 'The job keeps waiting to run.';
 }
 
 function errorAt(name: Mistake['field'], refused?: Refused): Content {
@@ -100,9 +100,9 @@ function marked(name: Mistake['field'], refused?: Refused): Content {
 
 function payloadField({ options, query }: Context, job: JobDetails, refused?: Refused): Html {
   if (definitionOf(options, job) === undefined) {
-    const text = html`${errorAt('payload', refused)} To edit its payload, name the definition of
-      <code>${shown(job.name)}</code> (version ${shown(job.version)}) in the <code>definitions</code> of
-      <code>createDashboard()</code>: its schema checks what you write.`;
+    const text = html`${errorAt('payload', refused)} To edit the payload, add the definition of
+      <code>${shown(job.name)}</code> (version ${shown(job.version)}) to the <code>definitions</code> option of
+      <code>createDashboard()</code>. Its schema validates your changes.`;
     return notice({ kind: 'plain', text });
   }
 
@@ -117,7 +117,7 @@ function payloadField({ options, query }: Context, job: JobDetails, refused?: Re
   return field({
     label: 'Payload',
     error: errorAt('payload', refused),
-    hint: hidden.size > 0 && 'Hidden values stay as they are. Leave them where they stand, or write new ones.',
+    hint: hidden.size > 0 && 'Leave a ‹hidden› placeholder in place to keep the stored value, or replace it with a new value.',
     // Browsers drop the first line end.
     input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${marked('payload', refused)}>${'\n'}${value}</textarea>`,
   }); // prettier-ignore
@@ -142,7 +142,7 @@ const usualFormBytes = 100_000 - otherFieldsBytes;
 function largePayloadNotice({ scope, id }: JobDetails): Html {
   const text = html`The payload is large, so this form leaves it unchanged.
     <a href="${linkTo({ page: 'edit', scope, id, payload: 'edit' })}">Edit the payload too</a>: the application’s body
-    parser must then accept more than 100 kB, which is the default of Express.`;
+    parser must then accept more than 100 kB, the default limit of Express.`;
 
   return notice({ kind: 'plain', text });
 }

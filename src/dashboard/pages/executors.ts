@@ -16,7 +16,7 @@ const read = sharedRead(async ({ admin }) => ({
 
 export const executorsPage: Page = {
   menu: 'Executors',
-  question: 'Who runs the jobs, and which ones does nobody run?',
+  question: 'Active executors (workers) and jobs that no executor handles',
   show: async context => {
     const { executors, unserved } = await read(context);
 
@@ -35,16 +35,16 @@ export const executorsPage: Page = {
 
 function unservedTable(unserved: readonly UnknownJobs[], executors: readonly ExecutorSnapshot[]): Html {
   return html`<section>
-    <h2 class="over">Nobody runs these</h2>
+    <h2 class="over">Unhandled jobs</h2>
     ${table({
-      caption: 'Jobs that no executor runs',
+      caption: 'Jobs that no executor handles',
       rows: unserved,
       columns: [
         { label: 'Definition', kind: 'main', cell: ({ name, version }) => shown(`${name}@${version}`) },
         { label: 'Queue', cell: ({ queue }) => shown(queue) },
         { label: 'Waiting', kind: 'small', cell: ({ queue, name, queued, isMore }) =>
           html`<a href="${linkTo({ page: 'jobs', view: 'waiting', queue, name })}">${jobsText(queued, isMore)}</a>` },
-        { label: 'What to do', kind: 'wide', cell: jobs => wayOut(jobs, executors) },
+        { label: 'How to fix', kind: 'wide', cell: jobs => wayOut(jobs, executors) },
       ],
     })}
   </section>`; // prettier-ignore
@@ -60,12 +60,13 @@ function wayOut({ name, version, queue }: UnknownJobs, executors: readonly Execu
     .map(definition => definition.version);
 
   if (others.includes(version)) {
-    return html`Executors with its handler leave out the queue ${shown(queue)}: add it to their <code>queues</code>.`;
+    return html`The executors with this handler don’t process queue ${shown(queue)}: add it to their
+      <code>queues</code> option.`;
   }
   return others.length > 0
-    ? html`There are handlers for version ${shown([...new Set(others)].join(', '))} only: add one for version
+    ? html`Handlers exist for version ${shown([...new Set(others)].join(', '))} only: add one for version
       ${shown(version)}.`
-    : html`Add its handler to an executor.`;
+    : html`Add a handler for this job to an executor.`;
 }
 
 function executorTable(executors: readonly ExecutorSnapshot[], now: Date): Html {
@@ -76,7 +77,7 @@ function executorTable(executors: readonly ExecutorSnapshot[], now: Date): Html 
       { label: 'Executor', kind: 'main', cell: nameOf },
       { label: 'State', kind: 'small', cell: executor => stateOf(executor, now) },
       { label: 'Running', kind: 'small', cell: loadOf },
-      { label: 'Serves', kind: 'wide', cell: servedBy },
+      { label: 'Handles', kind: 'wide', cell: servedBy },
       { label: 'Started', kind: 'small', cell: ({ startedAt }) => age(startedAt, now) },
     ],
   }); // prettier-ignore
@@ -95,8 +96,8 @@ function stateOf({ leaseUntil, problems = [] }: ExecutorSnapshot, now: Date): Co
   }
 
   return leaseUntil > now
-    ? html`${state} <span class="sub">lease ends ${age(leaseUntil, now)}</span>`
-    : html`${badge('silent', 'bad')} <span class="sub">lease ended ${age(leaseUntil, now)}</span>`;
+    ? html`${state} <span class="sub">lease expires ${age(leaseUntil, now)}</span>`
+    : html`${badge('unresponsive', 'bad')} <span class="sub">lease expired ${age(leaseUntil, now)}</span>`;
 }
 
 function loadOf({ running, concurrency }: ExecutorSnapshot): Content {
@@ -116,13 +117,13 @@ function servedBy({ queues, definitions }: ExecutorSnapshot): Content {
   const names = definitions?.map(({ name, version }) => `${name}@${version}`).sort() ?? [];
   const [first, others] = [names.slice(0, shownAtOnce), names.slice(shownAtOnce)];
 
-  return html`${definitions === null ? 'It doesn’t say' : shown(first.join(', '))}
+  return html`${definitions === null ? 'Not reported' : shown(first.join(', '))}
     ${others.length > 0 && html`<details><summary>and ${others.length} more</summary>${shown(others.join(', '))}</details>`}
-    <span class="sub">${queues === null ? 'from all queues' : html`from the ${queues.length === 1 ? 'queue' : 'queues'} ${shown(queues.join(', '))}`}</span>`; // prettier-ignore
+    <span class="sub">${queues === null ? 'from all queues' : html`from ${queues.length === 1 ? 'queue' : 'queues'} ${shown(queues.join(', '))}`}</span>`; // prettier-ignore
 }
 
 const nothing = empty({
   title: 'No executor is active',
-  text: 'Jobs wait until a process of your application starts one.',
+  text: 'Jobs stay queued until your application starts an executor.',
   code: `const executor = jobs.executor({ handlers: [jobs.handler(sendMail, async job => { … })] });\n\nawait executor.start();`,
 });

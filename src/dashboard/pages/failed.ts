@@ -15,7 +15,7 @@ import type { Context, Page } from './page.ts';
 /** Jobs with the same kind of error are one row. */
 export const failedPage: Page = {
   menu: 'Failed jobs',
-  question: 'What goes wrong, and is it one cause?',
+  question: 'Dead letters, grouped by error',
   show: async context => {
     const scope = scopeIn(context);
     const from = scope === null ? context.reach.everywhere() : context.reach.in(scope);
@@ -32,7 +32,7 @@ export const failedPage: Page = {
     return {
       title: 'Failed jobs',
       tools: html`<a class="button" href="${linkTo({ page: 'jobs', view: 'failed', ...scopeFields(scope), within })}"
-        >One by one</a
+        >View as list</a
       >`,
       body: html`${scopeChoice(context, scope)} ${periodChoice(context)}
         <div data-live="groups">
@@ -48,7 +48,7 @@ function pager({ query }: Context, found: number, searchedTo: Date | null, befor
   const next = searchedTo && new Date(Math.min(searchedTo.getTime() + 1, (before?.getTime() ?? Infinity) - 1));
 
   return html`<nav class="pager row" aria-label="Earlier jobs">
-    <span>${found === 0 ? 'None was found' : 'Counted'} among the jobs that ended ${searchedTo && html`since ${time(searchedTo)}`}
+    <span>${found === 0 ? 'No failures found' : 'Counted'} among the jobs that finished ${searchedTo && html`since ${time(searchedTo)}`}
       ${searchedTo && before && 'and'} ${before && html`before ${time(before)}`}</span>
     ${next && html`<a class="button" href="${linkWith(query, { before: next.toISOString(), since: null })}">Search further</a>`}
   </nav>`; // prettier-ignore
@@ -56,24 +56,24 @@ function pager({ query }: Context, found: number, searchedTo: Date | null, befor
 
 function periodChoice({ query }: Context): Html {
   const choices = [
-    [null, 'Any time'] as const,
+    [null, 'All time'] as const,
     ...Object.entries(periods).map(([name, { label }]) => [name, label] as const),
   ];
 
-  return html`<nav class="tabs" aria-label="Time">
+  return html`<nav class="tabs" aria-label="Time range">
     ${choices.map(([within, label]) => html`<a href="${linkWith(query, { within, before: null, told: null })}" ${within === query.get('within') && html`aria-current="page"`}>${label}</a>`)}
   </nav>`; // prettier-ignore
 }
 
 function tableOf(context: Context, scope: string | null, groups: readonly DeadLetterGroup[], isMore: boolean): Html {
   return table({
-    caption: 'Groups of failed jobs, the largest first',
+    caption: 'Groups of failed jobs, largest first',
     rows: groups,
     columns: [
-      { label: 'What went wrong', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'))}">${groupText(group, context.options)}</a>
+      { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'))}">${groupText(group, context.options)}</a>
         <span class="sub">${shown(`${group.name}@${group.version}`)}${group.pattern !== null && html` · ${reasonText(group.reason)}`}</span>` },
       { label: 'Jobs', kind: 'number', cell: ({ count }) => numberText(count, isMore) },
-      { label: 'Last', kind: 'small', cell: ({ last }) => age(last, context.now) },
+      { label: 'Last failure', kind: 'small', cell: ({ last }) => age(last, context.now) },
       { label: 'Actions', kind: 'actions', cell: group => html`<div class="row">${buttonsFor(context, scope, group)}</div>` },
     ],
   }); // prettier-ignore
@@ -99,6 +99,6 @@ function buttonsFor({ access, query }: Context, scope: string | null, { id, stat
 }
 
 const nothing = empty({
-  title: 'No job has failed',
-  text: 'Jobs stand here, grouped by what went wrong, when their last attempt has failed or was interrupted.',
+  title: 'No failed jobs',
+  text: 'Jobs whose last attempt failed or was interrupted appear here, grouped by error.',
 });

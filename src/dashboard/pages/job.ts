@@ -49,7 +49,7 @@ export const jobPage: Page = {
           <div data-live="family">${family.jobs.length > 1 && familyCard(job, family)}</div>
           <div data-live="done">${done.length > 0 && doneCard(done, clean)}</div>
         </div>
-        <aside class="card" data-live="facts" aria-label="Facts">
+        <aside class="card" data-live="facts" aria-label="Details">
           ${factsOf(job, executor, options, clean)} ${unfitActions(access, job, family)}
         </aside>
       </div>`,
@@ -62,7 +62,9 @@ async function read({ query, reach, access }: Context) {
   const jobs = reach.in(scope);
   const job = await jobs.get(id, { payload: true });
   if (job === null) {
-    throw new NotFoundError('There is no such job, or you may not see it. Its retention may have ended.');
+    throw new NotFoundError(
+      'The job doesn’t exist, or you don’t have permission to view it. Its retention period may have ended.',
+    );
   }
 
   const isWaiting = job.state === 'queued' || job.state === 'awaiting';
@@ -88,5 +90,5 @@ function crumbs(scope: string): Content {
 function momentOf({ state, finishedAt, createdAt }: JobDetails, now: Date): Content {
   return finishedAt === null
     ? html`created ${age(createdAt, now)}`
-    : html`${state === 'succeeded' ? '' : 'ended '}${age(finishedAt, now)}`;
+    : html`${state === 'succeeded' ? '' : 'finished '}${age(finishedAt, now)}`;
 }

@@ -19,7 +19,7 @@ import type { Context, Go, Page, View } from './page.ts';
 /** One view, narrowed by filters; all of it stands in the address. */
 export const jobsPage: Page = {
   menu: 'Jobs',
-  question: 'Which jobs are there?',
+  question: 'Browse and filter jobs',
   show: async context => {
     const find = context.query.get('find')?.trim();
     return find ? found(context, find) : listed(context);
@@ -62,7 +62,7 @@ async function listed(context: Context): Promise<View> {
 
 const tooSlow: Notice = {
   kind: 'warn',
-  text: 'The database ended this search, as it took too long. Choose a queue, a definition or a shorter time, or try again later.',
+  text: 'The search timed out. Filter by queue, definition or a shorter time range, or try again later.',
 };
 
 /** Null: it took too long. */
@@ -93,7 +93,7 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
   const { now } = context;
   const instants = {
     created: { label: 'Created', at: (job: JobSnapshot) => job.createdAt },
-    ended: { label: 'Ended', at: (job: JobSnapshot) => job.finishedAt ?? job.createdAt },
+    ended: { label: 'Finished', at: (job: JobSnapshot) => job.finishedAt ?? job.createdAt },
     due: { label: 'Due', at: (job: JobSnapshot) => job.nextRunAt },
   }[view.order];
   const columns: ReadonlyArray<Column<JobSnapshot>> = [
@@ -106,7 +106,7 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
       cell: ({ attemptCount, attemptLimit }) => `${attemptCount} / ${attemptLimit}`,
     },
     {
-      label: 'Note',
+      label: 'Details',
       kind: 'wide',
       cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobNote(job, context)),
     },
@@ -139,16 +139,16 @@ function news({ query }: Context, jobs: readonly JobSnapshot[]): Content {
 
   const shownCount = count === jobs.length ? `${count} or more` : count;
   return html`<a class="button" href="${linkWith(query, noPlace)}"
-    >${shownCount} new ${count === 1 ? 'job' : 'jobs'} · show</a
+    >${shownCount} new ${count === 1 ? 'job' : 'jobs'} · Refresh</a
   >`;
 }
 
 function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: JobPage, count: number): Html {
-  const verb = { created: 'were created', ended: 'ended', due: 'are due' }[view.order];
+  const verb = { created: 'were created', ended: 'finished', due: 'are due' }[view.order];
   const further = next !== null && linkWith(query, { ...noPlace, cursor: next });
 
   return html`<nav class="pager row" aria-label="More jobs">
-    ${searchedTo !== null && html`<span>${count} found among those that ${verb} ${view.order === 'due' ? 'until' : 'since'} ${time(searchedTo)}</span>`}
+    ${searchedTo !== null && html`<span>${count} found among the jobs that ${verb} ${view.order === 'due' ? 'until' : 'since'} ${time(searchedTo)}</span>`}
     ${further !== false && html`<a class="button" href="${further}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
     ${query.has('cursor') && html`<a class="button quiet" href="${linkWith(query, noPlace)}">First page</a>`}
   </nav>`;
@@ -159,12 +159,12 @@ function nothing(query: URLSearchParams, { searchedTo }: JobPage): Html {
     return html``;
   }
   if ([...query.keys()].some(field => field !== 'page' && field !== 'view') || query.get('view') !== null) {
-    return empty({ title: 'No such jobs', text: 'No job matches this view and its filters.' });
+    return empty({ title: 'No matching jobs', text: 'No job matches this view and its filters.' });
   }
 
   return empty({
     title: 'No jobs yet',
-    text: 'Every job that your application submits stands here, from its first second until its retention ends.',
+    text: 'Jobs appear here from the moment they are enqueued until their retention period ends.',
     code: `const sendMail = defineJob<{ to: string }>()({ name: 'mail.send' });\n\nawait jobs.submit(sendMail.create({ to: 'ada@example.org' }));`,
   });
 }

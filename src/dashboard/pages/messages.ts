@@ -12,17 +12,17 @@ import type { Context, Page } from './page.ts';
 
 /** What of the outgoing messages each view shows. */
 const outgoing = {
-  stopped: { label: 'Stopped', filter: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] } },
-  waiting: { label: 'Waiting', filter: { states: ['pending', 'sending'] } },
+  stopped: { label: 'Needs review', filter: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] } },
+  waiting: { label: 'Pending', filter: { states: ['pending', 'sending'] } },
   sent: { label: 'Sent', filter: { states: ['sent'] } },
-  discarded: { label: 'Given up', filter: { states: ['review'], reasons: ['discarded'] } },
+  discarded: { label: 'Discarded', filter: { states: ['review'], reasons: ['discarded'] } },
 } as const satisfies Readonly<Record<string, { readonly label: string; readonly filter: OutboxFilter }>>; // prettier-ignore
 
 const received = 'received';
 
 export const messagesPage: Page = {
   menu: 'Messages',
-  question: 'Which messages were sent, and which ones are stuck?',
+  question: 'Outbox messages and inbox dead letters',
   show: async context => {
     const { query, reach } = context;
     const { inbox, outbox } = reach.everywhere();
@@ -50,7 +50,7 @@ export const messagesPage: Page = {
 };
 
 function tabs(current: string): Html {
-  const views = [...Object.entries(outgoing), [received, { label: 'Received, but failed' }] as const];
+  const views = [...Object.entries(outgoing), [received, { label: 'Inbox dead letters' }] as const];
   return html`<nav class="tabs" aria-label="Messages">
     ${views.map(([view, { label }]) => html`<a href="${linkTo({ page: 'messages', view })}" ${view === current && html`aria-current="page"`}>${label}</a>`)}
   </nav>`; // prettier-ignore
@@ -58,7 +58,7 @@ function tabs(current: string): Html {
 
 function outgoingTable(context: Context, messages: readonly OutboxMessageSnapshot[]): Html {
   return table({
-    caption: 'Outgoing messages, the newest first',
+    caption: 'Outgoing messages, newest first',
     rows: messages,
     columns: [
       { label: 'Message', kind: 'main', cell: ({ id, name, version, destination }) => html`<span class="id">${shown(id)}</span>
@@ -71,11 +71,11 @@ function outgoingTable(context: Context, messages: readonly OutboxMessageSnapsho
 }
 
 const stopped: Readonly<Record<StopCode, string>> = {
-  refused: 'The receiver refused it',
-  failures_exhausted: 'It has failed as often as it may',
-  too_late: 'It wasn’t sent in time',
-  damaged: 'It was changed in the database',
-  discarded: 'Given up',
+  refused: 'Rejected by the receiver',
+  failures_exhausted: 'Retries exhausted',
+  too_late: 'Send deadline passed',
+  damaged: 'Modified in the database',
+  discarded: 'Discarded',
 };
 
 function stateOf(message: OutboxMessageSnapshot, { now, options }: Context): Content {
@@ -87,12 +87,12 @@ function stateOf(message: OutboxMessageSnapshot, { now, options }: Context): Con
     case 'sent':
       return html`Sent${finishedAt !== null && html` ${age(finishedAt, now)}`}`;
     case 'sending':
-      return html`Being sent${error}`;
+      return html`Sending${error}`;
     case 'pending':
-      return html`${nextSendAt === null || nextSendAt <= now ? 'Due' : html`Next try ${age(nextSendAt, now)}`}${error}`;
+      return html`${nextSendAt === null || nextSendAt <= now ? 'Due' : html`Next attempt ${age(nextSendAt, now)}`}${error}`;
     case 'review':
-      return html`${stopCode === null ? 'Stopped' : stopped[stopCode]}${stopCode === 'discarded' && by}
-      ${mayHaveArrived && badge(stopCode === 'refused' ? 'it may have arrived anyway' : 'it may have arrived', 'warn')}${error}`;
+      return html`${stopCode === null ? 'Needs review' : stopped[stopCode]}${stopCode === 'discarded' && by}
+      ${mayHaveArrived && badge(stopCode === 'refused' ? 'may have been delivered anyway' : 'may have been delivered', 'warn')}${error}`;
   }
 }
 
@@ -110,17 +110,17 @@ function buttonsFor({ access }: Context, { id, state, stopCode }: OutboxMessageS
   }
 
   return html`<div class="row">
-    ${worthSending.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Send again', fields: { id } })}
+    ${worthSending.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Resend', fields: { id } })}
     ${drop(
-      'Give up…',
+      'Discard…',
       'plain',
       actionForm({
         access,
         action: 'discard-message',
         className: 'stack',
         fields: { id },
-        content: html`<p>It is never sent. Messages that wait behind it go on.</p>
-          <button class="button danger">Give up the message</button>`,
+        content: html`<p>The message will never be sent. Later messages with the same key are unblocked.</p>
+          <button class="button danger">Discard message</button>`,
       }),
     )}
   </div>`; // prettier-ignore
@@ -128,7 +128,7 @@ function buttonsFor({ access }: Context, { id, state, stopCode }: OutboxMessageS
 
 function receivedTable({ access, now, options }: Context, messages: readonly DeadLetteredMessage[]): Html {
   return table({
-    caption: 'Received messages that couldn’t be handled, the last one first',
+    caption: 'Received messages that failed permanently, newest first',
     rows: messages,
     columns: [
       { label: 'Message', kind: 'main', cell: ({ id, name, version, consumer }) => html`<span class="id">${shown(id)}</span>
@@ -136,26 +136,32 @@ function receivedTable({ access, now, options }: Context, messages: readonly Dea
       { label: 'Error', kind: 'wide', cell: ({ lastError }) => lastError !== null && html`<span class="cut">${shown(withoutSecrets(firstLineOf(lastError), options))}</span>` },
       { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
       { label: 'Failed', kind: 'small', cell: ({ deadLetteredAt }) => age(deadLetteredAt, now) },
-      { label: 'Actions', kind: 'actions', cell: ({ id, consumer }) => actionButton({ access, action: 'replay-message', label: 'Handle again', fields: { id, consumer } }) },
+      { label: 'Actions', kind: 'actions', cell: ({ id, consumer }) => actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } }) },
     ],
   }); // prettier-ignore
 }
 
 const noneOutgoing: Readonly<Record<keyof typeof outgoing, Html>> = {
   stopped: empty({
-    title: 'No message needs you',
-    text: 'Messages that can’t be delivered stand here, until somebody sends them again or gives them up.',
+    title: 'No messages need review',
+    text: 'Messages that can’t be delivered appear here until they are resent or discarded.',
   }),
   waiting: empty({
-    title: 'No message waits',
-    text: 'Messages stand here from the commit that adds them until they are sent.',
+    title: 'No pending messages',
+    text: 'Messages appear here from the commit that adds them until they are sent.',
     code: `await jobs.outbox.add(em, { id: 'order-1:placed', name: 'order.placed', version: '1', content: '{}' });`,
   }),
-  sent: empty({ title: 'No message was sent lately', text: 'Sent messages are kept for some days.' }),
-  discarded: empty({ title: 'No message was given up', text: 'They are kept for some days.' }),
+  sent: empty({
+    title: 'No recently sent messages',
+    text: 'Sent messages appear here until their retention period ends.',
+  }),
+  discarded: empty({
+    title: 'No discarded messages',
+    text: 'Discarded messages appear here until their retention period ends.',
+  }),
 };
 
 const noneReceived = empty({
-  title: 'Every received message was handled',
-  text: 'Messages stand here that your handlers have refused, or failed to handle as often as they may.',
+  title: 'No dead letters',
+  text: 'Received messages appear here when their handler rejects them or exhausts its retries.',
 });

@@ -23,7 +23,7 @@ const read = sharedRead(async (jobs, { options: { maxLag }, now }) => {
 /** The heading is the answer. */
 export const overviewPage: Page = {
   menu: 'Overview',
-  question: 'Is everything all right?',
+  question: 'Overview',
   show: async context => {
     const { overview, rows, statistics } = await read(context);
     const concerns = attentionOf(overview, context.options, context.now);
@@ -47,10 +47,10 @@ export const overviewPage: Page = {
 
 function answerOf({ length }: readonly Concern[]): string {
   if (length === 0) {
-    return 'Everything is all right';
+    return 'No problems found';
   }
 
-  return length === 1 ? '1 thing needs you' : `${length} things need you`;
+  return length === 1 ? '1 problem needs attention' : `${length} problems need attention`;
 }
 
 const shownQueues = 25;
@@ -65,7 +65,8 @@ function queuesOf(context: Context, rows: readonly QueueRow[]): Html {
 
   return html`${queueTable(context, [...rows].sort((a, b) => b.due - a.due).slice(0, shownQueues))}
     <p class="pager">
-      These have the most jobs due. <a href="${linkTo({ page: 'queues' })}">All ${numberText(rows.length)} queues</a>
+      Showing the queues with the most due jobs.
+      <a href="${linkTo({ page: 'queues' })}">All ${numberText(rows.length)} queues</a>
     </p>`;
 }
 
@@ -75,9 +76,11 @@ function listOf(concerns: readonly Concern[]): Html {
   </ul>`; // prettier-ignore
 }
 
-const fine = html`<p class="quiet">No job has failed in the last 24 hours, and somebody runs each one that waits.</p>`;
+const fine = html`<p class="quiet">
+  No job has failed in the last 24 hours, and every queued job has an executor that handles it.
+</p>`;
 
 const idle = empty({
-  title: 'Nothing waits or runs',
-  text: 'Queues stand here while they have jobs to do.',
+  title: 'No queued or running jobs',
+  text: 'Queues appear here while they have queued or running jobs.',
 });

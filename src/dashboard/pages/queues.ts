@@ -22,7 +22,7 @@ const pageSize = 200;
 
 export const queuesPage: Page = {
   menu: 'Queues',
-  question: 'What has each queue to do, and what holds it back?',
+  question: 'Backlog, pause state and concurrency limit of each queue',
   show: async context => {
     const from = context.query.get('from') ?? '';
     const following = (await read(context)).filter(({ name }) => name >= from);
@@ -43,8 +43,8 @@ export const queuesPage: Page = {
 function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
   const isPaused = settings?.isPaused === true;
   const cap = field({
-    label: 'How many of its jobs may run at once',
-    hint: 'In all processes together. Empty: as many as they can',
+    label: 'Concurrency limit',
+    hint: 'Maximum running jobs across all processes. Leave empty for no limit',
     input: html`<input name="cap" type="number" min="1" max="2147483647" value="${settings?.maxRunning}" />`,
   });
 
@@ -55,14 +55,14 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
         : actionButton({ access, action: 'pause-queue', label: 'Pause', fields: { queue: name } })
     }
     ${drop(
-      'Cap…',
+      'Set limit…',
       'plain',
       actionForm({
         access,
         action: 'limit-queue',
         className: 'stack',
         fields: { queue: name },
-        content: html`${cap} <button class="button primary">Set the cap</button>`,
+        content: html`${cap} <button class="button primary">Save limit</button>`,
       }),
     )}
   </div>`;
@@ -71,8 +71,8 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
 /** No list can have them all: an executor of all queues names none. */
 function pauseByName({ access }: Context) {
   const name = field({
-    label: 'Name of the queue',
-    hint: 'It isn’t listed while nothing has happened in it for hours. Type it as your jobs have it',
+    label: 'Queue name',
+    hint: 'Queues that have been idle for hours aren’t listed. Enter the exact name that your jobs use',
     input: html`<input name="typed" required maxlength="255" autocomplete="off" spellcheck="false" />`,
   });
 
@@ -89,7 +89,7 @@ function pauseByName({ access }: Context) {
 }
 
 const nothing = empty({
-  title: 'Nothing waits or runs',
-  text: 'A queue stands here while it has jobs to do, if an executor names it, or once somebody has paused or capped it.',
+  title: 'No queued or running jobs',
+  text: 'A queue appears here if it has queued or running jobs, an executor lists it, or it was ever paused or given a concurrency limit.',
   code: `await jobs.queues.limit('billing', 20);\nawait jobs.queues.pause('reports', { actor: 'ann' });`,
 });

@@ -12,14 +12,14 @@ import type { Context, Page } from './page.ts';
 
 export const recurringPage: Page = {
   menu: 'Recurring',
-  question: 'What runs next, and how did it end last time?',
+  question: 'Cron schedules with their next and last run',
   show: async context => {
     const { recurring, next } = await recurringIn(context);
 
     return {
       title: 'Recurring jobs',
       body: html`<div data-live="recurring">${recurring.length === 0 ? nothing : tableOf(context, recurring)}</div>
-        <p class="pager quiet">“Run now” leaves the next date as it is. A schedule is changed in the application’s code: its next start would undo a change made here.</p>
+        <p class="pager quiet">“Run now” doesn’t change the next run. Edit schedules in the application’s code: its next startup would overwrite a change made here.</p>
         ${next !== null && html`<nav class="pager" aria-label="More recurring jobs"><a class="button" href="${linkWith(context.query, { cursor: next, told: null })}">Next page</a></nav>`}`, // prettier-ignore
     };
   },
@@ -52,8 +52,8 @@ function tableOf(context: Context, rows: readonly RecurringSnapshot[]): Html {
     columns: [
       { label: 'Recurring job', kind: 'main', cell: nameOf },
       { label: 'Schedule', kind: 'small', cell: ({ cron, timeZone }) => html`<code>${shown(cron)}</code> <span class="sub">${shown(timeZone)}</span>` },
-      { label: 'Next', kind: 'wide', cell: job => nextOf(job, context.now) },
-      { label: 'Last', kind: 'small', cell: job => lastOf(job, context.now) },
+      { label: 'Next run', kind: 'wide', cell: job => nextOf(job, context.now) },
+      { label: 'Last run', kind: 'small', cell: job => lastOf(job, context.now) },
       { label: 'Actions', kind: 'actions', cell: job => buttonsFor(context, job) },
     ],
   }); // prettier-ignore
@@ -70,7 +70,8 @@ function nextOf({ isPaused, occurrences: [first, ...others], timeZone }: Recurri
     return badge('paused', 'warn');
   }
   if (first === undefined) {
-    return html`${badge('never', 'bad')} <span class="sub">The expression has no next date, or can’t be read.</span>`;
+    return html`${badge('never', 'bad')}
+      <span class="sub">The cron expression is invalid or has no future occurrence.</span>`;
   }
 
   return html`<details class="fires">
@@ -83,10 +84,10 @@ function nextOf({ isPaused, occurrences: [first, ...others], timeZone }: Recurri
 
 function lastOf({ scope, lastState, lastJobId, lastFireAt }: RecurringSnapshot, now: Date): Content {
   if (lastFireAt === null && lastState === null) {
-    return html`<span class="quiet">not yet</span>`;
+    return html`<span class="quiet">no runs yet</span>`;
   }
 
-  const state = lastState === null ? html`<span class="quiet">its job is gone</span>` : stateBadge(lastState);
+  const state = lastState === null ? html`<span class="quiet">job deleted</span>` : stateBadge(lastState);
   return html`${lastJobId === null ? state : html`<a class="plain" href="${linkTo({ page: 'job', scope, id: lastJobId })}">${state}</a>`}
     ${lastFireAt !== null && html`<span class="sub">${age(lastFireAt, now)}</span>`}`; // prettier-ignore
 }
@@ -105,6 +106,6 @@ function buttonsFor({ access }: Context, { scope, id, isPaused }: RecurringSnaps
 
 const nothing = empty({
   title: 'No recurring jobs',
-  text: 'Jobs that run by a schedule stand here.',
+  text: 'Jobs that run on a cron schedule appear here.',
   code: `await jobs.recurring.upsert('nightly-report', {\n  cron: '0 3 * * *',\n  timeZone: 'Europe/Berlin',\n  job: buildReport.create({}, { id: 'nightly-report' }),\n});`,
 });

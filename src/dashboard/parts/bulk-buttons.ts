@@ -7,9 +7,9 @@ import { actionForm } from './form.ts';
 
 export type BulkName = Extract<ActionName, `bulk-${string}`>;
 
-/** What is done with them, as on a button: `Run 20 jobs again`. */
+/** What is done with them, as on a button: `Retry 20 jobs`. */
 export const bulkLabels: Readonly<Record<BulkName, (jobs: string) => string>> = {
-  'bulk-retry': jobs => `Run ${jobs} again`,
+  'bulk-retry': jobs => `Retry ${jobs}`,
   'bulk-cancel': jobs => `Cancel ${jobs}`,
   'bulk-purge': jobs => `Delete ${jobs}`,
 };
@@ -35,14 +35,14 @@ export function selectionButtons({ access }: Context, { name }: JobList, rows: H
   }
 
   const buttons = mine.map(
-    action => html`<button class="button" name="action" value="${action}">${bulkLabels[action]('them')}…</button>`,
+    action => html`<button class="button" name="action" value="${action}">${bulkLabels[action]('selected')}…</button>`,
   );
   return actionForm({
     access,
     className: 'selection',
     content: html`${rows}
-      <div class="selected row" role="group" aria-label="With the selected jobs">
-        <span data-count>With the selected:</span> ${buttons}
+      <div class="selected row" role="group" aria-label="Actions for the selected jobs">
+        <span data-count>Bulk actions:</span> ${buttons}
       </div>`,
   });
 }

@@ -9,7 +9,7 @@ import { reasonText } from './job-note.ts';
 /** What the jobs of a group have in common: their error, or the reason. */
 export function groupText({ pattern, reason }: DeadLetterGroup, options: CheckedOptions): Html {
   return pattern === null
-    ? html`${reasonText(reason) ?? 'without an error'}`
+    ? html`${reasonText(reason) ?? 'No error recorded'}`
     : html`<span class="cut">${shown(withoutSecrets(pattern, options))}</span>`;
 }
 

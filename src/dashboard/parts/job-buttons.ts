@@ -23,9 +23,7 @@ export function jobButtons({ access, now }: Context, job: JobDetails, family: Jo
       actionButton({ access, action: 'run-now', label: 'Run now', kind: 'primary' }),
     isOffered('retry') && !isAsked && runAgain(access, job, family),
     parent !== undefined &&
-      html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}"
-        >Open the job it waited for</a
-      >`,
+      html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !isAsked && markForm(access),
     isOffered('cancel') && cancelForm(access, state),
@@ -40,20 +38,20 @@ function runAgain(access: Context['access'], job: JobDetails, { jobs }: JobFamil
   ).length;
   const left = job.state === 'failed' ? job.attemptLimit - job.attemptCount : 0;
   if (children === 0 && left <= 0) {
-    return actionButton({ access, action: 'retry', label: 'Run again', kind: 'primary' });
+    return actionButton({ access, action: 'retry', label: 'Retry', kind: 'primary' });
   }
 
-  const others = children === 1 ? 'job that was' : `${children} jobs that were`;
+  const others = children === 1 ? 'dependent job that was' : `${children} dependent jobs that were`;
   return drop(
-    'Run again…',
+    'Retry…',
     'primary',
     actionForm({
       access,
       action: 'retry',
       className: 'stack',
-      content: html` ${children > 0 && choice('children', 'yes', `Also the ${others} cancelled because of it`, true)}
-        ${left > 0 && choice('budget', 'rest', `Only with the ${left} ${left === 1 ? 'attempt' : 'attempts'} it has left`)}
-        <button class="button primary">Run again</button>`,
+      content: html` ${children > 0 && choice('children', 'yes', `Include the ${others} cancelled as a result`, true)}
+        ${left > 0 && choice('budget', 'rest', `Use only the ${left} remaining ${left === 1 ? 'attempt' : 'attempts'}`)}
+        <button class="button primary">Retry</button>`,
     }),
   );
 }
@@ -73,7 +71,7 @@ function markForm(access: Context['access']): Html {
       access,
       action: 'mark-succeeded',
       className: 'stack',
-      content: html`<p>Only if you have found that its work was done. It can never run again.</p>
+      content: html`<p>Do this only if you have verified that the work was completed. The job can never run again.</p>
         <button class="button danger">Mark as succeeded</button>`,
     }),
   );
@@ -88,10 +86,10 @@ function cancelForm(access: Context['access'], state: JobDetails['state']): Html
       action: 'cancel',
       className: 'stack',
       content: html` <p>
-          ${state === 'running' ? 'It is asked to stop, and ends when its handler notices.' : 'It won’t start. Jobs that wait for it are cancelled, too.'}
+          ${state === 'running' ? 'The job stops when its handler reacts to the abort signal.' : 'The job won’t start. Its dependent jobs are cancelled too.'}
         </p>
-        ${field({ label: 'Reason', hint: 'For your colleagues; may be empty', input: html`<input name="reason" maxlength="250" autocomplete="off" />` })}
-        <button class="button danger">Cancel the job</button>`,
+        ${field({ label: 'Reason', hint: 'Optional. Stored with the job', input: html`<input name="reason" maxlength="250" autocomplete="off" />` })}
+        <button class="button danger">Cancel job</button>`,
     }),
   );
 }
@@ -105,8 +103,8 @@ function purgeForm(access: Context['access']): Html {
       action: 'purge',
       className: 'stack',
       fields: { confirmed: 'yes' },
-      content: html`<p>The job is deleted for good, with its payload, attempts and errors.</p>
-        <button class="button danger">Delete the job</button>`,
+      content: html`<p>The job will be permanently deleted, with its payload, attempts and errors.</p>
+        <button class="button danger">Delete job</button>`,
     }),
   );
 }

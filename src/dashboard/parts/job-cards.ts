@@ -24,7 +24,7 @@ export function errorCard(error: string, clean: Clean): Html {
     ${
       rest.length > 0 &&
       html`<details>
-        <summary>Stack and causes</summary>
+        <summary>Stack trace and causes</summary>
         <pre class="trace" tabindex="0" data-text>${clean(rest.join('\n'))}</pre>
       </details>`
     }
@@ -35,17 +35,17 @@ export function attemptsCard(attempts: readonly AttemptSnapshot[], now: Date, cl
   return html`<section>
     <h2 class="over">Attempts</h2>
     ${table({
-      caption: 'Attempts, the last one first',
+      caption: 'Attempts, newest first',
       rows: attempts.slice(-maxAttempts).reverse(),
       columns: [
         { label: 'Attempt', kind: 'main', cell: ({ attempt }) => `#${attempt}` },
         { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
         { label: 'Started', kind: 'small', cell: ({ startedAt }) => time(startedAt) },
-        { label: 'Took', kind: 'small', cell: ({ startedAt, endedAt }) => duration((endedAt ?? now).getTime() - startedAt.getTime()) },
+        { label: 'Duration', kind: 'small', cell: ({ startedAt, endedAt }) => duration((endedAt ?? now).getTime() - startedAt.getTime()) },
         { label: 'Outcome', kind: 'wide', cell: attempt => outcomeOf(attempt, clean) },
       ],
     })}
-    ${attempts.length > maxAttempts && html`<p class="quiet">The first ${attempts.length - maxAttempts} aren’t shown.</p>`}
+    ${attempts.length > maxAttempts && html`<p class="quiet">The first ${attempts.length - maxAttempts} attempts aren’t shown.</p>`}
   </section>`; // prettier-ignore
 }
 
@@ -74,7 +74,7 @@ export function payloadCard(job: JobDetails, { text }: Redacted, { redact }: Che
     ${
       submitted !== false &&
       html`<details>
-        <summary>As it was submitted</summary>
+        <summary>Original payload</summary>
         ${jsonOf(submitted)}
       </details>`
     }
@@ -97,32 +97,32 @@ ${shown(formatted.slice(0, maxShownLength))}</pre>`; // prettier-ignore
 export function familyCard(job: JobDetails, { jobs, edges, isMore }: JobFamily): Html {
   const roleOf = (id: string) => {
     if (id === job.id) return 'this job';
-    if (edges.some(({ parentId, childId }) => parentId === id && childId === job.id)) return 'it waits for this';
-    return edges.some(({ parentId, childId }) => parentId === job.id && childId === id) ? 'this waits for it' : null;
+    if (edges.some(({ parentId, childId }) => parentId === id && childId === job.id)) return 'parent';
+    return edges.some(({ parentId, childId }) => parentId === job.id && childId === id) ? 'child' : null;
   };
 
   return html`<section>
-    <h2 class="over">Jobs that wait for each other</h2>
+    <h2 class="over">Dependencies</h2>
     ${jobGraph(job.id, { jobs, edges, isMore })}
-    <details class="as-list"><summary>As a list</summary>
+    <details class="as-list"><summary>View as list</summary>
     ${table({
-      caption: 'Jobs that wait for each other',
+      caption: 'Dependencies',
       rows: jobs,
       columns: [
         { label: 'Job', kind: 'main', cell: ({ scope, id, name }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
           <span class="sub">${shown(name)}</span>` },
         { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
-        { label: 'Here', kind: 'wide', cell: ({ id }) => roleOf(id) },
+        { label: 'Relation', kind: 'wide', cell: ({ id }) => roleOf(id) },
       ],
     })}
     </details>
-    ${isMore && html`<p class="quiet">There are more.</p>`}
+    ${isMore && html`<p class="quiet">Only part of the dependency graph is shown.</p>`}
   </section>`; // prettier-ignore
 }
 
 export function doneCard(done: readonly AuditEntry[], clean: Clean): Html {
   return html`<section class="card">
-    <h2>Done to it</h2>
+    <h2>Audit log</h2>
     <ul class="bare">
       ${done.map(
         ({ actor, action, at, details }) =>

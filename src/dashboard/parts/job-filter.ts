@@ -16,7 +16,7 @@ export function filterForm(context: Context, list: JobList, jobs: readonly JobSn
   return html`<div class="row filters">
     <details class="drop">
       <summary class="button">Filter</summary>
-      <form class="panel stack">${fieldsOf(context, list, jobs)}<button class="button primary">Show</button></form>
+      <form class="panel stack">${fieldsOf(context, list, jobs)}<button class="button primary">Apply</button></form>
     </details>
     ${given.map(name => chip(query, name))}
   </div>`;
@@ -32,25 +32,25 @@ const labels: Readonly<Record<ListField, string>> = {
   name: 'Definition',
   reason: 'Reason',
   recurring: 'Recurring job',
-  label: 'Label',
+  label: 'Metadata',
   text: 'Text',
-  within: 'Time',
+  within: 'Time range',
   from: 'From',
   before: 'Before',
-  group: 'Failed',
+  group: 'Group',
 };
 
 /** The same in words, for a page that asks before it changes these jobs. */
 export function filterText(query: URLSearchParams, { view, scope }: JobList): Html {
   const given = narrowing.filter(name => name !== 'scope' && query.get(name)?.trim());
 
-  return html`${view.label} jobs ${scope === null ? 'of all scopes' : scope !== '' && html`of ${shown(scope)}`}
+  return html`${view.label} jobs ${scope === null ? 'in all scopes' : scope !== '' && html`in scope ${shown(scope)}`}
     ${given.length === 0 ? '· no filter' : given.map(name => html` · ${labels[name]} <strong>${shown(valueOf(query, name))}</strong>`)}`; // prettier-ignore
 }
 
 function valueOf(query: URLSearchParams, name: ListField): string {
   const value = query.get(name)!;
-  return name === 'group' ? 'in the same way' : name === 'within' ? (periods[value]?.label ?? value) : value;
+  return name === 'group' ? 'same error' : name === 'within' ? (periods[value]?.label ?? value) : value;
 }
 
 function chip(query: URLSearchParams, name: ListField): Html {
@@ -75,7 +75,7 @@ function fieldsOf(
     <input type="hidden" name="page" value="jobs" />
     <input type="hidden" name="view" value="${current}" />
     ${['from', 'before', 'recurring', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
-    ${field({ label: 'Text', hint: 'In ids, labels, errors and payloads', input: input('text', query) })}
+    ${field({ label: 'Text', hint: 'Searches IDs, metadata, errors and payloads', input: input('text', query) })}
     ${field({ label: 'Queue', input: suggesting('queue', query, queues) })}
     ${field({ label: 'Definition', input: suggesting('name', query, names) })}
     ${
@@ -90,9 +90,9 @@ function fieldsOf(
       })
     }
     ${access.scopes === 'all' ? field({ label: 'Scope', input: input('scope', query) }) : html`<input type="hidden" name="scope" value="${scope}" />`}
-    ${field({ label: 'Label', hint: 'Such as orderId=77', input: input('label', query, html`pattern="[^=]+=.*" title="A name, = and a value"`) })}
+    ${field({ label: 'Metadata', hint: 'For example orderId=77', input: input('label', query, html`pattern="[^=]+=.*" title="key=value"`) })}
     ${field({
-      label: 'Time',
+      label: 'Time range',
       input: select(
         'within',
         query,

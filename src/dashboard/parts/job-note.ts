@@ -19,7 +19,7 @@ export function jobNote(job: JobSnapshot, { now, options }: Pick<Context, 'now' 
             >${error}`
         : error;
     case 'awaiting':
-      return html`<span class="sub">Waits for other jobs</span>`;
+      return html`<span class="sub">Waiting for parent jobs</span>`;
     case 'cancelled':
       return html`<span class="sub"
         >${job.cancelReason === null ? reasonText(job.failureReason) : shown(withoutSecrets(job.cancelReason, options))}</span
@@ -50,16 +50,16 @@ export function reasonText(reason: FailureReason | null): string | null {
 
 const reasons: Readonly<Record<FailureReason, string>> = {
   handler_error: 'The handler threw an error',
-  attempts_exhausted: 'The handler threw in its last attempt',
-  permanent_error: 'The handler said that trying again is no use',
-  throttled: 'The other side asked to wait',
-  timeout: 'It took longer than it may',
-  retry_lifetime_expired: 'The time for retries is over',
-  payload_invalid: 'The payload doesn’t fit the schema',
-  result_invalid: 'The handler returned what can’t be stored',
-  cancel_requested: 'Somebody cancelled it',
-  cancelled_by_parent: 'A job that it waited for didn’t succeed',
-  lease_lapsed: 'Its process died or hung',
-  instance_restart: 'Its process was started again',
-  shutdown: 'Its process was stopped',
+  attempts_exhausted: 'All attempts were exhausted',
+  permanent_error: 'The handler threw a permanent error',
+  throttled: 'The handler asked to retry later (throttled)',
+  timeout: 'The attempt timed out',
+  retry_lifetime_expired: 'The retry deadline has passed',
+  payload_invalid: 'The payload failed schema validation',
+  result_invalid: 'The handler’s return value can’t be stored',
+  cancel_requested: 'Cancellation was requested',
+  cancelled_by_parent: 'A parent job didn’t succeed',
+  lease_lapsed: 'The executor crashed or hung, and its lease expired',
+  instance_restart: 'The executor was restarted',
+  shutdown: 'The executor was shut down',
 };

@@ -13,5 +13,5 @@ export function otherSearches(query: URLSearchParams): Content {
     ...(name.lastIndexOf('@') > 0 ? [link('name', name.slice(0, name.lastIndexOf('@')))] : []),
   ];
 
-  return links.length > 0 && html`<p class="row pager">It is looked for exactly as you typed it. Try ${links}</p>`;
+  return links.length > 0 && html`<p class="row pager">The search matches exactly what you typed. Try ${links}</p>`;
 }

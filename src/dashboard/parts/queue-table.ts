@@ -19,7 +19,7 @@ export function queueTable(
     columns: [
       { label: 'Queue', kind: 'main', cell: ({ name }) => jobsIn(name, 'all', shown(name)) },
       { label: 'Due now', kind: 'number', cell: ({ name, due, hasMoreDue }) => due > 0 && jobsIn(name, 'waiting', numberText(due, hasMoreDue)) },
-      { label: 'Oldest waits', kind: 'number', cell: ({ dueSince }) => dueSince && duration(Math.max(0, now.getTime() - dueSince.getTime())) },
+      { label: 'Longest wait', kind: 'number', cell: ({ dueSince }) => dueSince && duration(Math.max(0, now.getTime() - dueSince.getTime())) },
       { label: 'Running', kind: 'number', cell: runningIn },
       { label: 'Scheduled', kind: 'number', cell: ({ scheduled, hasMoreScheduled }) => scheduled > 0 && numberText(scheduled, hasMoreScheduled) },
       { label: 'State', kind: 'wide', cell: row => stateOf(row, now) },
@@ -47,9 +47,9 @@ function stateOf(row: QueueRow, now: Date): Content {
   }
 
   if (unserved.length > 0) {
-    return html`${badge('not served', 'warn')}
-      <span class="quiet">nobody runs ${shown(unserved[0]!)}${unserved.length > 1 && ` and ${unserved.length - 1} more`}</span>`; // prettier-ignore
+    return html`${badge('unhandled', 'warn')}
+      <span class="quiet">no executor handles ${shown(unserved[0]!)}${unserved.length > 1 && ` and ${unserved.length - 1} more`}</span>`; // prettier-ignore
   }
 
-  return isAtCap(row) && badge('at its cap', 'warn');
+  return isAtCap(row) && badge('at concurrency limit', 'warn');
 }

@@ -8,28 +8,28 @@ import { clockTime, duration } from './time.ts';
 /** How many attempts started in the last hours, how many jobs failed, and how long they waited and took. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {
   const bars = periods.map(({ since, started, failed }) => ({
-    title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} started, ${numberText(failed)} failed`,
+    title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} attempts, ${numberText(failed)} failed`,
     value: Math.max(started, failed),
     bad: failed,
   }));
   const most = Math.max(...periods.map(({ started }) => started));
-  const summary = `Started jobs, in steps of five minutes: ${numberText(total.started)} in all, ${numberText(most)} in the busiest ones.`; // prettier-ignore
+  const summary = `Attempts per five minutes: ${numberText(total.started)} in total, ${numberText(most)} at the peak.`; // prettier-ignore
 
   return html`<section class="card">
     <h2>Last 3 hours</h2>
     ${facts([
-      [html`<span class="key">Started</span>`, numberText(total.started)],
-      [html`<span class="key failures">Failed for good</span>`, total.failed === 0 ? 'none' : `${numberText(total.failed)} · ${percent(total.failed, total.started)}`],
-      ['Typical wait', typical(total.waitMs)],
-      ['Typical run time', typical(total.runMs)],
+      [html`<span class="key">Attempts</span>`, numberText(total.started)],
+      [html`<span class="key failures">Failed permanently</span>`, total.failed === 0 ? 'none' : `${numberText(total.failed)} · ${percent(total.failed, total.started)}`],
+      ['Median wait time', typical(total.waitMs)],
+      ['Median run time', typical(total.runMs)],
     ])}
     ${barChart(bars, summary)}
-    <p class="ends quiet"><span>${clockTime(periods[0]!.since, 'minute')}</span><span>highest: ${numberText(most)} in 5 min</span><span>${clockTime(now, 'minute')}</span></p>
+    <p class="ends quiet"><span>${clockTime(periods[0]!.since, 'minute')}</span><span>peak: ${numberText(most)} in 5 min</span><span>${clockTime(now, 'minute')}</span></p>
   </section>`; // prettier-ignore
 }
 
 function typical({ p50, p95 }: Statistics['total']['waitMs']): Content {
-  return p50 !== null && html`${duration(p50)} ${p95 !== null && html`<span class="quiet">· 95 % within ${duration(p95)}</span>`}`; // prettier-ignore
+  return p50 !== null && html`${duration(p50)} ${p95 !== null && html`<span class="quiet">· p95 ${duration(p95)}</span>`}`; // prettier-ignore
 }
 
 function percent(part: number, all: number): string {

@@ -5,7 +5,7 @@ import { html, type Content } from '../html.ts';
 import type { ActionName } from '../rules.ts';
 
 const labels = {
-  retry: 'Run again',
+  retry: 'Retry',
   repair: 'Edit',
   'mark-succeeded': 'Mark as succeeded',
   cancel: 'Cancel',
@@ -16,25 +16,25 @@ type JobAction = keyof typeof labels;
 type Reasons = Readonly<Partial<Record<JobAction, string>>>;
 
 const whileActive: Reasons = {
-  retry: 'it hasn’t finished',
-  'mark-succeeded': 'it hasn’t failed',
-  purge: 'cancel it first',
+  retry: 'the job hasn’t finished',
+  'mark-succeeded': 'the job hasn’t failed',
+  purge: 'cancel the job first',
 };
-const whenFinished: Reasons = { cancel: 'it has ended' };
-const parentFirst = 'run the job that it waited for first';
+const whenFinished: Reasons = { cancel: 'the job has finished' };
+const parentFirst = 'retry the parent job first';
 
 const byState: Readonly<Record<JobState, Reasons>> = {
   awaiting: whileActive,
   queued: whileActive,
-  running: { ...whileActive, repair: 'not while it runs' },
+  running: { ...whileActive, repair: 'the job is running' },
   failed: whenFinished,
   interrupted: whenFinished,
-  cancelled: { ...whenFinished, 'mark-succeeded': 'a cancelled job never counts as done' },
+  cancelled: { ...whenFinished, 'mark-succeeded': 'the job was cancelled' },
   succeeded: {
     ...whenFinished,
-    retry: 'its work is done; your application can submit a new job',
-    repair: 'it won’t run again',
-    'mark-succeeded': 'it has succeeded',
+    retry: 'the job has succeeded; enqueue a new job to repeat the work',
+    repair: 'the job won’t run again',
+    'mark-succeeded': 'the job has already succeeded',
   },
 };
 
@@ -45,7 +45,7 @@ export function reasonsAgainst(job: JobDetails, family: JobFamily): Reasons {
   return {
     ...byState[state],
     ...(state === 'cancelled' && deadParents(job, family).length > 0 && { retry: parentFirst, repair: parentFirst }),
-    ...(state === 'running' && cancelRequestedAt !== null && { cancel: 'it is asked to stop already' }),
+    ...(state === 'running' && cancelRequestedAt !== null && { cancel: 'cancellation was already requested' }),
   };
 }
 
@@ -58,7 +58,7 @@ export function unfitActions(access: Access, job: JobDetails, family: JobFamily)
   }
 
   return html`<details class="quiet unfit">
-    <summary>What can’t be done now</summary>
+    <summary>Unavailable actions</summary>
     <ul class="bare">
       ${unfit.map(action => html`<li><strong>${labels[action]}:</strong> ${reasons[action]}.</li>`)}
     </ul>

@@ -4,8 +4,8 @@ import { actionButton } from './form.ts';
 
 /** The question about an interrupted job, which only a person can answer. */
 export function wasItDone(access: Access): Content {
-  const yes = actionButton({ access, action: 'mark-succeeded', label: 'Yes, mark it as succeeded' });
-  const no = actionButton({ access, action: 'retry', label: 'No, run it again' });
+  const yes = actionButton({ access, action: 'mark-succeeded', label: 'Yes, mark as succeeded' });
+  const no = actionButton({ access, action: 'retry', label: 'No, retry' });
 
-  return (yes ?? no) && html`<div class="question row"><strong>Was its work done?</strong> ${yes} ${no}</div>`;
+  return (yes ?? no) && html`<div class="question row"><strong>Was the work completed?</strong> ${yes} ${no}</div>`;
 }

@@ -28,23 +28,23 @@ export function whyText(
     case 'not_waiting':
       return blameOf(job, family) ?? stateText(job, access.mayDo('retry'));
     case 'parents':
-      return html`It waits for ${found.parents.map(({ id, state }) => html`<a class="id" href="${linkTo({ page: 'job', scope: job.scope, id })}">${shown(id)}</a>
+      return html`The job is waiting for ${found.parents.map(({ id, state }) => html`<a class="id" href="${linkTo({ page: 'job', scope: job.scope, id })}">${shown(id)}</a>
         (${state === null ? 'deleted' : stateBadge(state)}) `)} and starts when all of them have succeeded.`; // prettier-ignore
     case 'due_later':
-      return html`It is due ${age(found.dueAt, now)}.`;
+      return html`The job is due ${age(found.dueAt, now)}.`;
     case 'waits_for_retry':
-      return html`Its last attempt failed. The next one is due ${age(found.dueAt, now)}.`;
+      return html`The last attempt failed. The next one is due ${age(found.dueAt, now)}.`;
     case 'queue_paused':
-      return html`The queue ${queue} is
-      paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${shown(found.changedBy)}`}, since
+      return html`Queue ${queue} was
+      paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${shown(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'cap_reached':
-      return html`The queue ${queue} runs ${found.running} jobs, and may run ${found.maxRunning} at once.`;
+      return html`Queue ${queue} has reached its concurrency limit: ${found.running} of ${found.maxRunning} running.`;
     case 'others_first':
       return html`${found.isMore && 'More than '}${found.count.toLocaleString('en')} due
-      ${found.count === 1 ? 'job starts' : 'jobs start'} before it.`;
+      ${found.count === 1 ? 'job is' : 'jobs are'} ahead of this one.`;
     case 'executors_busy':
-      return 'It is the next one. The executors that serve it run as many jobs as they can.';
+      return 'The job is next in line, but all executors that handle it are at full capacity.';
     case 'not_served':
     case 'about_to_start':
       return shown(found.text.replaceAll('`', ''));
@@ -59,9 +59,9 @@ function blameOf(job: JobDetails, family: JobFamily): Content {
     return null;
   }
 
-  return html`It waited for
+  return html`The job was cancelled because it depends on
     ${guilty.map(parent => html`<a class="id" href="${linkTo({ page: 'job', scope, id: parent.id })}">${shown(parent.id)}</a> (${stateBadge(parent.state)}) `)}
-    and was cancelled with it. Run that one again, and this one comes back.`; // prettier-ignore
+    which didn’t succeed. Retrying the parent also requeues this job.`; // prettier-ignore
 }
 
 function stateText({ state, failureReason, attemptCount, attemptLimit }: JobDetails, mayRetry: boolean): Content {
@@ -69,17 +69,17 @@ function stateText({ state, failureReason, attemptCount, attemptLimit }: JobDeta
 
   switch (state) {
     case 'failed':
-      return `${reason ?? 'It failed'}.${mayRetry ? ' “Run again” gives it new attempts.' : ''}`;
+      return `${reason ?? 'The job failed'}.${mayRetry ? ' “Retry” gives the job new attempts.' : ''}`;
     case 'interrupted':
-      return `${reason ?? 'It was interrupted'}. Its work may have been done, or a part of it. Look there first.`;
+      return `${reason ?? 'The job was interrupted'}. The work may have been partly or fully completed, so check its effects first.`;
     case 'cancelled':
-      return `${reason ?? 'It was cancelled'}.${mayRetry ? ' “Run again” brings it back.' : ''}`;
+      return `${reason ?? 'The job was cancelled'}.${mayRetry ? ' “Retry” requeues the job.' : ''}`;
     case 'running':
-      return `It is running, in attempt ${attemptCount} of ${attemptLimit}.`;
+      return `The job is running attempt ${attemptCount} of ${attemptLimit}.`;
     case 'succeeded':
-      return 'It has succeeded.';
+      return 'The job succeeded.';
     case 'awaiting':
     case 'queued':
-      return 'It waits.';
+      return 'The job is waiting.';
   }
 }

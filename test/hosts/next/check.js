@@ -87,7 +87,7 @@ async function checkForm(address, fromThePage) {
   assert.equal(done.status, 303);
   const to = new URL(done.headers.get('location'), page);
   assert.ok(to.href.startsWith(`${address}?page=job`), to.href);
-  assert.match(await (await fetch(to, { headers: asAnn })).text(), /It is cancelled/);
+  assert.match(await (await fetch(to, { headers: asAnn })).text(), /The job was cancelled and won’t start/);
   const { state, cancelReason, changedBy } = await jobs.get(id);
   assert.deepEqual({ state, cancelReason, changedBy }, { state: 'cancelled', cancelReason: 'ä & ö', changedBy: 'ann' });
 }

@@ -123,7 +123,7 @@ async function check(address, what) {
     body: new URLSearchParams({ action: 'cancel', reason: 'ä & ö' }),
   });
   assert.ok(done.url.startsWith(`${address}?page=job`), `${what}: ${done.url}`);
-  assert.match(await done.text(), /It is cancelled/, what);
+  assert.match(await done.text(), /The job was cancelled and won’t start/, what);
   const { state, cancelReason, changedBy } = await jobs.get(id);
   assert.deepEqual({ state, cancelReason, changedBy }, { state: 'cancelled', cancelReason: 'ä & ö', changedBy: 'ann' });
 }

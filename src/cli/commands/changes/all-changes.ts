@@ -13,7 +13,9 @@ const returns = {
   parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
   ...notFound,
 };
-const children: Options = { children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' } };
+const children: Options = {
+  children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' },
+};
 const dead = ['failed', 'interrupted', 'cancelled'] as const satisfies readonly JobState[];
 
 function withChildren(given: Given) {
