@@ -3,11 +3,12 @@ import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { AuditFilter } from '../../../src/core/contracts/audit-queries.ts';
 import type { JobFilter } from '../../../src/core/contracts/job-queries.ts';
 import type { JobOrder } from '../../../src/core/contracts/operator-queries.ts';
-import { JobIdentityConflictError } from '../../../src/core/basics/errors.ts';
-import { aClaim, aSubmission, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
+import { aClaim, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
 import { dropOrm, forEachDriver } from '../../support/orm.ts';
-import { aDueJob, aRunningJob, dueJobs, keyOf, outcomes, someRunningJobs, stored, succeeded } from './given.ts';
+import { aDueJob, aRunningJob, dueJobs, someRunningJobs, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
+
+// The shapes of particular plans. That no statement's cost grows with the tables is tested in test/plans.
 
 interface Case {
   readonly call: string;
@@ -17,72 +18,6 @@ interface Case {
 }
 
 const cases: Case[] = [
-  { call: 'get', ask: ({ store }, attempt) => store.get(keyOf(attempt)) },
-  {
-    call: 'attempts',
-    ask: ({ store }, attempt) => store.attempts(keyOf(attempt)),
-    index: 'durable_job_attempt_pkey',
-  },
-  { call: 'status', ask: ({ store }, attempt) => store.status([attempt]) },
-  { call: 'progress', ask: ({ store }, attempt) => store.progress([{ ...attempt, value: 1, message: null }]) },
-  {
-    call: 'settle',
-    ask: ({ store }, attempt) => store.settle([succeeded(attempt), succeeded({ ...attempt, attempt: 2 })]),
-  },
-  { call: 'release', ask: ({ store }, attempt) => store.release([attempt]) },
-  { call: 'recover', ask: ({ store }, attempt) => store.recover([attempt], { requeue: 'never', reason: 'shutdown' }) },
-  { call: 'cancel', ask: ({ store }, attempt) => store.cancel(keyOf(attempt), {}) },
-  { call: 'tryStart', ask: async on => on.store.tryStart(await aDueJob(on), 'executor-1') },
-  { call: 'repair', ask: async on => on.store.repair!(await aDueJob(on), { priority: 1 }) },
-  { call: 'runNow', ask: async on => on.store.runNow(await aDueJob(on)) },
-  {
-    call: 'retry',
-    ask: async ({ store }, attempt) => (
-      await store.settle([outcomes.failed(attempt)]),
-      store.retry(keyOf(attempt), {})
-    ),
-  },
-  {
-    call: 'resurrect',
-    ask: async ({ store }, attempt) => (
-      await store.settle([outcomes.failed(attempt)]),
-      store.resurrect(keyOf(attempt), {})
-    ),
-  },
-  {
-    call: 'markSucceeded',
-    ask: async ({ store }, attempt) => (
-      await store.settle([outcomes.failed(attempt)]),
-      store.markSucceeded(keyOf(attempt), { resultRef: null })
-    ),
-  },
-  {
-    call: 'prune',
-    ask: ({ store }) => {
-      const finishedBefore = { succeeded: 4, failed: 4, cancelled: null, interrupted: null };
-      return store.prune({ finishedBefore, executorsBefore: 0, limit: 1000 });
-    },
-    index: 'durable_job_finished',
-  },
-  { call: 'purge', ask: ({ store }, attempt) => store.purge([keyOf(attempt)], ['failed']) },
-  {
-    call: 'list of all jobs',
-    ask: ({ store }) => store.list({}, { after: null, limit: 50 }),
-    index: 'durable_job_listing',
-  },
-  {
-    call: 'the next page of all jobs',
-    ask: async ({ store }) => {
-      const [last] = await store.list({}, { after: null, limit: 1 });
-      return store.list({}, { after: last!.position, limit: 50 });
-    },
-    index: 'durable_job_listing',
-  },
-  {
-    call: 'list of dead letters',
-    ask: ({ store }) => store.list({ states: ['failed', 'interrupted'] }, { after: null, limit: 50 }),
-    index: 'durable_job_finished',
-  },
   ...(
     [
       ['all jobs, the newest first', {}, 'created', 'durable_job_listing'],
@@ -103,27 +38,10 @@ const cases: Case[] = [
     ask: ({ store }: TestJobs) => store.search!(filter, { order, after: null, limit: 50, examine: null }),
     index,
   })),
-  { call: 'find', ask: ({ store }, { id }) => store.find!(id) },
-  { call: 'details', ask: ({ store }, attempt) => store.details!(keyOf(attempt)) },
-  {
-    call: 'family',
-    ask: ({ store }, attempt) => store.family!(keyOf(attempt), 200),
-    index: 'durable_job_dependency_resolve',
-  },
   {
     call: 'countsByReason of dead letters',
     ask: ({ store }) => store.countsByReason({ states: ['failed'] }),
     index: 'durable_job_finished',
-  },
-  {
-    call: 'running of one executor',
-    ask: ({ store }) => store.running({ executorId: 'executor-1', unleased: true, limit: 10 }),
-    index: 'durable_job_running',
-  },
-  {
-    call: 'running without a lease',
-    ask: ({ store }) => store.running({ unleased: true, limit: 1 }),
-    index: 'durable_job_running',
   },
   { call: 'recurring jobs of all scopes', ask: ({ jobs }) => jobs.admin.recurring(), index: 'durable_job_recurring' },
   ...(
@@ -137,17 +55,13 @@ const cases: Case[] = [
     ask: ({ store }) => store.audit!(filter, { after: null, limit: 50 }),
     index,
   })),
-  { call: 'pruneAudit', ask: ({ store }) => store.pruneAudit!(4, 1000), index: 'durable_job_audit_pkey' },
   { call: 'statistics', ask: ({ store }) => store.statistics!(1, 4), index: 'durable_job_statistics_pkey' },
-  { call: 'lanes', ask: ({ store }) => store.lanes!(), index: 'durable_job_claim' },
   {
     call: 'countBefore',
     ask: async on => on.store.countBefore!(await aDueJob(on, { priority: -1 }), () => true, 1000),
     index: 'durable_job_claim',
   },
   { call: 'pause of a queue', ask: ({ jobs }) => jobs.queues.pause('exports'), index: 'durable_job_claim' },
-  { call: 'awaitedParents', ask: ({ store }, attempt) => store.awaitedParents!(keyOf(attempt)) },
-  { call: 'backlog', ask: ({ store }) => store.backlog(), index: 'durable_job_claim' },
   ...(
     [
       [{}, 'durable_job_claim'],
@@ -164,35 +78,6 @@ const cases: Case[] = [
     ask: ({ store }) => store.countUpTo!(filter, 100),
     index,
   })),
-  { call: 'cancelAll', ask: ({ store }, attempt) => store.cancelAll!([keyOf(attempt)], {}) },
-  {
-    call: 'resurrectAll',
-    ask: async ({ store }, attempt) => (
-      await store.settle([outcomes.failed(attempt)]),
-      store.resurrectAll!([keyOf(attempt)], {})
-    ),
-  },
-  {
-    call: 'recoverLapsed',
-    ask: ({ store }) => store.recoverLapsed(1),
-    index: 'durable_job_running',
-  },
-  {
-    call: 'submit',
-    ask: ({ store }) => store.submit([aSubmission(), aSubmission({ uniqueKey: 'k' }), aSubmission({ uniqueKey: 'k' })]),
-    index: 'durable_job_unique',
-  },
-  {
-    call: 'submit of a job that waits for a running one',
-    ask: ({ store }, attempt) => store.submit([aSubmission({ after: [keyOf(attempt)] })]),
-  },
-  {
-    call: 'submit of a batch that conflicts',
-    ask: ({ store }, attempt) => {
-      const conflicting = [aSubmission(), aSubmission({ id: attempt.id, payload: 'another' })];
-      return expect(store.submit(conflicting)).rejects.toThrow(JobIdentityConflictError);
-    },
-  },
 ];
 
 forEachDriver(driver => {
@@ -205,22 +90,6 @@ forEachDriver(driver => {
   afterAll(() => dropOrm(on.orm));
 
   describe('among thousands of finished, running, future and unknown jobs', () => {
-    test('a claim goes through the index of claims, of some queues and of all', async () => {
-      await aDueJob(on, { queue: 'mail', priority: 3 });
-
-      const ofSome = await log.of(() => on.store.claim(aClaim({ queues: ['mail', 'reports'] })));
-      await aDueJob(on, { queue: 'mail', priority: 3 });
-      const ofAll = await log.of(() => on.store.claim(aClaim({ queues: null })));
-
-      for (const statements of [ofSome, ofAll]) {
-        const [look, claim] = await Promise.all(statements.filter(isQuery).map(plan));
-        expect(look!.scans).toEqual([]);
-        expect(look!.indexes).toContain('durable_job_claim');
-        expect(claim!.scans).toEqual([]);
-        expect(claim!.indexes).toContain('durable_job_claim');
-      }
-    });
-
     if (driver === 'postgresql') {
       test.each([
         ['settle', ({ store }, attempts) => store.settle(attempts.map(attempt => succeeded(attempt)))],
@@ -257,15 +126,6 @@ forEachDriver(driver => {
         const [settings] = await on.orm.em.fork().execute('show jit_above_cost');
         const costs = await Promise.all(statements.map(async statement => (await postgresPlan(statement)).cost));
         expect(Math.max(...costs)).toBeLessThan(Number(settings!.jit_above_cost));
-      });
-
-      test('the planner expects a full page of what has ended since an instant, so it reads no more than that', async () => {
-        const filter = { states: ['succeeded'], finishedFrom: new Date(0) } as const;
-        const request = { order: 'ended', after: null, limit: 200, examine: null } as const;
-
-        const [statement] = (await log.of(() => on.store.search!(filter, request))).filter(isQuery);
-
-        expect((await postgresPlan(statement!)).expected).toBe(201);
       });
 
       test('a claim begins in the index where the last one ended, and reads nothing that is before that', async () => {
@@ -343,7 +203,6 @@ forEachDriver(driver => {
       expectedOfLists: nodes
         .filter(({ Plans = [] }) => Plans.some(below => below['Node Type'] === 'Function Scan'))
         .map(node => node['Plan Rows']),
-      expected: nodes[0]!['Plan Rows'],
       conditions: nodes.flatMap(node => node['Index Cond'] ?? []),
       cost: nodes[0]!['Total Cost'],
     };

@@ -7,6 +7,7 @@ import { oneOf } from '../one-of.ts';
 import type { Row } from '../session.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { unplanned } from '../unplanned.ts';
 
 export function insertAudit(
   t: Tables,
@@ -35,13 +36,13 @@ export function listAudit(
     from ${t.audit}
     where ${range(filter, after)} ${to === null ? sql`` : sql`and id >= ${to}`} ${matching(filter)}
     order by id desc
-    limit ${limit}
+    limit ${unplanned(limit)}
   `;
 }
 
 /** The id behind so many others. */
 export function auditEnd(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
-  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${count - 1}`;
+  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${unplanned(count - 1)}`;
 }
 
 export function pruneAudit(t: Tables, before: Micros, limit: number): Statement {

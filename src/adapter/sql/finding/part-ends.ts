@@ -2,6 +2,7 @@ import type { FinishedState } from '../../../core/job/states.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { InstantRange } from './search-statements.ts';
+import { unplanned } from '../unplanned.ts';
 
 /** When the job was created that has `count` newer ones in the range; read from the index alone. */
 export function createdEnd(t: Tables, { first, last }: InstantRange, count: number): Statement {
@@ -10,7 +11,7 @@ export function createdEnd(t: Tables, { first, last }: InstantRange, count: numb
     from ${t.job}
     where created_at <= ${last} and created_at >= ${first}
     order by created_at desc
-    limit 1 offset ${count}
+    limit 1 offset ${unplanned(count)}
   `;
 }
 
@@ -27,7 +28,7 @@ export function endedEnd(
       from ${t.job}
       where state = ${state} and finished_at is not null and finished_at <= ${last} and finished_at >= ${first}
       order by finished_at desc
-      limit 1 offset ${Math.ceil(count / states.length)}
+      limit 1 offset ${unplanned(Math.ceil(count / states.length))}
     ) as share`;
   });
 

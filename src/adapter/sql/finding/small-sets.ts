@@ -4,6 +4,7 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { ofRecurringJob, ofState, type Way } from './ways.ts';
+import { unplanned } from '../unplanned.ts';
 
 /** All jobs that can match a filter, by indexes of which none is an order's: worth reading whole if they are few. */
 export type SmallSet = readonly SetPart[];
@@ -54,7 +55,7 @@ export function jobsOfSet(
   return set
     .map(({ where, order }) => {
       const inOrder = order === null ? sql`` : sql`order by ${order}`;
-      return sql`select ${new Raw(name)} from (select ${selected} from ${t.job} where ${where} ${inOrder} limit ${limit}) as part`;
+      return sql`select ${new Raw(name)} from (select ${selected} from ${t.job} where ${where} ${inOrder} limit ${unplanned(limit)}) as part`;
     })
     .reduce((before, part) => sql`${before} union all ${part}`);
 }

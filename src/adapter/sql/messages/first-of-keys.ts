@@ -4,7 +4,8 @@ import type { Tables } from '../tables.ts';
 
 /**
  * The first unfinished message of each of so many keys after a given one, and whether it can be sent. A step for each key, whatever is
- * queued behind it: no key is compared by `=`, or PostgreSQL may prefer to sort what it takes for few messages.
+ * queued behind it: no key is compared by `=`, or PostgreSQL may prefer to sort what it takes for few messages. SQLite keeps the order of a
+ * `cross join`; after an ANALYZE it would otherwise scan the whole table.
  */
 export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros): Statement {
   const firstBehind = (key: Statement) => sql`
@@ -25,7 +26,8 @@ export function firstOfKeys({ outbox }: Tables, after: string, limit: number, no
     select first.ordering_key as "key", first.id as id,
            first.state <> 'review' and first.next_send_at <= ${now} as "isDue"
     from firsts
-    join ${outbox} first on first.id = firsts.id
+    cross join ${outbox} first
+    where first.id = firsts.id
     order by firsts.place
   `;
 }

@@ -5,6 +5,7 @@ import { outboxStates, type OutboxState } from '../../../core/messages/outbox-st
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
+import { unplanned } from '../unplanned.ts';
 
 const listed = new Raw(
   'id, name, version, destination, ordering_key, state, stop_code, send_count, failure_count, last_error, next_send_at, ' +
@@ -46,14 +47,14 @@ export function countMessages({ outbox }: Tables): Statement {
 }
 
 export function firstDue({ outbox }: Tables): Statement {
-  return sql`select min(next_send_at) as "firstDueAt" from ${outbox} where state = 'pending'`;
+  return sql`select (select next_send_at from ${outbox} where state = 'pending' order by next_send_at limit 1) as "firstDueAt"`;
 }
 
 /** Reads at most `limit` messages of each unsent state, in the order of an index. */
 export function unsentMessages(t: Tables, limit: number): Statement {
   const oldest = (state: OutboxState) => sql`
     select min(created_at) from (
-      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${limit}
+      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${unplanned(limit)}
     ) as next_in_line
   `;
 
@@ -63,7 +64,7 @@ export function unsentMessages(t: Tables, limit: number): Statement {
       (${oldest('pending')}) as oldest_pending,
       (${oldest('sending')}) as oldest_sending,
       (
-        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${limit}) as newest
+        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${unplanned(limit)}) as newest
       ) as stopped
   `;
 }
@@ -111,8 +112,7 @@ export function resendMessages(
   return sql`
     update ${outbox}
     set state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}
-    where id in (select id from ${outbox} where ${isStopped} ${matching(filter)} limit ${limit})
-      and ${isStopped} ${stillMatching(filter)}
+    where ${isChosen(outbox, isStopped, filter, limit)}
     returning id
   `;
 }
@@ -126,8 +126,7 @@ export function discardMessages(
   return sql`
     update ${outbox}
     set state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}
-    where id in (select id from ${outbox} where ${isWaiting} ${matching(filter)} limit ${limit})
-      and ${isWaiting} ${stillMatching(filter)}
+    where ${isChosen(outbox, isWaiting, filter, limit)}
     returning id
   `;
 }
@@ -153,8 +152,11 @@ export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit
  * After waiting for a row lock, PostgreSQL evaluates only the outer conditions again, so they repeat the filter. `is true` keeps the
  * plan on the primary key.
  */
-function stillMatching(filter: OutboxFilter): Statement {
-  return sql`and (1 = 1 ${matching(filter)}) is true`;
+function isChosen(outbox: Raw, isOpen: Raw, filter: OutboxFilter, limit: number): Statement {
+  const isMatch = sql`${isOpen} ${matching(filter)}`;
+  const found = filter.ids === undefined ? isMatch : sql`(${isMatch}) is true ${oneOf(sql`id`, filter.ids)}`;
+
+  return sql`id in (select id from ${outbox} where ${found} limit ${limit}) and (${isMatch}) is true`;
 }
 
 function matching(filter: OutboxFilter): Statement {

@@ -11,15 +11,18 @@ import type { SearchStatements } from '../finding/search-statements.ts';
 import { jobsOfSet } from '../finding/small-sets.ts';
 
 /**
- * PostgreSQL plans what stands before `offset 0` by itself: the part's own range and order, whatever the conditions outside and the
- * limit promise.
+ * No limit at run time. PostgreSQL plans a subquery with a limit by itself, whatever the conditions outside promise; and for a limit that
+ * it can't evaluate, it prefers an index scan that starts fast to reading and sorting the whole range.
  */
+const untilEnough = new Raw('limit (select null::bigint)');
+
+/** Pages are cut `with ties` in the order of the index, so that only their own rows are sorted by key. */
 export const postgresqlSearch: SearchStatements = {
   examined: 10_000,
   examinedAtOnce: 10_000,
   countedAtOnce: 100_000,
   few: 5000,
-  hasPlainLists: false,
+  hasPlainLists: true,
   positionOf: new Raw('strpos'),
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastSign());
@@ -29,13 +32,16 @@ export const postgresqlSearch: SearchStatements = {
   },
 
   created: (t, { range, after, matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()}
-    from (
-      select * from ${t.job}
-      where created_at <= ${range.last} and created_at >= ${range.first}
-      order by created_at desc offset 0
-    ) as part
-    where true ${beyond('created', after)} ${matching}
+    select * from (
+      select scope_hash, ${snapshotColumns()}
+      from (
+        select * from ${t.job}
+        where created_at <= ${range.last} and created_at >= ${range.first}
+        order by created_at desc ${untilEnough}
+      ) as part
+      where true ${beyond('created', after)} ${matching}
+      order by created_at desc fetch first (${limit}) rows with ties
+    ) as page
     order by ${orders.created}
     limit ${limit}
   `,
@@ -47,11 +53,10 @@ export const postgresqlSearch: SearchStatements = {
         from (
           select * from ${t.job}
           where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
-          order by finished_at desc offset 0
+          order by finished_at desc ${untilEnough}
         ) as part
         where true ${beyond('ended', after)} ${matching}
-        order by ${orders.ended}
-        limit ${limit}
+        order by finished_at desc fetch first (${limit}) rows with ties
       )`;
     });
 

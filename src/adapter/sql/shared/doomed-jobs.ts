@@ -1,5 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Doomed } from '../dialect.ts';
+import { isParent } from './is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
 /**
@@ -7,13 +8,14 @@ import { list, sql, values, type Statement } from '../statement.ts';
  * `durable_job_finished`, no further than needed.
  */
 export function doomedJobs(t: Tables, doomed: Doomed): Statement {
-  // As a join it might begin with all awaiting jobs, for each job anew; this way it begins with the children.
-  const hasNoAwaitingChild = sql`not exists (
+  // The offset keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
+  const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
     select 1
     from ${t.dependency} d
     where d.scope_hash = j.scope_hash and d.parent_id = j.id
       and (select c.state from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id) = 'awaiting'
-  )`;
+    limit 1 offset 0
+  ))`;
 
   switch (doomed.of) {
     case 'state':
@@ -25,13 +27,13 @@ export function doomedJobs(t: Tables, doomed: Doomed): Statement {
         limit ${doomed.limit}
       `;
     case 'keys':
-      // SQLite keeps to the order of a `cross join`; without statistics it would begin with all jobs of the state.
+      // `cross join` and `is true` keep the plan on the keys; without statistics it would begin with all jobs of the state.
       return sql`
         select j.scope_hash, j.id, j.state
         from (${values(doomed.keys)}) as wanted
         cross join ${t.job} j
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
-          and j.state in (${list(doomed.states)}) and j.finished_at is not null and ${hasNoAwaitingChild}
+          and (j.state in (${list(doomed.states)}) and j.finished_at is not null) is true and ${hasNoAwaitingChild}
           ${doomed.condition ?? sql``}
       `;
   }

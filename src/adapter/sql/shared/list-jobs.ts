@@ -51,12 +51,14 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
   `;
 }
 
+/** The running jobs are counted in one pass: their index begins with the queue, so a count for each executor would scan all of it. */
 export function readExecutors(t: Tables, onlyActive: boolean): Statement {
   return sql`
-    select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, e.metadata, (
-      select count(*) from ${t.job} j where j.executor_id = e.id and j.state = 'running'
-    ) as running
-    from ${t.executor} e
+    with held as materialized (
+      select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
+    )
+    select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, e.metadata, coalesce(held.running, 0) as running
+    from ${t.executor} e left join held on held.executor_id = e.id
     where ${!onlyActive} or e.state = 'active'
     order by e.started_at desc, e.id
   `;

@@ -1,5 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
+import { hasState } from '../has-state.ts';
 import { isParent } from './is-parent.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
@@ -30,7 +31,7 @@ export function resolveVerdicts(t: Tables): Statement {
     cross join ${t.job} j
     cross join ${t.dependency} d
     left join ${t.job} p on p.scope_hash = d.scope_hash and p.id = d.parent_id
-    where j.scope_hash = c.scope_hash and j.id = c.id and j.state = 'awaiting'
+    where j.scope_hash = c.scope_hash and j.id = c.id and ${hasState('j.state', 'awaiting')}
       and d.scope_hash = j.scope_hash and d.job_id = j.id
     group by j.scope_hash, j.id
   `;
