@@ -18,7 +18,7 @@ const pairs = releases.flatMap(release =>
 );
 const breaks = { released: here('breaks/released.ts'), today: here('breaks/today.ts') };
 const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
-  madeByUs: ['JobDefinition', 'RunningJob', 'Fact'],
+  madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin'],
   mayGrow: ['EventName', 'JobsEvent', 'Ability'],
 });
 
