@@ -9,9 +9,7 @@ import type { RunningHost } from './executor-host.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
 import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
 import { Claimer } from './claimer.ts';
-import { ClockCheck } from './maintenance/clock-check.ts';
 import { LeaseKeeper } from './maintenance/lease-keeper.ts';
-import type { Maintenance } from './maintenance/maintenance.ts';
 import { logUndecided } from './attempts/log-undecided.ts';
 import { mostUnsettled } from './attempts/most-unsettled.ts';
 import { outside } from '../core/loops/outside.ts';
@@ -20,17 +18,14 @@ import { Poller } from './claims/poller.ts';
 import { ProblemPublisher } from './maintenance/problem-publisher.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { release } from './maintenance/release.ts';
-import { releaseForgotten } from './maintenance/release-forgotten.ts';
+import { UnknownAttempts } from './maintenance/unknown-attempts.ts';
 import { recoverInterrupted } from './maintenance/recover-interrupted.ts';
 import { recoverOrphans } from './maintenance/recover-orphans.ts';
 import type { RunningAttempt } from './attempts/running-attempt.ts';
 import { RunningAttempts } from './attempts/running-attempts.ts';
-import { SchedulesAhead } from './maintenance/schedules-ahead.ts';
-import { Scheduler } from './maintenance/scheduler.ts';
-import { maintenanceOf } from './maintenance/shared-work.ts';
+import { SharedWork } from './maintenance/shared-work.ts';
 import { Settler } from './attempts/settler.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
-import { UnservedWarning } from './maintenance/unserved-warning.ts';
 import { tellStarted } from './attempts/tell-started.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
@@ -59,10 +54,8 @@ export class StartedExecutor<Em> {
   /** Aborted when the time for writing what is left is over. */
   readonly #budget = new AbortController();
   readonly #lease: LeaseKeeper;
-  readonly #clockCheck: ClockCheck;
-  readonly #maintenance: Maintenance;
-  readonly #scheduler: Scheduler;
-  readonly #unserved: UnservedWarning;
+  readonly #unknown: UnknownAttempts;
+  readonly #shared: SharedWork;
   #loops: Promise<unknown> = Promise.resolve();
   #renewing: Promise<void> = Promise.resolve();
   #unsubscribe: () => Promise<void> = () => Promise.resolve();
@@ -102,18 +95,17 @@ export class StartedExecutor<Em> {
       settle: ended => this.#settler.settle(ended),
       interrupt: run => this.#interrupted.set(run.token, run),
     });
-    const schedulesAhead = new SchedulesAhead({ ...host, clockSkewMs: options.clockSkewMs });
     this.#lease = new LeaseKeeper({
       ...host,
       options,
       metadata,
       runningTokens: () => [...this.#running].map(run => run.token),
       heed: (token, status) => this.#watcher.heed(token, status),
-      onRenewed: attempts => attempts.some(({ token }) => !this.#knows(token)) && this.#poller.doubtAgain(),
+      onRenewed: attempts => this.#unknown.observe(attempts),
       onLost: () => [...this.#running].forEach(run => this.#watcher.heed(run.token, 'ended')),
       onHeld: () => {
         this.#poller.wake('anywhere');
-        schedulesAhead.suspect();
+        this.#shared.schedulesAhead.suspect();
         this.#publisher.republish();
       },
       onBack: () => {
@@ -122,36 +114,20 @@ export class StartedExecutor<Em> {
       },
     });
     this.#claimer = new Claimer({ ...shared, lease: this.#lease, wake: () => this.#poller.wake('anywhere') });
-    this.#clockCheck = new ClockCheck({ ...host, leaseMs: options.leaseMs });
-    this.#unserved = new UnservedWarning({ ...host, patienceMs: options.maintenanceIntervalMs / 3 });
-    this.#maintenance = maintenanceOf(
-      {
-        ...shared,
-        clockCheck: this.#clockCheck,
-        schedulesAhead,
-        unserved: this.#unserved,
-        statistics: this.#statistics,
-      },
-      this.#stopping.signal,
-    );
-    this.#scheduler = new Scheduler({
+    this.#unknown = new UnknownAttempts({
       ...host,
-      store: host.recurring,
-      intervalMs: 2 * options.maintenanceIntervalMs,
-      problems: this.#problems,
+      lease: this.#lease,
+      knows: token => this.#knows(token),
+      onFound: () => this.#poller.doubt(),
+      limit: 2 * options.concurrency + mostUnsettled(options.concurrency),
     });
+    const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };
+    this.#shared = new SharedWork({ ...shared, ...own }, this.#stopping.signal);
     this.#poller = new Poller({
       claim: (limit, lanes) => this.#claimer.claim(limit, lanes),
       begin: attempt => this.#begin(attempt),
       release: attempts => release(store, attempts, events),
-      releaseForgotten: () =>
-        releaseForgotten({
-          store,
-          lease: this.#lease,
-          knows: token => this.#knows(token),
-          limit: 2 * options.concurrency + mostUnsettled(options.concurrency),
-          events,
-        }),
+      reconcile: hasClaimFailed => this.#unknown.reconcile(hasClaimFailed),
       onVain: () => this.#lease.doubt(),
       freeSlots: () => this.#freeSlots,
       pollIntervalMs: options.pollIntervalMs,
@@ -174,7 +150,7 @@ export class StartedExecutor<Em> {
     try {
       await this.#lease.open();
       // Before this executor declares others dead: those that aren't are back soon.
-      await this.#clockCheck.look();
+      await this.#shared.clockCheck.look();
       const recovered = await recoverOrphans(this.#host, leaseMs !== null);
       const { executorId } = this.#lease;
       events.emit({ event: 'executor_started', executorId, name, recovered, connections, concurrency });
@@ -186,17 +162,16 @@ export class StartedExecutor<Em> {
     // A hint comes from whoever committed: what it sets off must not run in the context of a host's transaction.
     const hinted = {
       poller: this.#poller,
-      scheduler: this.#scheduler,
-      maintenance: this.#maintenance,
+      scheduler: this.#shared.scheduler,
+      maintenance: this.#shared.maintenance,
       watcher: this.#watcher,
-      unserved: this.#unserved,
+      unserved: this.#shared.unserved,
       serves: (lane: DueLane) => this.#claimer.serves(lane),
     };
     this.#unsubscribe = store.subscribe(hint => outside(() => heedHint(hinted, hint)));
     this.#loops = Promise.all([
       this.#poller.run(this.#stopping.signal, this.#budget.signal),
-      this.#maintenance.run(this.#stopping.signal),
-      this.#scheduler.run(this.#stopping.signal),
+      this.#shared.run(),
       this.#publisher.run(this.#stopping.signal),
     ]);
     this.#renewing = this.#lease.run(this.#released.signal);
@@ -262,6 +237,7 @@ export class StartedExecutor<Em> {
 
   #begin(attempt: Attempt): void {
     const { events, logger } = this.#host;
+    this.#unknown.begin(attempt);
     tellStarted(events, attempt, this.#lease.executorId);
     this.#statistics.started(attempt);
     this.#runner.run(attempt).then(

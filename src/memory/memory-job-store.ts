@@ -38,7 +38,7 @@ import type { Micros } from '../core/basics/time.ts';
 import { fateOf } from './moves/fate-of.ts';
 import { cancelJob } from './moves/cancel-job.ts';
 import { claimDueJobs } from './moves/claim-due-jobs.ts';
-import { deleteExecutors, isActive, lapseExecutors } from './moves/executors.ts';
+import { deleteExecutors, isActive, lapseExecutors, nextLapse } from './moves/executors.ts';
 import { insertOrGet } from './moves/insert-or-get.ts';
 import { markJobSucceeded } from './moves/mark-job-succeeded.ts';
 import { matcherOf } from './moves/matcher-of.ts';
@@ -117,7 +117,7 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     });
   }
 
-  async recoverLapsed(limit: number): Promise<RecoverLapsedAnswer> {
+  async recoverLapsed(limit: number, horizon = -Infinity): Promise<RecoverLapsedAnswer> {
     return this.#atomically((database, now) => {
       const lapsed = lapseExecutors(database, now);
       const orphans = orphanedJobs(database).slice(0, limit).map(runningAttemptOf);
@@ -125,7 +125,7 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
         recoverAttempt(database, orphan, { requeue: 'declared', reason: 'lease_lapsed' }, now),
       );
 
-      return { lapsed, recovered: recoveredOf(orphans, answers) };
+      return { lapsed, recovered: recoveredOf(orphans, answers), ...nextLapse(database, horizon) };
     });
   }
 

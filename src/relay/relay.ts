@@ -1,6 +1,8 @@
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
+import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
 import { outside } from '../core/loops/outside.ts';
+import { PruneBatches } from '../core/loops/prune-batches.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/measured.ts';
@@ -10,7 +12,6 @@ import { resolveRelayOptions, type RelayOptions, type ResolvedRelayOptions } fro
 
 const day: Micros = 86_400_000_000;
 const pruneEveryMs = 600_000;
-const pruneLimit = 1000;
 /** What a stop has after the last call: two seconds to write the outcomes, and the rest to close the transport. */
 const lastWorkMs = 5000;
 
@@ -176,18 +177,21 @@ class StartedRelay {
   /** Deletes what has been kept long enough: every ten minutes, or at once while there is more. */
   async #prune(stopping: AbortSignal): Promise<void> {
     const { store, clock, logger } = this.#host;
+    const [clockGuard, batches] = [new ClockJumpGuard(clock, logger), new PruneBatches()];
 
     while (!stopping.aborted) {
-      let deleted = 0;
+      let hasMore = false;
       try {
-        deleted = await store.prune(clock.now() - microsOfMs(this.#options.retentionMs), pruneLimit);
+        const now = await clockGuard.now();
+        const retention = microsOfMs(this.#options.retentionMs);
+        hasMore = now !== null && (await batches.next(limit => store.prune(now - retention, limit)));
       } catch (error) {
         logger.warn(
           { event: 'prune_messages_failed', error },
           "old messages couldn't be deleted; trying again in ten minutes",
         );
       }
-      await sleep(deleted === pruneLimit ? 0 : pruneEveryMs, stopping);
+      await sleep(hasMore ? 0 : pruneEveryMs, stopping);
     }
   }
 }

@@ -1,21 +1,23 @@
 import type { Session } from '../adapter/sql/session.ts';
 import { nextTurn } from '../core/loops/next-turn.ts';
+import { PruneBatches } from '../core/loops/prune-batches.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { deleteReceipts } from '../adapter/sql/messages/delete-receipts.ts';
 
-const batchSize = 1000;
-
 /** @returns how many it has deleted */
 export async function pruneReceipts({ write, tables }: Session, before: Micros): Promise<number> {
+  const batches = new PruneBatches();
   let deleted = 0;
-
-  for (;;) {
-    const { length } = await write(deleteReceipts(tables, before, batchSize));
+  const prune = async (limit: number) => {
+    const { length } = await write(deleteReceipts(tables, before, limit));
     deleted += length;
-    if (length < batchSize) {
-      return deleted;
-    }
-    // On SQLite no statement gives way to timers.
+
+    return length;
+  };
+
+  while (await batches.next(prune)) {
+    // SQLite's statements don't yield to timers.
     await nextTurn();
   }
+  return deleted;
 }

@@ -5,6 +5,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { microsOfMs } from '../core/basics/time.ts';
 import { traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
+import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageConsumer } from './message-consumer.ts';
@@ -35,10 +36,12 @@ export class UnitOfWork<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #transactions: UnitTransactions<Em>;
   readonly #consumer: MessageConsumer<Em>;
+  readonly #clockGuard: ClockJumpGuard;
 
   /** @throws InvalidOptionError */
   constructor(dependencies: UnitOfWorkDependencies<Em>) {
     this.#dependencies = dependencies;
+    this.#clockGuard = new ClockJumpGuard(dependencies.clock, dependencies.logger);
     this.#transactions = new UnitTransactions(dependencies);
     this.#consumer = new MessageConsumer(
       dependencies,
@@ -94,18 +97,22 @@ export class UnitOfWork<Em extends EntityManager> {
   /**
    * Deletes the receipts of messages that were processed longer ago than `olderThan`, and returns how many. Nothing else
    * deletes them. If such a message is delivered once more, it is handled again, so keep them for as long as your broker
-   * may redeliver. Unfinished and dead-lettered messages stay.
+   * may redeliver. Unfinished and dead-lettered messages stay. For an hour after it finds that the clock has jumped
+   * ahead, it deletes nothing and returns 0.
    *
    * @throws InvalidOptionError, AmbientTransactionError before anything is sent
    * @throws ConnectionTimeoutError if no connection was free in time
    */
   async prune(options: PruneOptions): Promise<number> {
     const olderThanMs = durationMs(checkKnown(options, ['olderThan']).olderThan, 'olderThan');
-    const { session, connectionLimit, clock } = this.#dependencies;
+    const { session, connectionLimit } = this.#dependencies;
     const operation = 'unitOfWork.prune()';
     this.#transactions.refuseTransaction(operation);
 
-    return pruneReceipts(session.within({ ...connectionLimit, operation }), clock.now() - microsOfMs(olderThanMs));
+    const now = await this.#clockGuard.now();
+    return now === null
+      ? 0
+      : pruneReceipts(session.within({ ...connectionLimit, operation }), now - microsOfMs(olderThanMs));
   }
 }
 

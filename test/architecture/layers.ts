@@ -66,7 +66,7 @@ export const layers: readonly Layer[] = [
   file('adapter/mikro-orm-adapter.ts', ['core', 'control', 'adapter'], ['type @mikro-orm/core']),
 
   // Never sees an EntityManager: it works on a store and on handlers.
-  room('executor/claims', ['core'], ['node:crypto']),
+  room('executor/claims', ['core'], []),
   room('executor/attempts', ['core'], []),
   room('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
   room('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),

@@ -12,6 +12,8 @@ import { eventually } from '../processes/support/wait.ts';
 
 const leaseMs = 1000;
 const skewMs = 100;
+/** An outage of a whole lease that begins just before a renewal is due, and the time to reconnect. */
+const heldMs = 100 + leaseMs + 100;
 
 forEachDriver(driver => {
   const { hosts } = useSeveral(driver, 2, { clock: systemClock });
@@ -35,7 +37,7 @@ forEachDriver(driver => {
 
       for (let count = 1; count <= 5; count++) {
         clock.advance(leaseMs / 2);
-        const leaseUntil = clock.now() + leaseMs * 1000;
+        const leaseUntil = clock.now() + (heldMs + skewMs) * 1000;
         await eventually(() => renewals.includes(leaseUntil));
       }
 
@@ -51,7 +53,7 @@ forEachDriver(driver => {
       await eventually(() => renewals.length >= 1);
 
       fault.on = 'throw';
-      clock.advance(leaseMs - skewMs - 1);
+      clock.advance(heldMs - 1);
       await eventually(() => fault.hits >= 2);
       expect([keeper.isHeld, backs]).toEqual([true, []]);
       fault.on = null;
@@ -81,6 +83,39 @@ forEachDriver(driver => {
         fault.release();
       },
     );
+
+    test('is renewed beside a renewal that hangs, which doesn’t shorten it when it arrives at last', async () => {
+      const fault = new Fault();
+      const clock = new ManualClock();
+      const { keeper, lost, renewals } = await aKeeper(fault, [], { clock });
+      fault.on = 'hang';
+      await eventually(() => fault.hits >= 1);
+      fault.on = null;
+      clock.advance(500);
+      const until = clock.now() + (heldMs + skewMs) * 1000;
+      await eventually(() => renewals.includes(until));
+      fault.on = 'throw';
+      await eventually(() => fault.failures >= 1);
+
+      const { length } = renewals;
+      fault.openGate();
+      await eventually(() => renewals.slice(length).some(end => end < until));
+
+      expect((await executor(keeper.executorId))!.leaseUntil!.getTime() * 1000).toBe(until);
+      expect(lost).toEqual([]);
+      fault.release();
+    });
+
+    test('follows a clock that was set back, so that a crash is not covered up', async () => {
+      const clock = new ManualClock();
+      const { keeper, renewals } = await aKeeper(new Fault(), [], { clock });
+      await eventually(() => renewals.length >= 1);
+
+      clock.advance(-3_600_000);
+
+      const until = clock.now() / 1000 + heldMs + skewMs;
+      await eventually(async () => (await executor(keeper.executorId))!.leaseUntil!.getTime() === until);
+    });
 
     test('is lost by a clock that was set back too, where renewals hang', async () => {
       const fault = new Fault();
@@ -147,7 +182,7 @@ forEachDriver(driver => {
       fault.on = 'hang';
 
       // No timer of the keeper can run in here.
-      clock.advance(leaseMs - skewMs);
+      clock.advance(heldMs);
 
       expect([keeper.isHeld, lost]).toEqual([false, []]);
       fault.release();
@@ -227,8 +262,8 @@ forEachDriver(driver => {
     const keeper = new LeaseKeeper({
       store: {
         register: executor => fault.pass(() => store.register(executor)),
-        renew: async (id, until) => {
-          const answer = await fault.pass(() => store.renew(id, until));
+        renew: async (id, until, how) => {
+          const answer = await fault.pass(() => store.renew(id, until, how));
           renewals.push(until);
           return answer;
         },
@@ -281,6 +316,7 @@ class Fault {
   /** So many calls are let through first. */
   spared = 0;
   hits = 0;
+  failures = 0;
   readonly #gate: Latch = latch();
 
   release(): void {
@@ -288,10 +324,15 @@ class Fault {
     this.#gate.open();
   }
 
+  openGate(): void {
+    this.#gate.open();
+  }
+
   async pass<T>(call: () => Promise<T>): Promise<T> {
     const how = this.on === null || this.spared-- > 0 ? null : this.on;
     this.hits += how === null ? 0 : 1;
     if (how === 'throw') {
+      this.failures++;
       throw new Error('no database');
     }
     if (how === 'hang') {

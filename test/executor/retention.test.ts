@@ -4,6 +4,9 @@ import { defineJob } from '../../src/core/job/definition.ts';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import type { PrunePolicy } from '../../src/core/contracts/prune-policy.ts';
+import { systemClock } from '../../src/core/basics/clock.ts';
+import { ClockJumpGuard } from '../../src/core/loops/clock-jump-guard.ts';
+import { PruneBatches } from '../../src/core/loops/prune-batches.ts';
 import { Pruner } from '../../src/executor/maintenance/pruner.ts';
 import { resolveRetention } from '../../src/core/attempts/retention.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -11,10 +14,12 @@ import { until } from '../support/until.ts';
 import { latch } from './support/latch.ts';
 import { Log } from './support/log.ts';
 import { ManualClock } from './support/manual-clock.ts';
+import type { Taps } from './support/tap.ts';
 import { World } from './support/world.ts';
 
 const day = 86_400_000;
 const minute = 60_000;
+const statementTimeout = Object.assign(new Error('canceling statement'), { code: '57014' });
 const order = z.object({ orderId: z.string() });
 const work = defineJob({
   name: 'work',
@@ -63,6 +68,84 @@ forEachDriver(driver => {
     expect((await world.jobs.admin.executors({ all: true })).map(({ name }) => name)).toContain('first');
     await pruneWith({}, 2 * day);
     expect((await world.jobs.admin.executors({ all: true })).map(({ name }) => name)).not.toContain('first');
+  });
+
+  test('executors that live shorter than a lease go on deleting after one of them was killed', async () => {
+    await endedJobs();
+    await aKilledExecutor('killed');
+    await pruneWith({ lease: '60s' }, 5 * minute);
+
+    await pruneWith({ lease: '60s' }, 32 * day);
+
+    expect(await idsLeft()).toEqual(['failed', 'interrupted', 'queued']);
+  });
+
+  test('while another executor may only seem dead, jobs are deleted by the time at which it started', async () => {
+    await endedJobs();
+    clock.advance(8 * day);
+    await aKilledExecutor('seems dead');
+    const options = { lease: '60s', retention: { succeeded: '7d', cancelled: '30d' } } as const;
+
+    // The first declares it dead; the second finds that it has had no time to register again.
+    await pruneWith(options, 31 * day);
+    await pruneWith(options, 1000);
+
+    expect(await idsLeft()).toEqual(['cancelled', 'failed', 'interrupted', 'queued']);
+  });
+
+  test.each(['90d', false] as const)(
+    'a clock that jumps ahead suspends all pruning until it is back (lease: %s)',
+    async lease => {
+      let [aheadMs, prunes] = [0, 0];
+      const own = await World.open(driver, { clock: { now: () => systemClock.now() + aheadMs * 1000 } });
+      const problems = async () => (await own.jobs.admin.executors())[0]!.problems?.map(({ code }) => code) ?? [];
+      const counted = <T>(call: () => T) => ((prunes += aheadMs > 0 ? 1 : 0), call());
+      const begun = latch();
+      const taps: Taps = { prune: counted, pruneKeys: call => counted(call).finally(() => begun.open()) };
+      try {
+        await own.jobs.submit(work.create({ orderId: '1' }, { id: 'a' }));
+        await own.jobs.cancel('a');
+        await own.executor([own.jobs.handler(work, () => {})], { lease, maintenanceInterval: 10 }, taps).start();
+        await begun.opened;
+
+        aheadMs = 31 * day;
+        await until(async () => (await problems()).includes('pruning_suspended'));
+        aheadMs = 0;
+        await until(async () => (await problems()).length === 0);
+
+        expect(prunes).toBe(0);
+        expect(await own.job('a')).toMatchObject({ state: 'cancelled' });
+        expect(own.log.of('clock_jumped')).toMatchObject([{ level: 'warn' }]);
+      } finally {
+        await own.close();
+      }
+    },
+  );
+
+  test('jobs and keys are pruned in smaller batches after a statement timeout', async () => {
+    await endedJobs();
+    clock.advance(31 * day);
+    const keysPruned = latch();
+    const taps: Taps = {
+      prune: (call, { limit }) => (limit > 1 ? Promise.reject(statementTimeout) : call()),
+      pruneKeys: (call, limit) => (limit > 100 ? Promise.reject(statementTimeout) : (keysPruned.open(), call())),
+    };
+
+    await world.executor([other()], {}, taps).start();
+
+    await keysPruned.opened;
+    expect(await idsLeft()).toEqual(['failed', 'interrupted', 'queued']);
+    expect(world.log.troubles).toEqual([]);
+  });
+
+  test('statistics are pruned up to a limit, the oldest first', async () => {
+    const { store } = world.jobs;
+    for (const since of [3, 1, 2, 9]) await store.writeStatistics!({ since, executorId: 'e', definitions: [] });
+
+    expect(await store.pruneStatistics!(9, 2)).toBe(2);
+
+    expect((await store.statistics!(0, 10)).map(({ since }) => since).sort()).toEqual([3, 9]);
+    expect(await store.pruneStatistics!(9)).toBe(1);
   });
 
   test('nothing is retried later than its lifetime, and a resurrection sets no new one', async () => {
@@ -139,6 +222,10 @@ forEachDriver(driver => {
     await world.jobs.scope('').cancel('cancelled');
   }
 
+  function aKilledExecutor(id: string): Promise<void> {
+    return world.jobs.store.register({ id, name: id, host: 'h', leaseUntil: clock.now() + 60e6, metadata: {} });
+  }
+
   async function idsLeft(): Promise<string[]> {
     return (await world.jobs.scope('').list()).jobs.map(({ id }) => id).sort();
   }
@@ -177,6 +264,10 @@ forEachDriver(driver => {
   }
 });
 
+function trusting(clock: ManualClock) {
+  return { look: async () => ({ at: clock.now(), isNow: true }) };
+}
+
 /** A store that has so many old jobs, and keeps what it was asked. */
 function aFullStore(jobs: number) {
   const asked: PrunePolicy[] = [];
@@ -196,7 +287,13 @@ function aFullStore(jobs: number) {
 
 test('a turn deletes batches of a thousand until there is no more, then rests for ten minutes', async () => {
   const [clock, store, log] = [new ManualClock(), aFullStore(2500), new Log()];
-  const pruner = new Pruner({ store, retention: resolveRetention({ failed: '90d' }), clock, logger: log });
+  const pruner = new Pruner({
+    store,
+    retention: resolveRetention({ failed: '90d' }),
+    clock,
+    clockCheck: trusting(clock),
+    logger: log,
+  });
   const { signal } = new AbortController();
   const now = clock.now();
 
@@ -222,7 +319,13 @@ test('a turn deletes batches of a thousand until there is no more, then rests fo
 
 test('a turn ends after twenty batches, and the next one goes on at once', async () => {
   const [clock, store] = [new ManualClock(), aFullStore(20_500)];
-  const pruner = new Pruner({ store, retention: resolveRetention(), clock, logger: new Log() });
+  const pruner = new Pruner({
+    store,
+    retention: resolveRetention(),
+    clock,
+    clockCheck: trusting(clock),
+    logger: new Log(),
+  });
   const { signal } = new AbortController();
 
   await pruner.run(signal);
@@ -235,7 +338,13 @@ test('a turn ends after twenty batches, and the next one goes on at once', async
 
 test('a clock that was set back by a year does not keep it from its work', async () => {
   const [clock, store] = [new ManualClock(), aFullStore(0)];
-  const pruner = new Pruner({ store, retention: resolveRetention(), clock, logger: new Log() });
+  const pruner = new Pruner({
+    store,
+    retention: resolveRetention(),
+    clock,
+    clockCheck: trusting(clock),
+    logger: new Log(),
+  });
   const { signal } = new AbortController();
   await pruner.run(signal);
 
@@ -249,9 +358,49 @@ test('a stop ends a turn with the batch that is under way', async () => {
   const [clock, stopping] = [new ManualClock(), new AbortController()];
   const { asked, prune } = aFullStore(20_000);
   const store = { prune: (policy: PrunePolicy) => (stopping.abort(), prune(policy)) };
-  const pruner = new Pruner({ store, retention: resolveRetention(), clock, logger: new Log() });
+  const pruner = new Pruner({
+    store,
+    retention: resolveRetention(),
+    clock,
+    clockCheck: trusting(clock),
+    logger: new Log(),
+  });
 
   await pruner.run(stopping.signal);
 
   expect(asked).toHaveLength(1);
+});
+
+test('a batch shrinks with each timeout, fails at one row, and grows again after twenty full ones', async () => {
+  const batches = new PruneBatches();
+  const limits: number[] = [];
+  const timesOut = (limit: number) => (limits.push(limit), Promise.reject(statementTimeout));
+
+  await expect(batches.next(() => Promise.reject(new Error('no database')))).rejects.toThrow('no database');
+  await expect(async () => {
+    while (await batches.next(timesOut));
+  }).rejects.toBe(statementTimeout);
+  expect(limits.splice(0)).toEqual([1000, 250, 63, 16, 4, 1]);
+
+  for (let count = 0; count < 21; count++) await batches.next(async limit => (limits.push(limit), limit));
+  expect(limits.slice(-2)).toEqual([1, 2]);
+});
+
+test('a jump that lasts for an hour is accepted, and a jump back suspends nothing', async () => {
+  const [monotonic, log] = [new ManualClock(), new Log()];
+  let aheadMs = 0;
+  const clock = { now: () => systemClock.now() + monotonic.now() + aheadMs * 1000 };
+  const guard = new ClockJumpGuard(clock, log, monotonic);
+
+  aheadMs = -day;
+  expect(await guard.now()).not.toBeNull();
+  aheadMs = day;
+  expect(await guard.now()).toBeNull();
+  monotonic.advance(60 * minute - 1);
+  expect(await guard.now()).toBeNull();
+  monotonic.advance(1);
+  expect(await guard.now()).not.toBeNull();
+
+  expect(await guard.now()).not.toBeNull();
+  expect(log.of('clock_jumped')).toHaveLength(1);
 });

@@ -49,6 +49,16 @@ forEachDriver(driver => {
       expect(await store.recoverLapsed(10)).toEqual({ lapsed: [], recovered: [] });
     });
 
+    test('tells when the next lease ends, if that is within the horizon', async () => {
+      const { store } = hosts[0]!.jobs;
+      const end = clock.now() + 1e6;
+      await store.register({ id: 'later', name: 'n', host: 'h', leaseUntil: end + 1, metadata: {} });
+      await store.register({ id: 'next', name: 'n', host: 'h', leaseUntil: end, metadata: {} });
+
+      expect(await store.recoverLapsed(10, end - 1)).toEqual({ lapsed: [], recovered: [] });
+      expect(await store.recoverLapsed(10, end + 1)).toEqual({ lapsed: [], recovered: [], nextLapseAt: end });
+    });
+
     test('recovers a dead executor’s jobs as each declares: held, run again, cancelled, or out of starts', async () => {
       const { jobs } = hosts[0]!;
       await jobs.store.register({ id: 'e', name: 'n', host: 'h', leaseUntil: clock.now() + 1e6, metadata: {} });

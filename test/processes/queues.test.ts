@@ -18,7 +18,7 @@ const free = defineJob<{ n: number }>()({ name: 'free', queue: 'free' });
 const cap = 3;
 /** Of an hour between its polls. */
 const pollerParts = {
-  releaseForgotten: () => Promise.resolve(),
+  reconcile: () => Promise.resolve(),
   onVain: () => {},
   freeSlots: () => 5,
   pollIntervalMs: 3_600_000,

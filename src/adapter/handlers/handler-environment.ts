@@ -6,6 +6,7 @@ import { clientPoolOf } from '../connection/client-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
 import { isClosed } from '../connection/refuse-closed.ts';
+import { yieldToTimers } from '../connection/yield-to-timers.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
 import { HandlerForks } from './forks-on-demand.ts';
 import { hasUnflushed } from './has-unflushed.ts';
@@ -48,6 +49,9 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   async check(): Promise<{ readonly connections: number | null }> {
     refuseAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
     await this.#schema.beforeStart(this.#session, 'executor');
+    if (this.#dialect.hasOneWriter) {
+      yieldToTimers(this.#em);
+    }
 
     const pool = this.#dialect.hasOneWriter ? null : await clientPoolOf(this.#em);
 

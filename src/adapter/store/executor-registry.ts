@@ -1,6 +1,6 @@
 import type { RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { Clock } from '../../core/basics/clock.ts';
-import type { ExecutorRegistration, RenewAnswer } from '../../core/contracts/job-store.ts';
+import type { ExecutorRegistration, RecoverLapsedAnswer, RenewAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
@@ -9,6 +9,7 @@ import {
   deleteExecutors,
   insertExecutor,
   lapseExecutors,
+  nextLeaseEnd,
   renewLease,
   stopExecutor,
   stopUnleasedExecutors,
@@ -50,9 +51,9 @@ export class ExecutorRegistry {
     return (await this.#session.write(deleteExecutors(this.#session.tables, before, limit))).length;
   }
 
-  async renew(executorId: string, leaseUntil: Micros): Promise<RenewAnswer> {
+  async renew(executorId: string, leaseUntil: Micros, keepsLater: boolean): Promise<RenewAnswer> {
     const { read, tables, write } = this.#session;
-    const [renewed] = await write(renewLease(tables, executorId, leaseUntil));
+    const [renewed] = await write(renewLease(tables, executorId, leaseUntil, keepsLater));
     if (renewed === undefined) {
       return { answer: 'lapsed' };
     }
@@ -70,15 +71,23 @@ export class ExecutorRegistry {
   /**
    * Declares executors dead whose lease is over, each for one caller, and finds what dead or stopped ones left running.
    */
-  async lapse(limit: number): Promise<{ readonly lapsed: string[]; readonly orphans: RunningAttempt[] }> {
+  async lapse(
+    limit: number,
+    horizon?: Micros,
+  ): Promise<Omit<RecoverLapsedAnswer, 'recovered'> & { readonly orphans: RunningAttempt[] }> {
     const { read, tables, write } = this.#session;
     const now = this.#clock.now();
-    if ((await read(anyLapsed(tables, now))).length === 0) {
+    if ((await read(anyLapsed(tables, Math.max(horizon ?? now, now)))).length === 0) {
       return { lapsed: [], orphans: [] };
     }
 
     const lapsed = await write(lapseExecutors(tables, now));
     const orphans = await read(orphanedJobs(tables, limit));
-    return { lapsed: lapsed.map(row => row.id as string), orphans: orphans.map(toRunningAttempt) };
+    const [next] = horizon === undefined ? [] : await read(nextLeaseEnd(tables, horizon));
+    return {
+      lapsed: lapsed.map(row => row.id as string),
+      orphans: orphans.map(toRunningAttempt),
+      ...(next && { nextLapseAt: Number(next.lease_until) }),
+    };
   }
 }

@@ -152,8 +152,8 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return this.#statistics.read(from, before);
   }
 
-  async pruneStatistics(before: Micros): Promise<void> {
-    return this.#statistics.prune(before);
+  async pruneStatistics(before: Micros, limit = Number.MAX_SAFE_INTEGER): Promise<number> {
+    return this.#statistics.prune(before, limit);
   }
 
   async executors({ onlyActive }: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]> {

@@ -121,8 +121,12 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     await this.#executors.retireUnleased(alive);
   }
 
-  async renew(executorId: string, leaseUntil: Micros): Promise<RenewAnswer> {
-    const answer = await this.#executors.renew(executorId, leaseUntil);
+  async renew(
+    executorId: string,
+    leaseUntil: Micros,
+    options?: { readonly keepsLater: boolean },
+  ): Promise<RenewAnswer> {
+    const answer = await this.#executors.renew(executorId, leaseUntil, options?.keepsLater ?? false);
     if (answer.answer === 'lapsed') {
       this.#dueJobs.forget(executorId);
     }
@@ -130,11 +134,11 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return answer;
   }
 
-  async recoverLapsed(limit: number): Promise<RecoverLapsedAnswer> {
-    const { lapsed, orphans } = await this.#executors.lapse(limit);
+  async recoverLapsed(limit: number, horizon?: Micros): Promise<RecoverLapsedAnswer> {
+    const { orphans, ...leases } = await this.#executors.lapse(limit, horizon);
     const answers = await this.recover(orphans, { requeue: 'declared', reason: 'lease_lapsed' });
 
-    return { lapsed, recovered: recoveredOf(orphans, answers) };
+    return { ...leases, recovered: recoveredOf(orphans, answers) };
   }
 
   async claim(request: ClaimRequest): Promise<ClaimAnswer> {
@@ -167,7 +171,11 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
   }
 
   async running(filter: RunningFilter): Promise<RunningAttempt[]> {
-    return (await this.#session.read(runningJobs(this.#session.tables, filter))).map(toRunningAttempt);
+    const rows = await this.#session.read(runningJobs(this.#session.tables, filter));
+    return rows.map(row => ({
+      ...toRunningAttempt(row),
+      ...(filter.withStartedAt && { startedAt: Number(row.started_at) }),
+    }));
   }
 
   async cancel(key: JobKey, how: Parameters<JobStore['cancel']>[1]): Promise<CancelAnswer> {

@@ -54,8 +54,8 @@ export interface ExecutorOptions {
   /** A name for people. 1 to 255 characters. @default the host's name */
   readonly name?: string;
   /**
-   * How long it holds its jobs without renewing its lease. If its process dies, another executor recovers the jobs
-   * after this time. Must be longer than `renewEvery` and `clockSkew` together, with a tenth of itself to spare, and on
+   * The longest database outage that running jobs survive. If the process dies, another executor recovers its jobs within
+   * `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. Must be longer than `renewEvery` and `clockSkew` together, with a tenth of itself to spare, and on
    * SQLite longer than your longest transaction.
    *
    * `false`: no lease. Only one process at a time may then run executors on the database. After a crash, the next start

@@ -46,6 +46,8 @@ export interface RunningAttempt extends AttemptRef {
   readonly queue: string;
   readonly executorId: string;
   readonly onInterrupt: OnInterrupt;
+  /** Present if the filter had `withStartedAt` and the store supports that. */
+  readonly startedAt?: Micros;
 }
 
 /** The last progress of an attempt, stored with its settlement. */

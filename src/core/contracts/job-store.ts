@@ -3,6 +3,7 @@ import type { DoneBy } from './audit-queries.ts';
 import type { BulkChanges, Conditional } from './bulk-changes.ts';
 import type { Repair, Repairs } from './repair.ts';
 import type { DueLane } from './due-lane.ts';
+import type { ExecutorRegistration, RecoverLapsedAnswer } from './executor-leases.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { PruneAnswer, PrunePolicy } from './prune-policy.ts';
@@ -12,6 +13,8 @@ import type { SlotOffer } from './slot-offer.ts';
 import type { StoreHint } from './store-hint.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/time.ts';
+
+export type { ExecutorRegistration, Recovered, RecoverLapsedAnswer } from './executor-leases.ts';
 
 /**
  * What an executor needs from a database. A store makes no decisions: when to retry, what counts as an error and how
@@ -43,15 +46,17 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Extends the lease of an active executor, even if it has ended, and answers its running attempts. `lapsed`: it was
-   * declared dead or has no lease, and holds nothing any more.
+   * declared dead or has no lease, and holds nothing any more. With `keepsLater`, a stored end that is later stays, so that
+   * a renewal delayed by the network can't shorten the lease; a store may ignore that.
    */
-  renew(executorId: string, leaseUntil: Micros): Promise<RenewAnswer>;
+  renew(executorId: string, leaseUntil: Micros, options?: { readonly keepsLater: boolean }): Promise<RenewAnswer>;
 
   /**
    * Declares executors dead whose lease has ended, each by exactly one caller. Then recovers attempts of executors that
-   * are dead, stopped or unknown, at most `limit`, as their jobs declare, with the reason `lease_lapsed`.
+   * are dead, stopped or unknown, at most `limit`, as their jobs declare, with the reason `lease_lapsed`. With `horizon`, a
+   * store may also answer `nextLapseAt`.
    */
-  recoverLapsed(limit: number): Promise<RecoverLapsedAnswer>;
+  recoverLapsed(limit: number, horizon?: Micros): Promise<RecoverLapsedAnswer>;
 
   /** Marks an executor as stopped. The attempts that it still holds aren't touched. */
   retire(executorId: string): Promise<void>;
@@ -185,35 +190,12 @@ export interface StoreCapabilities {
   readonly wakeUp: 'none' | 'local' | 'everywhere';
 }
 
-export interface ExecutorRegistration {
-  /** Unique for the life of the table. */
-  readonly id: string;
-  readonly name: string;
-  readonly host: string;
-  /** Null: without a lease, so others never declare it dead. */
-  readonly leaseUntil: Micros | null;
-  /** Definitions, queues and concurrency, for people. */
-  readonly metadata: Readonly<Record<string, unknown>>;
-}
-
 export type RenewAnswer =
   | {
       readonly answer: 'renewed';
       readonly attempts: ReadonlyArray<{ readonly token: string; readonly status: AttemptStatus }>;
     }
   | { readonly answer: 'lapsed' };
-
-export interface RecoverLapsedAnswer {
-  /** The executors that this call declared dead. */
-  readonly lapsed: readonly string[];
-  /** The attempts that it recovered, each with what its job is now. */
-  readonly recovered: readonly Recovered[];
-}
-
-export interface Recovered {
-  readonly attempt: RunningAttempt;
-  readonly state: 'queued' | 'interrupted' | 'cancelled';
-}
 
 export interface ClaimRequest {
   readonly executorId: string;
@@ -273,6 +255,8 @@ export interface RunningFilter {
   readonly executorId?: string;
   /** Only attempts of executors that have no lease or aren't known. */
   readonly unleased?: boolean;
+  /** Asks for `startedAt` of each attempt. A store may ignore it. */
+  readonly withStartedAt?: boolean;
   readonly limit: number;
 }
 

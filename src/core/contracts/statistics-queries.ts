@@ -61,6 +61,6 @@ export interface StatisticsQueries {
   writeStatistics?(counts: PeriodCounts): Promise<void>;
   /** What was counted from an instant on and before another one, in no promised order. */
   statistics?(from: Micros, before: Micros): Promise<PeriodCounts[]>;
-  /** Deletes what was counted before an instant. */
-  pruneStatistics?(before: Micros): Promise<void>;
+  /** Deletes what was counted before an instant. A store that obeys `limit` answers how many periods it has deleted. */
+  pruneStatistics?(before: Micros, limit?: number): Promise<number | void>;
 }

@@ -22,8 +22,8 @@ export interface PollerParts {
   readonly begin: (attempt: Attempt) => void;
   /** Gives back what was claimed and never began. */
   readonly release: (attempts: readonly Attempt[]) => Promise<unknown>;
-  /** Gives back what this executor holds and doesn't know: a claim was committed and its answer lost. */
-  readonly releaseForgotten: () => Promise<unknown>;
+  /** Ends attempts that the store lists for this executor and that it doesn't know. Never called while a claim is in flight. */
+  readonly reconcile: (hasClaimFailed: boolean) => Promise<unknown>;
   /** Told when claims go on giving nothing although something is due: perhaps they are refused. */
   readonly onVain: () => void;
   /** How many more attempts may begin. */
@@ -64,10 +64,10 @@ export class Poller {
   readonly #failures: BackOff;
   /** Counts polls that got nothing although something was due: somebody else holds it. */
   readonly #misses: BackOff;
-  #mayHaveForgotten = false;
-  /** Whether to look for forgotten attempts as soon as every claimed one has begun. */
+  /** Whether to reconcile as soon as every claimed attempt has begun. */
   #isInDoubt = false;
-  #hasEverForgotten = false;
+  /** Stays set: a claim whose connection broke may be committed after the reconciliation that it caused. */
+  #hasClaimFailed = false;
   /** Nothing that it was not told of is due before. */
   #restsUntil: Micros = 0;
 
@@ -84,12 +84,11 @@ export class Poller {
     this.#due.notify();
   }
 
-  /** An unknown attempt runs for this executor. A start whose connection broke may be committed after the look for it. */
-  doubtAgain(): void {
-    if (this.#hasEverForgotten) {
-      this.#isInDoubt = true;
-      this.wake('anywhere');
-    }
+  /** The store lists an attempt for this executor that it doesn't know. */
+  doubt(): void {
+    this.#isInDoubt = true;
+    this.#freed.notify();
+    this.wake('anywhere');
   }
 
   /** An attempt of this executor has ended. */
@@ -109,9 +108,9 @@ export class Poller {
       this.#freed.clear();
       const slots = this.#parts.freeSlots();
 
-      if (slots > 0) {
-        this.#mayHaveForgotten ||= this.#isInDoubt;
-        this.#isInDoubt = false;
+      if (this.#isInDoubt) {
+        await this.#reconcile(stopping);
+      } else if (slots > 0) {
         await this.#poll(slots, stopping, budget);
       } else {
         await this.#freed.wait(null, stopping);
@@ -119,8 +118,22 @@ export class Poller {
     }
 
     this.#room.close();
-    if (this.#mayHaveForgotten || this.#isInDoubt) {
-      await this.#giveBack(this.#parts.releaseForgotten, budget);
+    if (this.#isInDoubt) {
+      await this.#giveBack(() => this.#parts.reconcile(this.#hasClaimFailed), budget);
+    }
+  }
+
+  async #reconcile(stopping: AbortSignal): Promise<void> {
+    try {
+      await this.#parts.reconcile(this.#hasClaimFailed);
+      this.#isInDoubt = false;
+      // Otherwise the claim that follows decides.
+      if (this.#parts.freeSlots() <= 0) {
+        this.#health.worked();
+      }
+    } catch (error) {
+      this.#health.failed(error);
+      await sleep(this.#failures.next(), stopping);
     }
   }
 
@@ -209,11 +222,6 @@ export class Poller {
 
   async #claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
     try {
-      if (this.#mayHaveForgotten) {
-        this.#hasEverForgotten = true;
-        await this.#parts.releaseForgotten();
-        this.#mayHaveForgotten = false;
-      }
       this.#room.claiming();
       const answer = await this.#parts.claim(limit, lanes);
       if (answer === null) {
@@ -228,7 +236,8 @@ export class Poller {
 
       return answer;
     } catch (error) {
-      this.#mayHaveForgotten = true;
+      this.#hasClaimFailed = true;
+      this.#isInDoubt = true;
       this.#told.add('anywhere');
       this.#health.failed(error);
 

@@ -2,95 +2,133 @@ import { uptime, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
 import { microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { Problems } from '../../core/events/problems.ts';
+import { ClockJumpGuard } from '../../core/loops/clock-jump-guard.ts';
 
 export interface ClockCheckParts {
   readonly store: Partial<Pick<JobQueries, 'executors'>>;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly problems: Pick<Problems, 'report' | 'clear'>;
   /** Null: this is the only process, and nobody can contradict. */
   readonly leaseMs: number | null;
 }
 
-/** One moment by the clock, and by the time since the process began, which nobody sets. */
+/** An instant that has certainly passed. */
+export interface TrustedTime {
+  readonly at: Micros;
+  /** False while the clock is unconfirmed: `at` is then an earlier instant that other executors vouch for. */
+  readonly isNow: boolean;
+}
+
+/** One moment by the wall clock and by the monotonic clock. */
 interface Moment {
   readonly now: Micros;
   readonly up: Micros;
 }
 
+interface Wait {
+  readonly known: ReadonlySet<string>;
+  readonly since: Moment;
+  /** The earliest start of the executors that seem dead, by their own clocks. */
+  readonly vouchedFor: Micros;
+}
+
 /**
- * Whether other executors contradict this clock. To a clock that is far ahead all others seem dead. Those that aren't register anew
- * within the time of a lease, and say when that was by their own clocks: long before this one began to wait for it.
+ * Decides by which time an executor may prune. The clock must not have jumped, and other executors must not contradict it.
+ * To a clock that is far ahead, all others seem dead. Those that aren't register again within a lease, with a start time
+ * long before this executor began to wait for them.
  */
 export class ClockCheck {
   readonly #parts: ClockCheckParts;
-  #waiting: { readonly known: ReadonlySet<string>; readonly since: Moment } | null = null;
+  readonly #jumps: ClockJumpGuard;
+  #waiting: Wait | null = null;
   /** When nobody contradicted. */
-  #right: Moment | null = null;
-  #wasContradicted = false;
+  #confirmed: Moment | null = null;
+  #isContradicted = false;
 
   constructor(parts: ClockCheckParts) {
     this.#parts = parts;
+    this.#jumps = new ClockJumpGuard(parts.clock, parts.logger);
   }
 
-  /** What the last look said, unless the clock was set since. */
-  get isRight(): boolean {
-    const { clock, leaseMs } = this.#parts;
-    if (leaseMs === null || this.#right === null) {
-      return leaseMs === null;
+  /** @returns null while pruning is suspended */
+  async look(): Promise<TrustedTime | null> {
+    const now = await this.#jumps.now();
+    if (now === null) {
+      return this.#suspend("this executor's clock has jumped ahead");
     }
 
-    return clock.now() - this.#right.now - (uptime.now() - this.#right.up) < microsOfMs(leaseMs);
+    const moment = { now, up: uptime.now() };
+    if (!this.#isConfirmed(moment)) {
+      await this.#compare(moment);
+    }
+    if (this.#isContradicted) {
+      return this.#suspend("this executor's clock is far ahead of other executors' clocks");
+    }
+
+    this.#parts.problems.clear('pruning_suspended');
+    return { at: Math.min(now, this.#waiting?.vouchedFor ?? now), isNow: this.#waiting === null };
   }
 
-  /** @returns null while it has to wait for what the others say: ask again */
-  async look(): Promise<boolean | null> {
-    const { store, leaseMs } = this.#parts;
-    if (this.isRight || leaseMs === null) {
-      return true;
-    }
-
-    const moment = this.#moment();
-    if (store.executors === undefined) {
-      return this.#decide([], moment);
-    }
-    if (this.#waiting !== null && moment.up < this.#waiting.since.up + microsOfMs(leaseMs)) {
-      return null;
-    }
-
-    const executors = await store.executors({ onlyActive: false });
-    if (this.#waiting !== null) {
-      const { known, since } = this.#waiting;
-      const earliest = since.now - microsOfMs(leaseMs);
-      this.#waiting = null;
-      const others = executors.filter(({ id, startedAt }) => !known.has(id) && microsOf(startedAt) < earliest);
-      return this.#decide(others, moment);
-    }
-    if (!this.#wasContradicted && !executors.some(executor => seemsDead(executor, moment.now))) {
-      return this.#decide([], moment);
-    }
-
-    this.#waiting = { known: new Set(executors.map(({ id }) => id)), since: moment };
+  #suspend(why: string): null {
+    this.#parts.problems.report('pruning_suspended', `Pruning is suspended: ${why}.`);
     return null;
   }
 
-  #decide(others: readonly ExecutorSnapshot[], moment: Moment): boolean {
-    this.#wasContradicted = others.length > 0;
-    this.#right = this.#wasContradicted ? null : moment;
-    if (this.#wasContradicted) {
+  /** What the last comparison said, unless the clock was set since. */
+  #isConfirmed({ now, up }: Moment): boolean {
+    const { leaseMs } = this.#parts;
+    const last = this.#confirmed;
+
+    return leaseMs === null || (last !== null && now - last.now - (up - last.up) < microsOfMs(leaseMs));
+  }
+
+  async #compare(moment: Moment): Promise<void> {
+    const lease = microsOfMs(this.#parts.leaseMs!);
+    if (this.#waiting !== null && moment.up < this.#waiting.since.up + lease) {
+      return;
+    }
+
+    const executors = (await this.#parts.store.executors?.({ onlyActive: false })) ?? [];
+    if (this.#waiting !== null) {
+      const { known, since } = this.#waiting;
+      const behind = executors.filter(({ id, startedAt }) => !known.has(id) && microsOf(startedAt) < since.now - lease);
+      return this.#decide(behind, moment);
+    }
+
+    const suspects = executors.filter(executor => mayBeAlive(executor, moment.now, lease));
+    if (suspects.length === 0 && !this.#isContradicted) {
+      return this.#decide([], moment);
+    }
+
+    const vouchedFor = suspects.reduce((at, { startedAt }) => Math.min(at, microsOf(startedAt)), moment.now);
+    this.#waiting = { known: new Set(executors.map(({ id }) => id)), since: moment, vouchedFor };
+  }
+
+  #decide(behind: readonly ExecutorSnapshot[], moment: Moment): void {
+    if (behind.length > 0 && !this.#isContradicted) {
       this.#parts.logger.error(
-        { event: 'clock_contradicted', others: others.map(({ name }) => name) },
+        { event: 'clock_contradicted', others: behind.map(({ name }) => name) },
         "the clocks of other executors are far behind this one's; it deletes nothing until they agree",
       );
     }
 
-    return !this.#wasContradicted;
-  }
-
-  #moment(): Moment {
-    return { now: this.#parts.clock.now(), up: uptime.now() };
+    this.#waiting = null;
+    this.#isContradicted = behind.length > 0;
+    this.#confirmed = this.#isContradicted ? null : moment;
   }
 }
 
-function seemsDead({ state, leaseUntil }: ExecutorSnapshot, now: Micros): boolean {
-  return state === 'lapsed' || (state === 'active' && leaseUntil !== null && microsOf(leaseUntil) <= now);
+/**
+ * Whether an executor seems dead, but hasn't had the time to show otherwise. A lapsed row's `leaseUntil` is when it was
+ * declared dead; a live executor would have replaced that row within a lease.
+ */
+function mayBeAlive({ state, leaseUntil }: ExecutorSnapshot, now: Micros, lease: Micros): boolean {
+  if (leaseUntil === null) {
+    return false;
+  }
+
+  const overdue = now - microsOf(leaseUntil);
+  return state === 'active' ? overdue >= 0 : state === 'lapsed' && Math.abs(overdue) < lease;
 }

@@ -1,20 +1,18 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import type { Clock } from '../../core/basics/clock.ts';
-import { longestTimerMs } from '../../core/basics/duration.ts';
+import { uptime, type Clock } from '../../core/basics/clock.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore, RenewAnswer } from '../../core/contracts/job-store.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { msBetween, type Micros } from '../../core/basics/time.ts';
 import { BackOff } from '../../core/loops/back-off.ts';
+import { sleep } from '../../core/loops/sleep.ts';
+import { LeaseTerm, reconnectMs } from './lease-term.ts';
 import { liveExecutors } from './recover-orphans.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
-
-/** After a failure, renewals are tried more often, so that the lease isn't lost although the database is back. */
-const longestRetryMs = 2000;
 
 export interface LeaseKeeperParts {
   readonly store: Pick<JobStore, 'register' | 'renew' | 'retire'> & Partial<Pick<JobQueries, 'executors'>>;
@@ -49,20 +47,25 @@ export class LeaseKeeper {
   readonly #health: LoopHealth;
   readonly #backOff: BackOff;
   readonly #doubted = new WakeUp();
+  readonly #term: LeaseTerm;
   #executorId = '';
-  #leaseUntil: Micros | null = null;
   #isHeld = false;
   #hasLetGo = false;
   /** Null: only when in doubt. */
   #pauseMs: number | null;
-  /** Fires when the lease's time is over, also while a renewal hangs. */
-  #expiry: NodeJS.Timeout | undefined;
+  /** The latest end that the store may have. A renewal with an earlier one follows a clock that was set back. */
+  #latestEnd: Micros = 0;
+  #renewalsSent = 0;
+  #lastAnswered = 0;
+  #registering: Promise<void> | null = null;
 
   constructor(parts: LeaseKeeperParts) {
     this.#parts = parts;
     this.#health = new LoopHealth('renew', parts.events);
-    this.#backOff = new BackOff(200, Math.min(longestRetryMs, parts.options.renewEveryMs));
-    this.#pauseMs = this.#usualPauseMs;
+    // Several tries fit into the time to reconnect.
+    this.#backOff = new BackOff(200, reconnectMs(parts.options) / 3);
+    this.#term = new LeaseTerm({ ...parts, onExpired: () => this.#lose() });
+    this.#pauseMs = this.#pauseAfter(uptime.now());
   }
 
   get executorId(): string {
@@ -71,32 +74,48 @@ export class LeaseKeeper {
 
   /** Whether jobs may be started: not while the lease is lost and the executor not yet registered anew. */
   get isHeld(): boolean {
-    return this.#isHeld && !this.#isOver();
+    return this.#isHeld && !this.#term.isOver;
+  }
+
+  /** Whether the registration was given up, and there is no new one yet. */
+  get isLost(): boolean {
+    return !this.#isHeld;
+  }
+
+  /** Whether the lease's time is over, as after a blocked event loop, but a renewal may still save it. */
+  get isOverdue(): boolean {
+    return this.#isHeld && this.#term.isOver;
   }
 
   async open(): Promise<void> {
     const { store, options, metadata } = this.#parts;
     const executorId = randomUUID();
-    const leaseUntil = this.#nextLease();
+    const leaseUntil = this.#term.nextEnd();
 
     liveExecutors.add(executorId);
     this.#executorId = executorId;
     await store.register({ id: executorId, name: options.name, host: hostname(), leaseUntil, metadata });
     if (!this.#hasLetGo) {
       this.#isHeld = true;
-      this.#holdUntil(leaseUntil);
+      this.#term.begin(leaseUntil);
     }
   }
 
   /** Renews until the signal is aborted. Never rejects. */
   async run(ended: AbortSignal): Promise<void> {
+    let turn = Promise.resolve();
+
     while (!ended.aborted) {
       await this.#doubted.wait(this.#pauseMs, ended);
       this.#doubted.clear();
       if (!ended.aborted) {
-        await this.#turn();
+        this.#pauseMs = 0;
+        turn = this.#turn();
+        // A connection can hang for minutes after a network partition has ended: the next turn takes another one.
+        await sleep(this.#patienceMs, ended, wake => void turn.then(wake));
       }
     }
+    await turn;
   }
 
   /** The registration may be gone: asks at once. */
@@ -108,7 +127,7 @@ export class LeaseKeeper {
   letGo(): void {
     this.#hasLetGo = true;
     this.#isHeld = false;
-    clearTimeout(this.#expiry);
+    this.#term.close();
     liveExecutors.delete(this.#executorId);
   }
 
@@ -125,13 +144,15 @@ export class LeaseKeeper {
   }
 
   async #turn(): Promise<void> {
+    const began = uptime.now();
+
     try {
       await (this.#isHeld ? this.#renew() : this.#registerAnew());
       if (this.#backOff.hasFailed) {
         this.#parts.onBack();
       }
       this.#backOff.reset();
-      this.#pauseMs = this.#usualPauseMs;
+      this.#pauseMs = this.#pauseAfter(began);
       this.#health.worked();
     } catch (error) {
       this.#pauseMs = this.#backOff.next();
@@ -141,23 +162,36 @@ export class LeaseKeeper {
 
   async #renew(): Promise<void> {
     const known = this.#parts.runningTokens();
-    const leaseUntil = this.#nextLease();
+    const leaseUntil = this.#term.nextEnd();
     if (leaseUntil === null) {
       return this.#lookForRow();
     }
 
-    const answer = await this.#parts.store.renew(this.#executorId, leaseUntil);
-    if (this.#hasLetGo) {
+    const executorId = this.#executorId;
+    const ordinal = ++this.#renewalsSent;
+    const keepsLater = leaseUntil >= this.#latestEnd;
+    this.#latestEnd = Math.max(this.#latestEnd, leaseUntil);
+    const answer = await this.#parts.store.renew(executorId, leaseUntil, { keepsLater });
+    if (this.#hasLetGo || executorId !== this.#executorId) {
       return;
     }
-
-    // An answer that came after the time was over tells nothing: others may have taken it for dead since.
-    if (answer.answer === 'lapsed' || !this.isHeld) {
+    if (answer.answer === 'lapsed' || !this.#isHeld) {
       this.#lose();
       return this.#registerAnew();
     }
+    // Overtaken by a later renewal: a store that ignores `keepsLater` has just shortened the lease.
+    if (ordinal < this.#lastAnswered) {
+      return this.doubt();
+    }
 
-    this.#holdUntil(leaseUntil);
+    // However late it is: the store renews only an executor that nobody has declared dead, so its jobs are still its own.
+    this.#lastAnswered = ordinal;
+    this.#latestEnd = ordinal === this.#renewalsSent ? leaseUntil : this.#latestEnd;
+    const wasOverdue = this.isOverdue;
+    this.#term.extend(leaseUntil);
+    if (wasOverdue && this.isHeld) {
+      this.#parts.onHeld();
+    }
     this.#heed(known, answer);
     this.#parts.onRenewed(answer.attempts);
   }
@@ -176,19 +210,6 @@ export class LeaseKeeper {
     known.forEach(token => this.#parts.heed(token, statuses.get(token) ?? 'ended'));
   }
 
-  #holdUntil(leaseUntil: Micros | null): void {
-    this.#leaseUntil = leaseUntil;
-    clearTimeout(this.#expiry);
-    if (leaseUntil !== null) {
-      const leftMs = (leaseUntil - this.#parts.clock.now()) / 1000 - this.#parts.options.clockSkewMs;
-      this.#expiry = setTimeout(
-        // Not over when the clock was set back meanwhile, or where no timer is as long as the lease.
-        () => (this.#isOver() ? this.#lose() : this.#holdUntil(leaseUntil)),
-        Math.min(Math.max(leftMs, 0) + 1, longestTimerMs),
-      );
-    }
-  }
-
   /** Never to be taken up again: what was given up under this registration must not come back to life. */
   #lose(): void {
     if (!this.#isHeld) {
@@ -200,7 +221,11 @@ export class LeaseKeeper {
     this.#parts.onLost();
   }
 
-  async #registerAnew(): Promise<void> {
+  #registerAnew(): Promise<void> {
+    return (this.#registering ??= this.#replaceRegistration().finally(() => (this.#registering = null)));
+  }
+
+  async #replaceRegistration(): Promise<void> {
     await this.#retire();
     if (!this.#hasLetGo) {
       await this.open();
@@ -214,19 +239,15 @@ export class LeaseKeeper {
     await this.#parts.store.retire(this.#executorId);
   }
 
-  get #usualPauseMs(): number | null {
+  /** Counts from the start of a renewal, as its lease does. */
+  #pauseAfter(began: Micros): number | null {
     const { leaseMs, renewEveryMs } = this.#parts.options;
-    return leaseMs === null ? null : renewEveryMs;
+    return leaseMs === null ? null : Math.max(renewEveryMs - msBetween(began, uptime.now()), 0);
   }
 
-  #nextLease(): Micros | null {
-    const { clock, options } = this.#parts;
-    return options.leaseMs === null ? null : clock.now() + microsOfMs(options.leaseMs);
-  }
-
-  /** Early by the skew: whoever declares it dead may have a clock that is ahead. */
-  #isOver(): boolean {
-    const { clock, options } = this.#parts;
-    return this.#leaseUntil !== null && this.#leaseUntil - microsOfMs(options.clockSkewMs) <= clock.now();
+  /** How long a renewal may hang before another is sent beside it: each takes a connection, so only a few times per lease. */
+  get #patienceMs(): number | null {
+    const { leaseMs } = this.#parts.options;
+    return leaseMs === null || !this.#isHeld ? null : Math.min(leaseMs / 4, this.#term.lastTryInMs ?? Infinity);
   }
 }

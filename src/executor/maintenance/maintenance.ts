@@ -10,11 +10,13 @@ export interface MaintenancePart {
   readonly name: ExecutorLoop;
   /** 1: in every turn; 2: in every second one. */
   readonly every: number;
+  /** Resolves with `false` if it hasn't finished, and is to go on in the next turn. */
   readonly run: () => Promise<unknown>;
 }
 
 interface GuardedPart extends MaintenancePart {
   readonly health: LoopHealth;
+  isUnfinished?: boolean;
 }
 
 /**
@@ -25,6 +27,7 @@ export class Maintenance {
   readonly #parts: readonly GuardedPart[];
   readonly #intervalMs: number;
   readonly #woken = new WakeUp();
+  #pauseMs = 0;
 
   constructor(
     parts: readonly MaintenancePart[],
@@ -41,12 +44,18 @@ export class Maintenance {
     this.#woken.notify();
   }
 
+  /** For a part that is running: shortens the pause after this turn. */
+  runAgainWithin(ms: number): void {
+    this.#pauseMs = Math.min(this.#pauseMs, ms);
+  }
+
   /** Resolves once stopping is aborted and the part that runs then has ended. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
     for (let turn = 0; !stopping.aborted; turn++) {
       const isWoken = this.#woken.isPending;
       this.#woken.clear();
-      const isItsTurn = ({ every, health }: GuardedPart) => isWoken || health.isFailing || turn % every === 0;
+      this.#pauseMs = this.#intervalMs;
+      const isItsTurn = ({ every, isUnfinished }: GuardedPart) => isWoken || isUnfinished || turn % every === 0;
       for (const part of this.#parts.filter(isItsTurn)) {
         await runGuarded(part);
         if (stopping.aborted) {
@@ -54,16 +63,17 @@ export class Maintenance {
         }
       }
 
-      await this.#woken.wait(this.#intervalMs, stopping);
+      await this.#woken.wait(this.#pauseMs, stopping);
     }
   }
 }
 
-async function runGuarded({ run, health }: GuardedPart): Promise<void> {
+async function runGuarded(part: GuardedPart): Promise<void> {
   try {
-    await run();
-    health.worked();
+    part.isUnfinished = (await part.run()) === false;
+    part.health.worked();
   } catch (error) {
-    health.failed(error);
+    part.isUnfinished = true;
+    part.health.failed(error);
   }
 }

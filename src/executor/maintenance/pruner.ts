@@ -1,57 +1,54 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { uptime, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ResolvedRetention } from '../../core/attempts/retention.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, msBetween, type Micros } from '../../core/basics/time.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+import { PruneBatches } from '../../core/loops/prune-batches.ts';
+import type { ClockCheck } from './clock-check.ts';
 
-const batch = 1000;
-/** So many batches in one turn, then the other parts of the maintenance have theirs. */
-const maxBatches = 20;
+/** After this many rows, or this long, the other maintenance steps have their turn. */
+const maxRowsPerTurn = 20_000;
+const maxTurnMs = 15_000;
 const restMs = 600_000;
 /** Stopped and lapsed executors are for people, who ask after the last days. */
 const executorsKeptMs = 7 * 86_400_000;
-
-const nothing = { jobs: 0, executors: 0, isDone: true };
 
 export interface PrunerParts {
   readonly store: Pick<JobStore, 'prune'>;
   readonly retention: ResolvedRetention;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether nobody contradicts the clock, by which it would delete; null: not known yet. */
-  readonly isClockRight?: () => Promise<boolean | null>;
+  readonly clockCheck: Pick<ClockCheck, 'look'>;
 }
 
 /** Deletes what has been kept long enough. Every executor does, every ten minutes, or with each turn while there is more. */
 export class Pruner {
   readonly #parts: PrunerParts;
+  readonly #batches = new PruneBatches();
   #restsUntil: Micros = 0;
-  #hasMore = false;
 
   constructor(parts: PrunerParts) {
     this.#parts = parts;
   }
 
   async run(stopping: AbortSignal): Promise<void> {
-    const now = this.#parts.clock.now();
+    const { clock, clockCheck, logger } = this.#parts;
+    // Also while it rests, so that a suspension is reported and cleared without delay.
+    const time = await clockCheck.look();
+    const restLeft = this.#restsUntil - clock.now();
     // A clock that was set back must not put it off for longer.
-    if (now < this.#restsUntil && this.#restsUntil - now <= microsOfMs(restMs)) {
+    if (time === null || (restLeft > 0 && restLeft <= microsOfMs(restMs))) {
       return;
     }
 
-    const isClockRight = this.#hasMore || (await (this.#parts.isClockRight?.() ?? true));
-    if (isClockRight === null) {
-      return;
-    }
-
-    const { jobs, executors, isDone } = isClockRight ? await this.#prune(stopping, now) : nothing;
-    this.#hasMore = !isDone;
-    if (isDone) {
-      this.#restsUntil = now + microsOfMs(restMs);
+    const { jobs, executors, isDone } = await this.#prune(stopping, time.at);
+    if (isDone && time.isNow) {
+      this.#restsUntil = time.at + microsOfMs(restMs);
     }
     if (jobs + executors > 0) {
-      this.#parts.logger.info({ event: 'pruned', jobs, executors }, 'deleted what had been kept long enough');
+      logger.info({ event: 'pruned', jobs, executors }, 'deleted what had been kept long enough');
     }
   }
 
@@ -60,19 +57,33 @@ export class Pruner {
     const policy = {
       finishedBefore: instantsBefore(retention, now),
       executorsBefore: now - microsOfMs(executorsKeptMs),
-      limit: batch,
     };
     const total = { jobs: 0, executors: 0, isDone: false };
-
-    for (let batches = 0; batches < maxBatches && !total.isDone && !stopping.aborted; batches++) {
-      const { jobs, executors } = await store.prune(policy);
+    const hasTime = turnBudget();
+    const prune = async (limit: number) => {
+      const { jobs, executors } = await store.prune({ ...policy, limit });
       total.jobs += jobs;
       total.executors += executors;
-      total.isDone = jobs < batch && executors < batch;
+
+      return Math.max(jobs, executors);
+    };
+
+    while (total.jobs + total.executors < maxRowsPerTurn && hasTime() && !stopping.aborted) {
+      if (!(await this.#batches.next(prune))) {
+        return { ...total, isDone: true };
+      }
+      // SQLite's statements don't yield to timers.
+      await nextTurn();
     }
 
     return total;
   }
+}
+
+/** @returns a function that tells whether the pruning that begins now may go on in this turn */
+export function turnBudget(): () => boolean {
+  const began = uptime.now();
+  return () => msBetween(began, uptime.now()) < maxTurnMs;
 }
 
 function instantsBefore(retention: ResolvedRetention, now: Micros): Record<FinishedState, Micros | null> {

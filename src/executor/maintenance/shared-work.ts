@@ -1,64 +1,99 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { microsOfMs, msBetween } from '../../core/basics/time.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
+import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
-import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
+import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
-import type { ClockCheck } from './clock-check.ts';
-import { Maintenance, type MaintenancePart } from './maintenance.ts';
 import type { AttemptStatistics } from './attempt-statistics.ts';
-import { pruneHistory } from './prune-history.ts';
-import { pruneKeys } from './prune-keys.ts';
+import { ClockCheck } from './clock-check.ts';
+import type { LeaseKeeper } from './lease-keeper.ts';
+import { Maintenance, type MaintenancePart } from './maintenance.ts';
 import { Pruner } from './pruner.ts';
-import type { SchedulesAhead } from './schedules-ahead.ts';
 import { recoverLapsed } from './recover-lapsed.ts';
 import { resolveAwaiting, turnsPerSweep } from './resolve-awaiting.ts';
-import type { UnservedWarning } from './unserved-warning.ts';
+import { Scheduler } from './scheduler.ts';
+import { SchedulesAhead } from './schedules-ahead.ts';
+import { SidePruner } from './side-pruner.ts';
+import type { UnknownAttempts } from './unknown-attempts.ts';
+import { UnservedWarning } from './unserved-warning.ts';
 
-export interface MaintenanceParts {
-  readonly store: JobStore & AuditQueries & StatisticsQueries;
+/** Timers may fire early, and the turn would be in vain. */
+const lapseSlackMs = 50;
+
+export interface SharedWorkParts {
+  readonly store: JobStore & Partial<JobQueries>;
+  readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
-  readonly options: Pick<ResolvedExecutorOptions, 'retention' | 'maintenanceIntervalMs'>;
-  readonly clockCheck: ClockCheck;
-  readonly schedulesAhead: SchedulesAhead;
-  readonly unserved: UnservedWarning;
-  readonly statistics: AttemptStatistics;
+  readonly options: ResolvedExecutorOptions;
+  readonly lease: Pick<LeaseKeeper, 'isOverdue'>;
+  readonly unknown: Pick<UnknownAttempts, 'poll'>;
+  readonly statistics: Pick<AttemptStatistics, 'writeInTime'>;
   readonly clock: Clock;
   readonly events: EventStream;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly logger: Logger;
 }
 
-/** What every executor does for all of them, and writes of itself, from time to time. */
-export function maintenanceOf(parts: MaintenanceParts, stopping: AbortSignal): Maintenance {
-  return new Maintenance(
-    sharedWork(parts, stopping),
-    parts.options.maintenanceIntervalMs,
-    parts.events,
-    parts.problems,
-  );
-}
+/** An executor's periodic work: recovery, pruning and recurring jobs, which all executors share, and its own bookkeeping. */
+export class SharedWork {
+  readonly clockCheck: ClockCheck;
+  readonly schedulesAhead: SchedulesAhead;
+  readonly unserved: UnservedWarning;
+  readonly scheduler: Scheduler;
+  readonly maintenance: Maintenance;
+  readonly #parts: SharedWorkParts;
+  readonly #stopping: AbortSignal;
 
-function sharedWork(parts: MaintenanceParts, stopping: AbortSignal): MaintenancePart[] {
-  const { store, idempotency, options, clockCheck, schedulesAhead, unserved, events, statistics } = parts;
-  const { retention } = options;
-  const pruner = new Pruner({ ...parts, retention, isClockRight: () => clockCheck.look() });
+  constructor(parts: SharedWorkParts, stopping: AbortSignal) {
+    const { leaseMs, clockSkewMs, maintenanceIntervalMs } = parts.options;
+    this.#parts = parts;
+    this.#stopping = stopping;
+    this.clockCheck = new ClockCheck({ ...parts, leaseMs });
+    this.schedulesAhead = new SchedulesAhead({ ...parts, clockSkewMs });
+    this.unserved = new UnservedWarning({ ...parts, patienceMs: maintenanceIntervalMs / 3 });
+    this.scheduler = new Scheduler({ ...parts, store: parts.recurring, intervalMs: 2 * maintenanceIntervalMs });
+    this.maintenance = new Maintenance(this.#steps(), maintenanceIntervalMs, parts.events, parts.problems);
+  }
 
-  return [
-    { name: 'recover_lapsed', every: 1, run: () => recoverLapsed(store, events) },
-    { name: 'fire', every: 1, run: () => schedulesAhead.putBack() },
-    { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
-    { name: 'prune', every: 1, run: () => pruner.run(stopping) },
-    { name: 'prune_keys', every: 120, run: async () => clockCheck.isRight && pruneKeys(idempotency, stopping) },
-    {
-      name: 'prune_history',
-      every: 240,
-      run: async () => clockCheck.isRight && pruneHistory({ ...parts, retention }, stopping),
-    },
-    { name: 'statistics', every: 1, run: () => statistics.writeInTime() },
-    { name: 'unserved', every: 1, run: () => unserved.run() },
-  ];
+  /** Resolves once stopping is aborted and both loops have ended. Never rejects. */
+  async run(): Promise<void> {
+    await Promise.all([this.maintenance.run(this.#stopping), this.scheduler.run(this.#stopping)]);
+  }
+
+  #steps(): MaintenancePart[] {
+    const { store, options, unknown, statistics } = this.#parts;
+    const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
+    const [pruner, sidePruner] = [new Pruner(pruning), new SidePruner(pruning)];
+
+    return [
+      { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed() },
+      ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
+      { name: 'fire', every: 1, run: () => this.schedulesAhead.putBack() },
+      { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
+      { name: 'prune', every: 1, run: () => pruner.run(this.#stopping) },
+      { name: 'prune_keys', every: 120, run: () => sidePruner.pruneKeys(this.#stopping) },
+      { name: 'prune_history', every: 240, run: () => sidePruner.pruneHistory(this.#stopping) },
+      { name: 'statistics', every: 1, run: () => statistics.writeInTime() },
+      { name: 'unserved', every: 1, run: () => this.unserved.run() },
+    ];
+  }
+
+  /** Also has the next turn begin when a lease ends that isn't being renewed. */
+  async #recoverLapsed(): Promise<void> {
+    const { store, options, lease, clock, events } = this.#parts;
+    // After a blocked event loop this executor would declare itself dead, ahead of the renewal that saves its jobs.
+    if (lease.isOverdue) {
+      return;
+    }
+
+    await recoverLapsed(store, events, {
+      // A lease that is being renewed always has more than `lease` left.
+      horizon: clock.now() + microsOfMs(Math.min(options.maintenanceIntervalMs, options.leaseMs ?? 0)),
+      onNextLapse: at => this.maintenance.runAgainWithin(msBetween(clock.now(), at) + lapseSlackMs),
+    });
+  }
 }

@@ -11,9 +11,17 @@ export function lapseExecutors({ executors }: MemoryDatabase, now: Micros): stri
   const lapsed = executors
     .all()
     .filter(({ state, leaseUntil }) => state === 'active' && leaseUntil !== null && leaseUntil <= now);
-  lapsed.forEach(executor => executors.put(executor.id, { ...executor, state: 'lapsed' }));
+  lapsed.forEach(executor => executors.put(executor.id, { ...executor, state: 'lapsed', leaseUntil: now }));
 
   return lapsed.map(({ id }) => id);
+}
+
+/** The first end of an active executor's lease, unless it is later than the horizon. */
+export function nextLapse({ executors }: MemoryDatabase, horizon: Micros): { readonly nextLapseAt?: Micros } {
+  const ends = executors.all().flatMap(({ state, leaseUntil }) => (state === 'active' ? (leaseUntil ?? []) : []));
+  const nextLapseAt = Math.min(...ends);
+
+  return nextLapseAt <= horizon ? { nextLapseAt } : {};
 }
 
 /** Executors that are gone, and hold nothing that is still to be recovered. @returns how many were deleted */

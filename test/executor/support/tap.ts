@@ -2,7 +2,7 @@ import type { IdempotencyStore } from '../../../src/core/contracts/idempotency-s
 import type { JobStore } from '../../../src/core/contracts/job-store.ts';
 
 type Method =
-  | 'subscribe' | 'register' | 'updateExecutor' | 'renew' | 'retire' | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'recover' | 'running' | 'prune'; // prettier-ignore
+  | 'subscribe' | 'register' | 'updateExecutor' | 'renew' | 'recoverLapsed' | 'retire' | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'recover' | 'running' | 'prune'; // prettier-ignore
 
 /** Stands between the executor and the real store: sees each call, may hold it up, fail it, or lose its answer. */
 type KeyMethod = 'claimKey' | 'completeKey' | 'releaseKey' | 'pruneKeys';

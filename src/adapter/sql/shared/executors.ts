@@ -30,9 +30,13 @@ export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Stat
 }
 
 /** Extends a lease whose holder nobody has declared dead, also one whose time is over, and says whether it runs anything. */
-export function renewLease(t: Tables, id: string, leaseUntil: Micros): Statement {
+export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Statement {
+  const end = keepsLater
+    ? sql`case when lease_until > ${leaseUntil} then lease_until else ${leaseUntil} end`
+    : sql`${leaseUntil}`;
+
   return sql`
-    update ${t.executor} set lease_until = ${leaseUntil}
+    update ${t.executor} set lease_until = ${end}
     where id = ${id} and state = 'active' and lease_until is not null
     returning id, (
       select j.queue from ${t.job} j where j.state = 'running' and j.executor_id = ${id} order by j.queue, j.executor_id limit 1
@@ -40,12 +44,25 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros): Statement
   `;
 }
 
-/** Declares executors dead, each by exactly one statement: a lease lives while it is later than now. */
+/**
+ * Declares executors dead, each by exactly one statement: a lease lives while it is later than now. It was renewable
+ * until now, and the stored end tells later executors how long ago that was.
+ */
 export function lapseExecutors(t: Tables, now: Micros): Statement {
   return sql`
-    update ${t.executor} set state = 'lapsed'
+    update ${t.executor} set state = 'lapsed', lease_until = ${now}
     where state = 'active' and lease_until <= ${now}
     returning id
+  `;
+}
+
+/** The first end of an active executor's lease, unless it is later than the horizon. */
+export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
+  return sql`
+    select lease_until from ${t.executor}
+    where state = 'active' and lease_until <= ${horizon}
+    order by lease_until
+    limit 1
   `;
 }
 

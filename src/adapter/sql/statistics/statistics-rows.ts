@@ -28,8 +28,16 @@ export function readStatistics(
   `;
 }
 
-export function pruneStatistics(t: Tables, before: Micros): Statement {
-  return sql`delete from ${t.statistics} where since < ${before}`;
+/** Begun with `delete`, MikroORM 6 would give no rows on SQLite. */
+export function pruneStatistics(t: Tables, before: Micros, limit: number): Statement {
+  return sql`
+    with expired as (
+      select since, executor_id from ${t.statistics} where since < ${before} order by since, executor_id limit ${limit}
+    )
+    delete from ${t.statistics}
+    where since < ${before} and (since, executor_id) in (select since, executor_id from expired)
+    returning since
+  `;
 }
 
 export function toPeriodCounts(row: Row): PeriodCounts {

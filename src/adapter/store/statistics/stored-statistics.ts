@@ -39,8 +39,8 @@ export class StoredStatistics {
     return found;
   }
 
-  async prune(before: Micros): Promise<void> {
+  async prune(before: Micros, limit: number): Promise<number> {
     const { write, tables } = this.#parts.session;
-    await write(pruneStatistics(tables, before));
+    return (await write(pruneStatistics(tables, before, limit))).length;
   }
 }

@@ -1,0 +1,47 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { uptime } from '../../core/basics/clock.ts';
+import { msBetween, type Micros } from '../../core/basics/time.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+
+/** How long statements may follow each other before timers get a turn. */
+const longestRunMs = 50;
+
+/** What both majors' SQL connections have. */
+interface Connection {
+  execute(...args: [query: unknown, params?: unknown, method?: unknown, transaction?: unknown]): Promise<unknown>;
+  begin(options?: { readonly ctx?: unknown }): Promise<unknown>;
+}
+
+const patched = new WeakSet<Connection>();
+
+/**
+ * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no lease is renewed
+ * and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms.
+ *
+ * It never waits inside a transaction. That would hold the write lock for longer, and a renewal couldn't run anyway.
+ */
+export function yieldToTimers(em: EntityManager): void {
+  const connection = em.getConnection('write') as unknown as Connection;
+  if (patched.has(connection)) {
+    return;
+  }
+
+  const [execute, begin] = [connection.execute.bind(connection), connection.begin.bind(connection)];
+  const inTurn = turnTaker();
+  patched.add(connection);
+  connection.execute = (...args) => inTurn(args[3], () => execute(...args));
+  connection.begin = options => inTurn(options?.ctx, () => begin(options));
+}
+
+function turnTaker(): <T>(transaction: unknown, send: () => Promise<T>) => Promise<T> {
+  let turn: { readonly since: Micros; readonly ended: Promise<unknown> } | null = null;
+
+  return (transaction, send) => {
+    if (transaction) {
+      return send();
+    }
+
+    turn ??= { since: uptime.now(), ended: nextTurn().then(() => (turn = null)) };
+    return msBetween(turn.since, uptime.now()) < longestRunMs ? send() : turn.ended.then(send);
+  };
+}

@@ -1,0 +1,67 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { uptime, type Clock } from '../basics/clock.ts';
+import type { Logger } from '../basics/logger.ts';
+import { microsOfMs, type Micros } from '../basics/time.ts';
+
+const toleranceMs = 60_000;
+/** A jump that lasts this long was a correction, or the machine was suspended. */
+const suspensionMs = 3_600_000;
+
+/**
+ * Suspends pruning after the wall clock has jumped ahead of the monotonic clock, until it jumps back or an hour has
+ * passed. Pruning by a wrong clock deletes the rows that deduplicate requests. A jump back only delays pruning.
+ */
+export class ClockJumpGuard {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #monotonic: Clock;
+  /** The accepted difference between the two clocks. */
+  #offset: Micros;
+  /** By the monotonic clock. */
+  #suspendedAt: Micros | null = null;
+
+  constructor(clock: Clock, logger: Logger, monotonic: Clock = uptime) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#monotonic = monotonic;
+    this.#offset = clock.now() - monotonic.now();
+  }
+
+  /** The time to prune by; null while pruning is suspended. */
+  async now(): Promise<Micros | null> {
+    const now = this.#clock.now();
+    const up = this.#monotonic.now();
+    const jumpMs = Math.round((now - up - this.#offset) / 1000);
+    if (jumpMs <= toleranceMs) {
+      this.#suspendedAt = null;
+      return now;
+    }
+
+    const isAccepted =
+      this.#suspendedAt === null ? await this.#standsStill(now) : up - this.#suspendedAt >= microsOfMs(suspensionMs);
+    if (isAccepted) {
+      this.#offset = now - up;
+      this.#suspendedAt = null;
+      return now;
+    }
+
+    this.#suspend(up, jumpMs);
+    return null;
+  }
+
+  /** A test's clock moves only when it is told to, and is moved ahead in order to see things expire. */
+  async #standsStill(now: Micros): Promise<boolean> {
+    await delay(5);
+    return this.#clock.now() === now;
+  }
+
+  #suspend(up: Micros, jumpMs: number): void {
+    if (this.#suspendedAt === null) {
+      this.#suspendedAt = up;
+      this.#logger.warn(
+        { event: 'clock_jumped', jumpMs },
+        `the clock jumped ${jumpMs} ms ahead; pruning is suspended until it is set back, or for an hour`,
+      );
+    }
+  }
+}
