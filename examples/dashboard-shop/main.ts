@@ -35,7 +35,7 @@ server.listen(Number(values.port), '127.0.0.1', () => {
   console.log(`http://localhost:${(server.address() as { port: number }).port}/jobs`);
 });
 server.once('error', error => {
-  console.error(`${error.message}. Another port: npm run example:dashboard -- --port 3001`);
+  console.error(`${error.message}. To use another port, run: npm run example:dashboard -- --port 3001`);
   stop();
   process.exitCode = 1;
 });
