@@ -85,7 +85,8 @@ function watched(listener: StatementListener, sql: string, run: () => unknown): 
   try {
     return run();
   } catch (error) {
-    listener.failed();
+    // Polling is the only way to wait for SQLite's lock. A poll without a pause is caught as a worker that never becomes idle.
+    if ((error as { code?: string }).code !== 'SQLITE_BUSY') listener.failed();
     throw error;
   } finally {
     listener.sent(sql);

@@ -27,7 +27,6 @@ export const faults: Fault[] = [
   },
   {
     name: 'blocked event loop',
-    mayInterrupt: true,
     run: async cell => {
       await addWorkload(cell);
       const worker = await cell.spawnUntilWrite();

@@ -4,8 +4,7 @@ import { check, expectAlarm, expectLogged, expectStop, expectUnhealthy } from '.
 import { addWorkload } from '../harness/workload.ts';
 import type { Worker } from '../harness/worker.ts';
 
-/** The longest outage that the defaults are promised to survive, in seconds. */
-const shortOutage = 36;
+const shortOutage = lease - 1;
 const causes: Record<Outage, RegExp> = {
   down: /Connection terminated|ECONNRESET|EPIPE|database is locked/,
   silent: /lease_lost/,

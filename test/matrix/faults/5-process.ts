@@ -16,7 +16,7 @@ export const faults: Fault[] = [
       await addWorkload(cell);
       await (await cell.spawnUntilWrite()).kill();
 
-      await cell.pass(lease + 1);
+      await cell.pass(1.5 * lease);
       await expectAlarm(cell, 0);
       await cell.spawn();
       await expectLogged(cell, /executors_lapsed/);

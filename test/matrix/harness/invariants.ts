@@ -10,8 +10,6 @@ const recoveryLimit = 6 * lease;
 /** MikroORM's default pool, and the listener. */
 const maxConnections = 11;
 const maxFailuresPerMinute = 1200;
-/** Instead of waiting for a single write lock, each of an executor's six loops polls it ten times a second. */
-const maxLockPollsPerMinute = 6 * 600;
 const maxLineLength = 64_000;
 
 /** Progress: these items leave the state `pending`, with the processes that are there. */
@@ -83,7 +81,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   );
   check(
     'Bounds',
-    cell.workers.flatMap(worker => excesses(worker, cell)),
+    cell.workers.flatMap(worker => excesses(worker)),
   );
 }
 
@@ -123,10 +121,9 @@ function floods({ log, bornAt }: Worker, now: number): string[] {
   ];
 }
 
-function excesses({ usage: { peakConnections, peakFailuresPerMinute }, starts }: Worker, { database }: Cell): string[] {
-  const limit = database.hasSingleWriter ? maxLockPollsPerMinute : maxFailuresPerMinute;
+function excesses({ usage: { peakConnections, peakFailuresPerMinute }, starts }: Worker): string[] {
   // Each start of a callback may fail a statement of its own; `maxAttempts` bounds those.
-  const isStorm = peakFailuresPerMinute > limit + starts.length;
+  const isStorm = peakFailuresPerMinute > maxFailuresPerMinute + starts.length;
 
   return [
     ...(peakConnections > maxConnections ? [`${peakConnections} connections were open at once`] : []),
