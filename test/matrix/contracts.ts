@@ -87,6 +87,8 @@ export interface Database {
 export interface StatementListener {
   sent(sql: string): void;
   failed(): void;
+  /** The statement would have blocked the process for this long. */
+  waited(ms: number): void;
 }
 
 export type Outage = 'down' | 'silent' | 'read-only';

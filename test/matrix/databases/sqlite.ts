@@ -64,15 +64,17 @@ function instanceIn(folder: string): DatabaseInstance {
 function watch(listener: StatementListener): void {
   const { prototype } = nativeDatabase();
   const { prepare } = prototype;
+  let busyTimeoutMs = 0;
 
   prototype.prepare = function (sql) {
     const statement = prepare.call(this, sql);
     for (const method of ['run', 'all', 'get'] as const) {
       const original = statement[method].bind(statement);
       const value = (...parameters: unknown[]) => {
-        // Workers take turns, so a lock can't be released while this one waits for it in real time.
+        // Workers take turns, so no lock is released during a real wait. The library's busy timeout passes in virtual time.
+        busyTimeoutMs = Number(/^pragma busy_timeout = (\d+)/.exec(sql)?.[1] ?? busyTimeoutMs);
         prepare.call(this, 'pragma busy_timeout = 0').run();
-        return watched(listener, sql, () => original(...parameters));
+        return watched(listener, { sql, busyTimeoutMs }, () => original(...parameters));
       };
       Object.defineProperty(statement, method, { value });
     }
@@ -81,12 +83,17 @@ function watch(listener: StatementListener): void {
   };
 }
 
-function watched(listener: StatementListener, sql: string, run: () => unknown): unknown {
+function watched(
+  listener: StatementListener,
+  { sql, busyTimeoutMs }: { sql: string; busyTimeoutMs: number },
+  run: () => unknown,
+): unknown {
   try {
     return run();
   } catch (error) {
     // Polling is the only way to wait for SQLite's lock. A poll without a pause is caught as a worker that never becomes idle.
-    if ((error as { code?: string }).code !== 'SQLITE_BUSY') listener.failed();
+    if ((error as { code?: string }).code === 'SQLITE_BUSY') listener.waited(busyTimeoutMs);
+    else listener.failed();
     throw error;
   } finally {
     listener.sent(sql);

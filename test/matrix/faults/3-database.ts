@@ -106,10 +106,10 @@ async function short(cell: Cell, outage: Outage): Promise<void> {
   const restore = await cell.instance.begin(outage);
   const end = cell.now + shortOutage * 1000;
 
-  if (outage === 'down') await expectLogged(cell, causes.down, shortOutage / 2);
   if (!cell.database.hasSingleWriter) await expectUnhealthy(cell, worker);
   await cell.pass((end - cell.now) / 1000);
   await restore();
+  if (outage === 'down') await expectLogged(cell, causes.down, 10);
 }
 
 async function long(cell: Cell, outage: Outage): Promise<void> {

@@ -27,6 +27,7 @@ database.watch({
   sent: sql => {
     if (blocksAfterWrite && write.test(sql)) block();
   },
+  waited: ms => void (time.now += ms),
   failed: () => {
     const minute = Math.floor(time.now / 60_000);
     failuresByMinute.set(minute, (failuresByMinute.get(minute) ?? 0) + 1);
