@@ -1,32 +1,46 @@
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
+import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Micros } from '../core/basics/time.ts';
 import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
+import type { EventStream } from '../core/events/event-stream.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/abandoned-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
+import { CrashIsolation } from './claims/crash-isolation.ts';
 import type { LeaseKeeper } from './maintenance/lease-keeper.ts';
+import { release } from './maintenance/release.ts';
 
 interface ClaimerParts<Em> {
-  readonly store: Pick<JobStore, 'claim'>;
+  readonly store: Pick<JobStore, 'claim' | 'release'>;
   readonly handlers: HandlerList<Em>;
   readonly options: Pick<ResolvedExecutorOptions, 'queues' | 'concurrency'>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
+  /** Whether the executor has attempts whose outcomes aren't stored yet. */
+  readonly isBusy: () => boolean;
   /** Called when a job that it didn't ask for may be claimed again. */
   readonly wake: () => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
+  readonly events: EventStream;
+  readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** Decides which jobs an executor asks the store for. The poller decides when, and how many. */
 export class Claimer<Em> {
   readonly abandoned: AbandonedHandlers;
+  readonly isolation: CrashIsolation;
   readonly #parts: ClaimerParts<Em>;
 
   constructor(parts: ClaimerParts<Em>) {
     this.#parts = parts;
     this.abandoned = new AbandonedHandlers({ ...parts, concurrency: parts.options.concurrency });
+    this.isolation = new CrashIsolation({
+      ...parts,
+      claim: request => parts.store.claim(request),
+      release: attempts => release(parts.store, attempts, parts.events),
+    });
   }
 
   serves({ queue, ...definition }: Pick<DueLane, 'queue' | 'name' | 'version'>): boolean {
@@ -36,8 +50,7 @@ export class Claimer<Em> {
 
   /** Null: the executor holds no lease. */
   async claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
-    const { store, lease } = this.#parts;
-    return lease.isHeld ? store.claim(this.#request(limit, lanes)) : null;
+    return this.#parts.lease.isHeld ? this.isolation.claim(this.#request(limit, lanes)) : null;
   }
 
   /** When the next job that it would claim is due. */

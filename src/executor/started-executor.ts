@@ -80,6 +80,7 @@ export class StartedExecutor<Em> {
       logger,
       (ended, answer) => {
         this.#statistics.settled(ended, answer);
+        this.#claimer.isolation.ended(ended.attempt);
         this.#poller.slotFreed();
       },
       this.#problems,
@@ -113,7 +114,12 @@ export class StartedExecutor<Em> {
         this.#publisher.republish();
       },
     });
-    this.#claimer = new Claimer({ ...shared, lease: this.#lease, wake: () => this.#poller.wake('anywhere') });
+    this.#claimer = new Claimer({
+      ...shared,
+      lease: this.#lease,
+      isBusy: () => this.#running.size + this.#settler.size > 0,
+      wake: () => this.#poller.wake('anywhere'),
+    });
     this.#unknown = new UnknownAttempts({
       ...host,
       lease: this.#lease,
@@ -197,6 +203,7 @@ export class StartedExecutor<Em> {
       this.#letGo();
     }
     clearTimeout(timer);
+    this.#claimer.isolation.close();
   }
 
   /** Whatever still hangs, nothing of the executor keeps the process alive. */
@@ -241,8 +248,14 @@ export class StartedExecutor<Em> {
     tellStarted(events, attempt, this.#lease.executorId);
     this.#statistics.started(attempt);
     this.#runner.run(attempt).then(
-      isSettled => isSettled && this.#statistics.completed(attempt),
-      (error: unknown) => logUndecided(logger, attempt, error),
+      isSettled => {
+        if (isSettled) this.#statistics.completed(attempt);
+        if (!this.#settler.has(attempt.token)) this.#claimer.isolation.ended(attempt);
+      },
+      (error: unknown) => {
+        logUndecided(logger, attempt, error);
+        this.#claimer.isolation.ended(attempt);
+      },
     );
     this.#watcher.watch();
     this.#stalls.watch();

@@ -57,8 +57,35 @@ forEachDriver(driver => {
       expect(await world.job('poison')).toMatchObject({ state: 'interrupted', attemptCount: 1 });
     });
 
-    function runWorker() {
-      return spawnNode('test/processes/programs/dying-worker.ts', [driver, dbNameOf(world.orm)]);
+    test.each([2, 3])(
+      'leaves its neighbours a start of their own, with two such jobs and %i attempts',
+      async maxAttempts => {
+        const options = { onInterrupt: 'requeue', maxAttempts } as const;
+        const neighbours = ['a', 'b', 'c', 'd'];
+        const [a, b, c, d] = neighbours.map(id => sane.create({}, { id, ...options }));
+        const [sudden, late] = ['sudden', 'late'].map(id => poison.create(id, { id, ...options }));
+        await world.jobs.submit([a!, late!, b!, c!, sudden!, d!]);
+
+        let output = '';
+        for (let code: number | null = 1, starts = 0; code === 1 && starts < 20; starts++) {
+          const child = runWorker('until drained');
+          ({ code } = await child.exited);
+          output += child.stdout();
+        }
+
+        for (const id of neighbours) {
+          expect(await world.job(id)).toMatchObject({ state: 'succeeded' });
+        }
+        for (const id of ['sudden', 'late']) {
+          expect(await world.job(id)).toMatchObject({ state: 'interrupted', attemptCount: maxAttempts });
+        }
+        expect(output).not.toContain(`began ${maxAttempts + 1}`);
+      },
+      180_000,
+    );
+
+    function runWorker(mode = 'forever') {
+      return spawnNode('test/processes/programs/dying-worker.ts', [driver, dbNameOf(world.orm), mode]);
     }
   });
 

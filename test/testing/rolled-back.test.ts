@@ -253,6 +253,23 @@ forEachDriver(driver => {
     });
   }
 
+  test('a handler that hangs past its timeout is abandoned, and its open transactional() is rolled back', async () => {
+    const { jobs, kit } = shop;
+
+    await shop.rolledBack(async em => {
+      await jobs.stage(em, step.create({ label: 'hung' }, { timeout: 50 }));
+      const handler = jobs.handler(step, job =>
+        job.transactional(async inner => {
+          await inner.insert(Entry, { id: 'hung', text: '' });
+          await new Promise(() => {});
+        }),
+      );
+
+      expect(await kit.drain({ em, handlers: [handler] })).toMatchObject({ succeeded: 0, failed: 1 });
+      expect(await em.count(Entry)).toBe(0);
+    });
+  });
+
   test('a failing transactional() is rolled back and the rest of the transaction is not', async () => {
     const { jobs, kit } = shop;
 

@@ -121,6 +121,7 @@ export interface Claim {
   readonly lanes: readonly Lane[];
   /** A place in the only lane: what was due before it was claimed, or is held. SQLite has no use for it. */
   readonly from?: LanePlace | null;
+  readonly maxSuspicion?: ClaimRequest['maxSuspicion'];
   readonly executorId: string;
   readonly limit: number;
   readonly now: Micros;

@@ -1,5 +1,6 @@
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { BriefJob } from '../../core/contracts/operator-queries.ts';
+import { isCrash } from '../../core/contracts/suspicion.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
@@ -164,7 +165,7 @@ export function toBriefJob(row: Row): BriefJob {
 export const attemptColumns = new Raw(
   `scope, id, attempt_count, attempt_token, name, version, queue, priority, coalesce(payload_override, payload) as payload,
    max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,
-   created_at, keep`,
+   created_at, keep, failure_reason`,
 );
 
 export function toAttempt(row: Row, startedAt: Micros): Attempt {
@@ -190,6 +191,7 @@ export function toAttempt(row: Row, startedAt: Micros): Attempt {
     scheduledFor: Number(row.next_run_at),
     trace: toTrace(row),
     startedAt,
+    ...(isCrash(row.failure_reason as FailureReason | null) && { isAfterCrash: true }),
   };
 
   return Object.freeze(unreadable === undefined ? attempt : { ...attempt, unreadable });

@@ -35,6 +35,11 @@ export interface Attempt extends AttemptRef {
   /** As submitted. */
   readonly trace: TraceContext | null;
   readonly startedAt: Micros;
+  /**
+   * True if the job was queued by a recovery with the reason `lease_lapsed` or `instance_restart`, else absent. A store that sets
+   * this also obeys `maxSuspicion` of a claim; without it, jobs that crashed together aren't kept apart.
+   */
+  readonly isAfterCrash?: boolean;
   /** A field whose stored text can't be read, as somebody has edited it: the attempt fails, and its handler isn't called. */
   readonly unreadable?: string;
 }

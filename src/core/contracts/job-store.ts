@@ -11,6 +11,7 @@ import type { JobSnapshot, StageResult } from '../job/snapshot.ts';
 import type { FinishedState, JobState } from '../job/states.ts';
 import type { SlotOffer } from './slot-offer.ts';
 import type { StoreHint } from './store-hint.ts';
+import type { Suspicion } from './suspicion.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/time.ts';
 
@@ -208,6 +209,8 @@ export interface ClaimRequest {
    * answer aren't used then; or it may ignore this.
    */
   readonly lanes?: readonly DueLane[];
+  /** Jobs under a higher suspicion are skipped. They still count for `nextDueAt`. @default no job is skipped */
+  readonly maxSuspicion?: Suspicion | undefined;
 }
 
 export interface ClaimAnswer {

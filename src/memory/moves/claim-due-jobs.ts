@@ -1,5 +1,6 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
+import { isAtMost, isCrash, suspicionOf } from '../../core/contracts/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
@@ -19,7 +20,7 @@ export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, no
   const attempts: Attempt[] = [];
 
   const limit = isActive(database, request.executorId) ? request.limit : 0;
-  for (const job of due) {
+  for (const job of due.filter(isWithinSuspicion(request))) {
     if (attempts.length < limit && rooms.hasRoom(job.queue)) {
       attempts.push(startJob(database, job, request.executorId, now));
       rooms.take(job.queue);
@@ -40,6 +41,10 @@ function matcherOf({ definitions, queues }: ClaimRequest): (job: StoredJob) => b
   const served = queues === null ? null : new Set(queues);
 
   return job => known.has(definitionKey(job)) && (served === null || served.has(job.queue));
+}
+
+function isWithinSuspicion({ maxSuspicion = 'last_start' }: ClaimRequest): (job: StoredJob) => boolean {
+  return job => isAtMost(suspicionOf({ ...job, isAfterCrash: isCrash(job.failureReason) }), maxSuspicion);
 }
 
 function definitionKey({ name, version }: { readonly name: string; readonly version: string }): string {

@@ -1,5 +1,6 @@
 import { v4 as uuidV4 } from 'uuid';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
+import { isCrash } from '../../core/contracts/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
@@ -81,5 +82,6 @@ function attemptOf(job: StoredJob, token: string, startedAt: Micros): Attempt {
     metadata: job.metadata,
     trace: job.trace,
     startedAt,
+    ...(isCrash(job.failureReason) && { isAfterCrash: true }),
   });
 }

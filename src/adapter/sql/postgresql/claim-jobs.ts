@@ -4,6 +4,7 @@ import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import { claimToken } from './claim-token.ts';
 import { hasState } from '../has-state.ts';
 import { isStartable } from '../shared/is-startable.ts';
+import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 import { startedJobs } from './started-jobs.ts';
 
 /**
@@ -35,9 +36,10 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
   return planned === undefined ? statement : prepared(statement);
 }
 
-function dueJobs(t: Tables, { lanes, from, limit, now }: Claim, atMost: Raw): Statement {
+function dueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
+  const { lanes, from, limit } = claim;
   const dueInLane = (lane: LaneInSql, place: LanePlace) => sql`
-    select due.* from (${lockedInLane(t, lane, place, atMost, now)}) due limit ${limit}
+    select due.* from (${lockedInLane(t, lane, place, atMost, claim)}) due limit ${limit}
   `;
 
   // Most claims are of one lane, and half as much to plan.
@@ -67,14 +69,20 @@ const listed: LaneInSql = {
 };
 
 /** From a place on, as the index keeps what was claimed before it until nobody can see that any more. */
-function lockedInLane(t: Tables, lane: LaneInSql, from: LanePlace, atMost: Raw, now: number): Statement {
+function lockedInLane(
+  t: Tables,
+  lane: LaneInSql,
+  from: LanePlace,
+  atMost: Raw,
+  { now, maxSuspicion }: Claim,
+): Statement {
   const { queue, name, version, priority, isCapped } = lane;
 
   return sql`
     select j.ctid, j.next_run_at, j.created_at
     from ${t.job} j
     where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-      and j.state = 'queued' and j.next_run_at <= ${now}
+      and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
       and (j.next_run_at, j.created_at) >= (${from.nextRunAt}, ${from.createdAt})
       and not exists (
         select 1 from ${t.queue} q where q.name = ${queue} and (q.paused or (q.max_running is not null and not ${isCapped}))

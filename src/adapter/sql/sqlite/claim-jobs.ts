@@ -3,6 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Claim, Lane } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import { isStartable } from '../shared/is-startable.ts';
+import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 
 /** A UUIDv4, made for each row anew. */
 const newToken = new Raw(
@@ -20,8 +21,9 @@ const newToken = new Raw(
  * read by itself, in the order of its index and no further than needed: one sort over all that is due would make a drain
  * quadratic. A queue that was paused or capped since the look gives nothing.
  */
-export function claimJobs(t: Tables, { lanes, executorId, limit, now }: Claim): Statement {
-  const due = lanes.map(lane => dueInLane(t, lane, now, limit));
+export function claimJobs(t: Tables, claim: Claim): Statement {
+  const { lanes, executorId, limit, now } = claim;
+  const due = lanes.map(lane => dueInLane(t, lane, claim));
 
   return prepared(sql`
     update ${t.job}
@@ -42,15 +44,14 @@ export function claimJobs(t: Tables, { lanes, executorId, limit, now }: Claim): 
 function dueInLane(
   t: Tables,
   { queue, name, version, priority, isCapped }: Lane,
-  now: number,
-  limit: number,
+  { now, limit, maxSuspicion }: Claim,
 ): Statement {
   return sql`
     select * from (
       select j.rowid as due_rowid, j.priority, j.next_run_at, j.created_at
       from ${t.job} j
       where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-        and j.state = 'queued' and j.next_run_at <= ${now}
+        and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
         and not exists (
           select 1 from ${t.queue} q where q.name = ${queue} and (q.paused or (q.max_running is not null and not ${isCapped}))
         )

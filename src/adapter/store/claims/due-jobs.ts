@@ -240,12 +240,12 @@ export class DueJobs {
   }
 
   async #claimLanes(
-    { executorId, limit }: ClaimRequest,
+    { executorId, limit, maxSuspicion }: ClaimRequest,
     lanes: readonly Lane[],
     now: Micros,
     { session = this.#session, from = null }: { readonly session?: Session; readonly from?: LanePlace | null } = {},
   ): Promise<Row[]> {
-    const claim = { lanes: lanes.map(bareLane), from, executorId, limit, now };
+    const claim = { lanes: lanes.map(bareLane), from, executorId, limit, maxSuspicion, now };
     return (await this.#dialect.claimJobs(session, claim)).sort(byClaimOrder);
   }
 }

@@ -1,0 +1,24 @@
+import type { Suspicion } from '../../../core/contracts/suspicion.ts';
+import { sql, type Statement } from '../statement.ts';
+
+/** `suspicionOf` as a further condition on the queued job `j`; empty if every job qualifies. */
+export function andSuspicionAtMost(max: Suspicion = 'last_start'): Statement {
+  switch (max) {
+    case 'none':
+      return unlessAfterCrashAnd(sql`1 = 1`);
+    case 'crashed_once':
+      return unlessAfterCrashAnd(sql`${isLastStart} or ${interruptions} > 1`);
+    case 'crashed_again':
+      return unlessAfterCrashAnd(isLastStart);
+    case 'last_start':
+      return sql``;
+  }
+}
+
+const isLastStart = sql`j.attempt_count + 1 >= j.attempt_limit`;
+const interruptions = sql`j.attempt_count - (j.attempt_limit - j.max_attempts) - j.failure_count`;
+
+/** A `case` hides the condition from the planner, which could otherwise choose an index for it. */
+function unlessAfterCrashAnd(condition: Statement): Statement {
+  return sql`and case when j.failure_reason in ('lease_lapsed', 'instance_restart') and (${condition}) then false else true end`;
+}

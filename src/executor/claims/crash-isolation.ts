@@ -1,0 +1,222 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { Attempt } from '../../core/contracts/attempt.ts';
+import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
+import {
+  interruptionsOf,
+  isAtMost,
+  suspicionOf,
+  type CrashHistory,
+  type Suspicion,
+} from '../../core/contracts/suspicion.ts';
+import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import type { Problems } from '../../core/events/problems.ts';
+import { settlesWithin } from '../../core/loops/sleep.ts';
+
+/** How long suspects wait for other handlers to end, and how long a job runs apart after its second crash. */
+const patienceMs = 5000;
+/** Each further crash multiplies that time, until it exceeds the time that the culprit needs to kill the process. */
+const probationFactor = 4;
+/** Skipped jobs stay due, so the store can't say when to ask again. */
+const retryMs = 500;
+const reportAfterMs = 60_000;
+
+interface CrashIsolationParts {
+  readonly claim: (request: ClaimRequest) => Promise<ClaimAnswer>;
+  readonly release: (attempts: readonly Attempt[]) => Promise<unknown>;
+  /** Whether the executor has attempts that a crash would interrupt. */
+  readonly isBusy: () => boolean;
+  /** Called when a skipped job may be claimable. */
+  readonly wake: () => void;
+  readonly problems: Pick<Problems, 'report' | 'clear'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface RunningSuspect {
+  readonly owner: CrashIsolation;
+  readonly suspicion: Suspicion;
+  readonly isOnProbation: () => boolean;
+}
+
+/** By token. A crash ends all executors of the process, so they share this. */
+const suspects = new Map<string, RunningSuspect>();
+/** Claims of this process that may hold suspects which they are about to release. */
+const undecided = new Set<Promise<unknown>>();
+
+/**
+ * Keeps jobs that crashed together from crashing together again, so that one that kills its process doesn't use up the attempts of
+ * the others. Jobs that didn't crash are never held back.
+ *
+ * - After one crash, jobs with a start to spare run together at once: most crashes have no culprit.
+ * - After another, they start one at a time, each when the one before has ended or has outlived its probation.
+ * - On its last start, a job runs beside no other job that has crashed.
+ *
+ * A suspect waits in the queue, never in the executor, because a claimed job loses its start in a crash.
+ */
+export class CrashIsolation {
+  readonly #parts: CrashIsolationParts;
+  /** Since when suspects are known to be due. */
+  #foundAt: Micros | null = null;
+  /** Whether the next due job is probably a suspect, so that a claim of several would have to release all but one. */
+  #isSuspectNext = false;
+  #skippingSince: Micros | null = null;
+
+  constructor(parts: CrashIsolationParts) {
+    this.#parts = parts;
+  }
+
+  /** Claims the jobs that may begin now. */
+  async claim(request: ClaimRequest): Promise<ClaimAnswer> {
+    const deciding = this.#claim(request);
+    undecided.add(deciding);
+    const answer = await deciding.finally(() => undecided.delete(deciding));
+
+    if (undecided.size > 0 && answer.attempts.some(({ isAfterCrash }) => isAfterCrash)) {
+      await settlesWithin(Promise.allSettled(undecided), patienceMs);
+    }
+    return answer;
+  }
+
+  /** To be called when the outcome of an attempt is stored or given up. Until then, a crash would still cost its start. */
+  ended({ token }: Pick<Attempt, 'token'>): void {
+    if (suspects.delete(token)) {
+      this.#parts.wake();
+    }
+  }
+
+  close(): void {
+    suspects.forEach(({ owner }, token) => owner === this && suspects.delete(token));
+  }
+
+  async #claim(request: ClaimRequest): Promise<ClaimAnswer> {
+    const maxSuspicion = this.#maxSuspicion(this.#parts.isBusy());
+    const isProbe = this.#isSuspectNext && request.lanes === undefined && !isAtMost(maxSuspicion, 'crashed_once');
+    const answer = await this.#parts.claim({
+      ...request,
+      ...(isProbe && { limit: 1 }),
+      ...(maxSuspicion !== 'last_start' && { maxSuspicion }),
+    });
+
+    if (isProbe) {
+      this.#isSuspectNext = false;
+    }
+    const attempts = answer.attempts.some(({ isAfterCrash }) => isAfterCrash)
+      ? await this.#admit(answer.attempts)
+      : answer.attempts;
+
+    if (maxSuspicion === 'last_start' && attempts.length === answer.attempts.length) {
+      this.#noteSkipping(false);
+      if (attempts.length === 0 && request.lanes === undefined) {
+        this.#foundAt = null;
+      }
+      return answer;
+    }
+    return attempts.length === 0 && request.lanes === undefined ? this.#afterSkipping(answer) : { ...answer, attempts };
+  }
+
+  #maxSuspicion(isBusy: boolean): Suspicion {
+    const running = [...suspects.values()];
+    if (running.some(({ suspicion }) => suspicion === 'last_start')) {
+      return 'none';
+    }
+
+    // What runs now may be another job that kills its process, and hasn't done so yet.
+    const waitsForOthers = isBusy && this.#foundAt !== null && this.#isWithin(this.#foundAt, patienceMs);
+    if (waitsForOthers || running.some(suspect => suspect.isOnProbation())) {
+      return 'crashed_once';
+    }
+
+    return running.length > 0 ? 'crashed_again' : 'last_start';
+  }
+
+  /** Releases the others before any handler begins, as it may kill the process at once. */
+  async #admit(claimed: readonly Attempt[]): Promise<Attempt[]> {
+    const together = claimed.filter(attempt => !runsApart(attempt));
+    const apart = claimed.filter(runsApart);
+    if (apart.length > 0) {
+      this.#foundAt ??= this.#parts.clock.now();
+      this.#isSuspectNext = true;
+    }
+
+    const admitted = new Set<Attempt>();
+    const isBesideLastStart = this.#maxSuspicion(false) === 'none';
+    for (const attempt of together.filter(({ isAfterCrash }) => !isAfterCrash || !isBesideLastStart)) {
+      admitted.add(this.#register(attempt));
+    }
+    const max = this.#maxSuspicion(admitted.size > 0 || this.#parts.isBusy());
+    const next = apart.find(attempt => isAtMost(suspicionOf(historyOf(attempt)), max));
+    if (next !== undefined) {
+      admitted.add(this.#register(next));
+    }
+
+    try {
+      await this.#parts.release(claimed.filter(attempt => !admitted.has(attempt)));
+    } catch (error) {
+      admitted.forEach(({ token }) => suspects.delete(token));
+      throw error;
+    }
+
+    if (next !== undefined) {
+      this.#logSuspect(next);
+    }
+    return claimed.filter(attempt => admitted.has(attempt));
+  }
+
+  #register(attempt: Attempt): Attempt {
+    const history = historyOf(attempt);
+    const suspicion = suspicionOf(history);
+    const since = this.#parts.clock.now();
+    const probationMs =
+      suspicion === 'crashed_again' ? patienceMs * probationFactor ** (interruptionsOf(history) - 2) : 0;
+
+    if (suspicion !== 'none') {
+      suspects.set(attempt.token, { owner: this, suspicion, isOnProbation: () => this.#isWithin(since, probationMs) });
+    }
+    return attempt;
+  }
+
+  #logSuspect(attempt: Attempt): void {
+    this.#parts.logger.warn(
+      { event: 'crash_suspect_started', ...eventAttempt(attempt), interruptions: interruptionsOf(historyOf(attempt)) },
+      'a job whose process died during its previous attempt starts apart from other such jobs; if the process dies again, suspect this job',
+    );
+  }
+
+  #afterSkipping(answer: ClaimAnswer): ClaimAnswer {
+    const now = this.#parts.clock.now();
+    const isSkipping = answer.nextDueAt !== null && answer.nextDueAt <= now;
+    this.#noteSkipping(isSkipping);
+
+    return { ...answer, attempts: [], nextDueAt: isSkipping ? now + microsOfMs(retryMs) : answer.nextDueAt };
+  }
+
+  #noteSkipping(isSkipping: boolean): void {
+    const { clock, problems } = this.#parts;
+    this.#skippingSince = isSkipping ? (this.#skippingSince ?? clock.now()) : null;
+
+    if (this.#skippingSince === null || this.#isWithin(this.#skippingSince, reportAfterMs)) {
+      return problems.clear('crash_suspects_waiting');
+    }
+    problems.report(
+      'crash_suspects_waiting',
+      'Jobs that were interrupted by a crash have waited for over a minute, because they run one at a time in each process. ' +
+        'The log names the running one in `crash_suspect_started`.',
+    );
+  }
+
+  /** False after the clock was set back, which would otherwise prolong the wait. */
+  #isWithin(since: Micros, ms: number): boolean {
+    const elapsed = this.#parts.clock.now() - since;
+    return elapsed >= 0 && elapsed < ms * 1000;
+  }
+}
+
+function runsApart(attempt: Attempt): boolean {
+  return !isAtMost(suspicionOf(historyOf(attempt)), 'crashed_once');
+}
+
+function historyOf({ isAfterCrash = false, attempt, attemptLimit, maxAttempts, failureCount }: Attempt): CrashHistory {
+  return { isAfterCrash, attemptCount: attempt - 1, attemptLimit, maxAttempts, failureCount };
+}
