@@ -24,7 +24,10 @@ export interface QueueLoad {
  * afterwards. The answers say what the queue has; they are `void` as well, so that a function may return them as nothing.
  */
 export interface QueueControl {
-  /** Starts no more jobs of the queue. Running jobs go on. */
+  /**
+   * No more jobs of the queue are claimed. Running jobs continue, and a claim that is under way still starts its jobs, so
+   * handlers can begin shortly after this resolves.
+   */
   pause(name: string, options?: ActorOption): Promise<QueueLoad & void>;
   resume(name: string, options?: ActorOption): Promise<QueueLoad & void>;
   /** Limits how many of its jobs run at once, over all executors; null removes the limit. */
