@@ -134,7 +134,7 @@ export type { TraceHook } from './core/job/tracing.ts';
 export type { JobsTelemetry, MeasuredJobs, ReceivedMessage, Telemetry } from './core/telemetry/telemetry.ts';
 export { MiddlewareError, type JobMiddleware, type MiddlewareJob } from './core/attempts/middleware.ts';
 
-// The store contract: for an executor of your own, or a store of your own.
+// The store contract: for a custom executor or a custom store.
 export type { ExecutorHost } from './executor/executor-host.ts';
 export type { ExecutorEnvironment } from './core/contracts/executor-environment.ts';
 export { EventStream } from './core/events/event-stream.ts';
@@ -244,7 +244,7 @@ export type {
 export type { RecurringControl, RecurringOptions } from './control/recurring-control.ts';
 export type { RecurringPage, RecurringPageOptions } from './control/recurring-page.ts';
 export type { OccurrencesOption, RecurringSnapshot } from './control/recurring-snapshot.ts';
-// Decisions that every store takes alike: for a store of your own.
+// Logic that all stores share, for use in a custom store.
 export { entryOf, noteOf, type AuditNote } from './core/contracts/audit-note.ts';
 export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/contracts/attempt-fate.ts';
 export { CreationClock } from './core/basics/clock.ts';

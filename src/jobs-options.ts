@@ -13,16 +13,17 @@ import type { TraceHook } from './core/job/tracing.ts';
 import type { Telemetry } from './core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './unit-of-work/options.ts';
 
+/** The options of `new Jobs()`. */
 export interface JobsOptions<Em extends EntityManager> {
   /** Your ORM, with `...jobEntities` among its `entities`. */
   readonly orm: { readonly em: Em };
   /**
-   * The EntityManagers of further ORMs that your handlers and units of work use, such as `[auditOrm.em]`. Each then has a
-   * request context there, too. They need a `contextName` of their own.
+   * The EntityManagers of other ORMs that your handlers and units of work use, such as `[auditOrm.em]`. Each gets a
+   * request context there too. Each ORM needs a distinct `contextName`.
    * @default none
    */
   readonly context?: readonly EntityManager[];
-  /** @default the wall clock of this process */
+  /** The time source. @default the wall clock of this process */
   readonly clock?: Clock;
   /**
    * Any object with `info`, `warn` and `error`, such as a pino logger.
@@ -30,31 +31,31 @@ export interface JobsOptions<Em extends EntityManager> {
    */
   readonly logger?: Logger;
   /**
-   * How long a call (`submit()`, `unitOfWork`, reads and control, `executor.start()`) waits for a connection before it
-   * throws a `ConnectionTimeoutError`. With MikroORM 6, a single statement waits for as long as its pool says, a minute
-   * by default.
+   * How long a call (`submit()`, `unitOfWork`, reads and control calls, `executor.start()`) waits for a connection
+   * before it throws `ConnectionTimeoutError`. With MikroORM 6, a single statement uses the pool's own timeout, one
+   * minute by default.
    * @default '30s'
    */
   readonly connectionTimeout?: Duration;
   /**
-   * PostgreSQL only: whether executors tell each other of commits by NOTIFY. Each process that runs an executor then
-   * listens on one connection of its own. LISTEN doesn't work through a pooler in transaction mode: give a connection
-   * string that bypasses it, or `false` to rely on polling. The string names host, user and database; a password, TLS
-   * settings and whatever else it leaves out are those of the ORM's pool.
+   * PostgreSQL only: whether executors are woken after commits through LISTEN/NOTIFY. Each process that runs an
+   * executor then holds one dedicated connection. LISTEN doesn't work through a pooler in transaction mode: pass a
+   * connection string that bypasses the pooler, or `false` to rely on polling. The string names host, user and
+   * database; the password, TLS settings and anything else it omits come from the ORM's pool.
    * @default true
    */
   readonly notifications?: boolean | { readonly connectionString: string };
   /**
-   * Whether the most frequent statements are prepared on each connection. Needs MikroORM 7.2 or later, and an ORM
-   * without a connection or an `onQuery` hook of your own. `true` also prepares them through a pooler, which must
-   * support that (PgBouncer with `max_prepared_statements`).
+   * Whether the most frequent statements are prepared on each connection. Requires MikroORM 7.2 or later, and an ORM
+   * without a custom connection or `onQuery` hook. `true` also prepares them through a pooler, which must support
+   * prepared statements (PgBouncer with `max_prepared_statements`).
    * @default true, unless a pooler is detected
    */
   readonly preparedStatements?: boolean;
   /**
-   * Returns the current trace context. Called with every job and outgoing message that is added without one. If it
-   * throws, they are added all the same.
-   * @default that of `telemetry`
+   * Returns the current trace context. Called for every job and outgoing message that is added without one. If it
+   * throws, they are added without a trace context.
+   * @default the trace context of `telemetry`
    */
   readonly trace?: TraceHook;
   /** Spans and metrics: `openTelemetry()` of `mikro-orm-jobs/opentelemetry`, or your own. @default none */
@@ -66,7 +67,7 @@ export interface JobsOptions<Em extends EntityManager> {
 /** The options of `jobs.executor()`. */
 export interface ExecutorOptions<Em extends EntityManager = EntityManager> extends Options {
   /**
-   * One handler for each definition. Jobs of other definitions stay queued. Handlers made by another `Jobs` are
+   * One handler for each definition; jobs of other definitions stay queued. Handlers created by another `Jobs` are
    * accepted, so handlers written for PostgreSQL's EntityManager can be tested on SQLite.
    */
   readonly handlers: ReadonlyArray<RegisteredHandler<never>>;
@@ -99,7 +100,11 @@ export function checkedOptions<Em extends EntityManager>(options: JobsOptions<Em
   }
   checkKnown(options, knownJobsOptions);
   if (options.telemetry !== undefined && typeof options.telemetry !== 'function') {
-    throw new InvalidOptionError('telemetry', 'be what `openTelemetry()` returns', options.telemetry);
+    throw new InvalidOptionError(
+      'telemetry',
+      'be a function, such as the return value of `openTelemetry()`',
+      options.telemetry,
+    );
   }
 
   const { orm, clock = systemClock, logger = consoleLogger, connectionTimeout = '30s', notifications = true } = options;
@@ -118,11 +123,11 @@ export function checkedOptions<Em extends EntityManager>(options: JobsOptions<Em
 function checkedContext(context: readonly EntityManager[], own: EntityManager): readonly EntityManager[] {
   const isEntityManager = (em: Partial<EntityManager> | null) => typeof em?.getContext === 'function';
   if (!(context instanceof Array) || !context.every(isEntityManager)) {
-    throw new InvalidOptionError('context', 'be a list of EntityManagers: `[auditOrm.em]`', context);
+    throw new InvalidOptionError('context', 'be an array of EntityManagers: `[auditOrm.em]`', context);
   }
   const names = [own, ...context].map(({ name }) => name);
   if (new Set(names).size < names.length) {
-    throw new InvalidOptionError('context', 'have ORMs whose `contextName` is their own', names);
+    throw new InvalidOptionError('context', 'contain only ORMs with a distinct `contextName`', names);
   }
 
   return context;

@@ -46,48 +46,48 @@ import { UnitOfWork } from './unit-of-work/unit-of-work.ts';
 
 export type { ExecutorOptions };
 
-/** The type of a handler in a file of its own: `JobHandler<typeof chargeCard, EntityManager>`. */
+/** The type of a standalone handler function: `JobHandler<typeof chargeCard, EntityManager>`. */
 export type JobHandler<D extends AnyDefinition, Em = EntityManager> = Handler<D, Em>;
 
-/** The type of the job in a handler that is a method: `charge(job: JobOf<typeof chargeCard>)`. */
+/** The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. */
 export type JobOf<D extends AnyDefinition, Em = EntityManager> = RunningJob<Payload<D>, Em>;
 
-/** The outgoing messages: adds them in your transaction, and serves operators. */
+/** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */
 export interface JobsOutbox extends OutboxControl {
   /**
-   * Adds an outgoing message in the open transaction of `em`, as `stage()` adds a job: it is stored if that transaction commits, and not
-   * otherwise. Adding the same message again has no effect. With a `key`, change the rows that it is about first: their locks decide the
-   * order of concurrent transactions.
+   * Adds an outgoing message in the open transaction of `em`: it is stored only if that transaction commits. Adding the
+   * same message again has no effect. With a `key`, update the related rows first: their locks determine the order of
+   * concurrent transactions.
    *
    * @throws InvalidMessageError, TransactionRequiredError, EntityManagerMismatchError before any SQL
-   * @throws MessageContractError if a different message has this id; roll your transaction back
+   * @throws MessageContractError if a different message has this id; roll back your transaction
    */
   add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
 }
 
 /**
- * The entry point: create one for each ORM. It holds no connection or timer of its own; executors do. `get`, `cancel`, `retry` and
- * other calls with an id are for jobs of the scope `''`; for another scope use `scope(s)`.
+ * The entry point: create one for each ORM. It holds no connection or timer; executors do. `get`, `cancel`, `retry` and
+ * the other methods that take an id act on the default scope `''`; for another scope use `scope(s)`.
  */
 export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope {
   /**
-   * What executors use to claim and settle jobs. It reaches all scopes, so use it only for infrastructure such as an
-   * executor of your own. Application code uses `stage`, `submit` and `scope`.
+   * The store through which executors claim and settle jobs. It spans all scopes, so use it only for infrastructure
+   * such as a custom executor. Application code uses `stage`, `submit` and `scope`.
    */
   readonly store: JobStore & JobQueries;
   /** Handles a message, or other work, in one transaction with its business rows, jobs, inbox and outbox. */
   readonly unitOfWork: Pick<UnitOfWork<Em>, 'execute' | 'consume' | 'prune'>;
-  /** Pauses queues and caps how many of their jobs run at once, for all executors together. */
+  /** Pauses queues and sets their concurrency limits, across all executors. */
   readonly queues: QueueControl;
-  /** Reads and actions for operators. Reaches all scopes. */
+  /** Queries and actions for operators, across all scopes. */
   readonly admin: Admin;
-  /** Failed jobs that wait for a person, in all scopes: inspect them, run them again or delete them. */
+  /** The permanently failed jobs of all scopes: inspect, retry or delete them. */
   readonly deadLetters: DeadLetters;
-  /** Received messages that have failed for good: lists them, and has them handled again. */
+  /** Received messages that failed permanently: list and replay them. */
   readonly inbox: InboxControl;
   /** Outgoing messages: adds, lists, resends and discards them. `relay()` sends them. */
   readonly outbox: JobsOutbox;
-  /** Events for everything that this process does with jobs, for logs, metrics, traces and tests. */
+  /** The job lifecycle events of this process, for logs, metrics, traces and tests. */
   readonly events: JobsEvents;
   /** For `mikro-orm-jobs/testing`. */
   readonly [testBench]: TestBench<EntityManager>;
@@ -163,7 +163,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       connectionLimit: { ms: adapterOptions.connectionTimeoutMs },
       fork: () => em.fork({ disableContextResolution: true }) as Em,
       inContext: work => adapter.inContext(work),
-      refuseAmbientTransaction: operation => this.#refuseTransaction(operation, 'Call it outside of yours.'),
+      refuseAmbientTransaction: operation => this.#refuseTransaction(operation, 'Call it outside your transaction.'),
       stage: (transaction, ...given) => this.stage(transaction, ...(given as [Submission])),
       traced: options => this.#tracing.appliedTo(options),
       telemetry,
@@ -177,17 +177,17 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   /**
-   * Adds a job in the open transaction of `em`: it is stored if that transaction commits, and not otherwise. Your
-   * pending changes aren't flushed. If the same request was stored before, or an active job has the unique key, you get
-   * that job. If it is refused and you neither await nor catch that, the transaction can't commit.
+   * Enqueues a job in the open transaction of `em`: it is stored only if that transaction commits. Pending changes
+   * aren't flushed. If the same request is already stored, or an active job has the unique key, it returns that job. If
+   * the call rejects and you neither await nor catch it, the transaction can't commit.
    *
-   * @param em the EntityManager that `transactional()` passes to its callback, a fork after `begin()`, or the one of a
-   *   hook during a flush
+   * @param em the EntityManager that `transactional()` passes to its callback, a fork after `begin()`, or the one that
+   *   a hook receives during a flush
    * @throws TransactionRequiredError, EntityManagerMismatchError before any SQL
-   * @throws JobIdentityConflictError if a different request has this identity; roll your transaction back
+   * @throws JobIdentityConflictError if a different request has this scope and id; roll back your transaction
    */
   stage(em: EntityManager, submission: Submission): Promise<StageResult>;
-  /** Adds several jobs, and returns the results in the same order. A conflict leaves none of them. */
+  /** Enqueues several jobs, and returns the results in the same order. After a conflict none of them is stored. */
   stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]>;
   stage(em: EntityManager, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return this.#adapter.inTransactionOf(em, () => {
@@ -199,19 +199,19 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   /**
-   * Adds a job in a transaction of its own, which has committed when the promise resolves. You can safely repeat the
-   * call with the same submission. Inside a transaction of yours it is refused; use `stage()` there.
+   * Enqueues a job in its own transaction, which has committed when the promise resolves. It is safe to repeat the call
+   * with the same submission. Inside a transaction, use `stage()` instead.
    *
-   * @throws AmbientTransactionError before any SQL
-   * @throws JobIdentityConflictError if a different request has this identity
-   * @throws ConnectionTimeoutError if no connection was free in time
+   * @throws AmbientTransactionError inside a transaction, before any SQL
+   * @throws JobIdentityConflictError if a different request has this scope and id
+   * @throws ConnectionTimeoutError if no connection became available within `connectionTimeout`
    */
   submit(submission: Submission): Promise<StageResult>;
-  /** Adds several jobs, all or nothing, and returns the results in the same order. */
+  /** Enqueues several jobs atomically, and returns the results in the same order. */
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     const store = (submissions: readonly Submission[]) => {
-      this.#refuseTransaction('submit()', 'Use `stage(em, …)` there.');
+      this.#refuseTransaction('submit()', 'Use `stage(em, …)` inside a transaction.');
       return this.#adapter.submit(this.#tracing.applied(submissions));
     };
     return oneOrSeveral(given, this.#accepted, measured(this.#telemetry, 'submit', store));
@@ -219,13 +219,15 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
 
   /** Reads and controls the jobs of one scope. Submissions without a scope are in the scope `''`. */
   scope(scope: string): ScopedJobs<EntityManager> {
-    const withStores = this.#withStores(' Inside, `scope(…).in(em)` controls single jobs.');
+    const withStores = this.#withStores(' To control a job inside it, use `scope(…).in(em)`.');
     const control = controlOf(scope, withStores, this.#executorHost.clock);
 
     return Object.freeze({ ...control, in: (em: EntityManager) => this.#adapter.controlIn(em, control.scope) });
   }
 
-  /** Single jobs of the scope `''` in the open transaction of `em`, as `scope(s).in(em)` has them for another scope. */
+  /**
+   * Reads and controls jobs of the scope `''` in the open transaction of `em`. For another scope use `scope(s).in(em)`.
+   */
   in(em: EntityManager): JobControl {
     return this.scope('').in(em);
   }
@@ -236,30 +238,30 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   /**
-   * Checks the database, the tables and whether work is stuck, for a health endpoint. Answers within `timeout`, whatever the
-   * database does. The answer contains texts of database errors, so don't make it public.
+   * Checks the database, the schema and whether work is stuck, for a health endpoint. Resolves within `timeout` even if
+   * the database hangs. The result contains database error messages, so don't expose it publicly.
    *
-   * @throws InvalidOptionError, AmbientTransactionError only for a wrong call
+   * @throws InvalidOptionError, AmbientTransactionError for an invalid call; never for a database failure
    */
   async health(options?: HealthOptions): Promise<Health> {
     return this.#withStores()('health()', stores => healthOf(stores, this.#executorHost.clock, options));
   }
 
-  /** Makes a handler for a definition. The types of its payload and EntityManager are inferred. */
+  /** Creates a handler for a definition. The payload and EntityManager types are inferred. */
   handler<D extends AnyDefinition>(definition: D, run: JobHandler<D, Em>): RegisteredHandler<Em> {
     return registerHandler(definition, run);
   }
 
-  /** Makes an executor, which does nothing before `start()`. @throws InvalidOptionError */
+  /** Creates an executor (worker), which is idle until `start()`. @throws InvalidOptionError for an invalid option */
   executor(options: ExecutorOptions<Em>): Executor<Em> {
     const { handlers, middleware, ...others } = checkKnown(options, knownOfExecutor);
     return new Executor(this.#executorHost, handlers, others, middleware);
   }
 
   /**
-   * Makes a relay, which sends outgoing messages and does nothing before `start()`. Any number of processes can run one.
+   * Creates a relay, which sends outgoing messages and is idle until `start()`. Any number of processes can run one.
    *
-   * @throws InvalidOptionError
+   * @throws InvalidOptionError for an invalid option
    */
   relay(options: RelayOptions): Relay {
     const { environment, ...host } = this.#executorHost;

@@ -203,6 +203,16 @@ forEachDriver(driver => {
     expect(error).toMatchObject({ option, rule: expect.stringContaining('be a known option (`') });
   });
 
+  test.each<[string, WrongUse[2]]>([
+    ['Unknown option `lockDuration`. Use `lease`.', ({ jobs }) => jobs.executor({ handlers: [handler], lockDuration: 5 })],
+    ['Unknown option `removeOnFail`. Use `retention`.', ({ jobs }) => jobs.executor({ handlers: [handler], removeOnFail: {} })],
+    ['Unknown option `tz`. Use `timeZone`.', ({ recurring }) => recurring.upsert('a', { ...daily, tz: 'UTC' })],
+    ['Invalid option: `metadata.orderId` must be a string, got 77.', ({ admin }) => admin.list({ metadata: { orderId: 77 } })],
+    ['got 2 arguments in place of one. Pass `definition.create(payload)`', ({ jobs }) => jobs.submit(sendMail, {})],
+  ])('the error names the fix: %s', async (message, call) => {
+    expect((await refusal(call)).message).toContain(message);
+  }); // prettier-ignore
+
   describe.each([
     ['what is no options', noOptions],
     ['what is no host', hosts],

@@ -62,7 +62,7 @@ function checkedFilter(filter: AuditFilter): AuditFilter {
 /** @throws InvalidOptionError */
 function checkedEntryId(option: string, id: string): string {
   if (typeof id !== 'string' || !/^[0-9a-f-]{36}$/.test(id)) {
-    throw new InvalidOptionError(option, 'be the id of an entry, or the `next` of a previous page', id);
+    throw new InvalidOptionError(option, 'be the id of an audit entry, or the `next` of a previous page', id);
   }
 
   return id;

@@ -13,7 +13,7 @@ export async function bringFamilyBack(
   how: FamilyReturn & Conditional,
 ): Promise<FamilyAnswer> {
   if (store.returnFamily === undefined) {
-    throw new InvalidOptionError('children', "be left out, as this store can't bring them back", true);
+    throw new InvalidOptionError('children', "be omitted, because this store can't requeue children", true);
   }
 
   const family = await store.returnFamily(key, how);

@@ -201,5 +201,5 @@ function parsed(id: string): [traits: string, last: number] {
     // Falls through to the error below.
   }
 
-  throw new InvalidOptionError('group', 'be the `id` of a group', id);
+  throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);
 }

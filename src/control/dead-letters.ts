@@ -104,7 +104,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     count: (filter: DeadLetterFilter = {}) => {
       return on('count', filter, async (found, { jobs }) => {
         if (filter.group !== undefined) {
-          throw new InvalidOptionError('group', 'be left out: `groups()` has counted it', filter.group);
+          throw new InvalidOptionError('group', 'be omitted: use the `count` that `groups()` returns', filter.group);
         }
         const counts = await jobs.countsByReason(found);
         return Object.freeze(Object.fromEntries(counts.map(({ reason, count }) => [reason, count])));
@@ -178,7 +178,7 @@ function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilte
     ['queue', 'queues'],
   ] as const) {
     if (filter[short] !== undefined && filter[long] !== undefined) {
-      throw new InvalidOptionError(short, `be left out beside \`${long}\``, filter[short]);
+      throw new InvalidOptionError(short, `be omitted when \`${long}\` is set`, filter[short]);
     }
   }
   const { reason, name, queue, group, includeInterrupted: _, includeCancelled: __, ...others } = filter;
@@ -197,7 +197,7 @@ function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilte
 function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
   for (const field of saidByGroup) {
     if (filter[field] !== undefined) {
-      throw new InvalidOptionError(field, 'be left out beside `group`', filter[field]);
+      throw new InvalidOptionError(field, 'be omitted when `group` is set', filter[field]);
     }
   }
 
@@ -214,7 +214,7 @@ function statesOf({ states, ...included }: ScopedDeadLetterFilter): readonly Dea
     if (typeof value !== 'boolean' || (value && states !== undefined)) {
       throw new InvalidOptionError(
         option,
-        states === undefined ? 'be true or false' : 'be left out beside `states`',
+        states === undefined ? 'be true or false' : 'be omitted when `states` is set',
         value,
       );
     }
@@ -233,7 +233,7 @@ function statesOf({ states, ...included }: ScopedDeadLetterFilter): readonly Dea
 /** @throws InvalidOptionError */
 function checkedListOf<T extends string>(option: string, known: readonly T[], values: unknown): readonly T[] {
   if (!isListOf(known, values)) {
-    throw new InvalidOptionError(option, `be a list of ${known.join(', ')}`, values);
+    throw new InvalidOptionError(option, `be an array of ${known.join(', ')}`, values);
   }
 
   return values;

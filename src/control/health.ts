@@ -65,7 +65,7 @@ export interface QueueHealth extends QueueLag {
 }
 
 const fine: HealthCheck = Object.freeze({ status: 'ok', problem: null });
-const unknown: HealthCheck = Object.freeze({ status: 'down', problem: 'not known' });
+const unknown: HealthCheck = Object.freeze({ status: 'down', problem: 'not checked' });
 
 /** @throws InvalidOptionError, and nothing else: a database error becomes the status `down` */
 export async function healthOf(stores: ControlStores, clock: Clock, options: HealthOptions = {}): Promise<Health> {
@@ -113,14 +113,14 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
 const summaries: Readonly<
   Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
 > = {
-  lease_expired: ['executors', 'executors whose lease is over: %n'],
+  lease_expired: ['executors', 'executors with an expired lease: %n'],
   executor_unhealthy: ['executors', 'executors that report problems: %n'],
-  jobs_orphaned: ['executors', 'jobs are running under an executor that is gone'],
+  jobs_orphaned: ['executors', 'jobs are running under an executor that is no longer active'],
   recurring_overdue: ['executors', 'a recurring job is overdue'],
-  jobs_unserved: ['queues', 'no active executor serves some due jobs'],
-  queue_late: ['queues', 'queues that are further behind than they may be: %n'],
+  jobs_unserved: ['queues', 'some due jobs have no active executor'],
+  queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
   queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
-  messages_late: ['messages', 'outgoing messages wait for longer than they may'],
+  messages_late: ['messages', 'outgoing messages have waited longer than maxMessageLag'],
   messages_stopped: ['messages', 'outgoing messages are in review'],
   messages_dead_lettered: ['messages', 'received messages were dead-lettered'],
 };
@@ -164,7 +164,7 @@ async function within<T>(ms: number, work: (late: AbortSignal) => Promise<T>): P
   const isLate = new Promise<never>((_, reject) => {
     late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
   });
-  const timer = setTimeout(() => late.abort(new Error(`The database gave no answer within ${ms} ms.`)), ms);
+  const timer = setTimeout(() => late.abort(new Error(`The database did not respond within ${ms} ms.`)), ms);
 
   try {
     return await Promise.race([work(late.signal), isLate]);

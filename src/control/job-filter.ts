@@ -46,7 +46,7 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
 export function readableBy(store: Pick<JobQueries, 'search'>, filter: JobFilter): JobFilter {
   const unknown = searchConditions.find(condition => filter[condition] !== undefined);
   if (unknown !== undefined && store.search === undefined) {
-    throw new InvalidOptionError(unknown, 'be left out, as this store has no search', filter[unknown]);
+    throw new InvalidOptionError(unknown, 'be omitted, because this store does not support search', filter[unknown]);
   }
 
   return filter;
@@ -54,7 +54,7 @@ export function readableBy(store: Pick<JobQueries, 'search'>, filter: JobFilter)
 
 function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void {
   if (ids !== undefined && (!Array.isArray(ids) || ids.length > maxIds)) {
-    throw new InvalidOptionError('ids', `be a list of up to ${maxIds.toLocaleString('en')} ids`, ids);
+    throw new InvalidOptionError('ids', `be an array of up to ${maxIds.toLocaleString('en')} ids`, ids);
   }
   ids?.forEach((id: string) => asOption('ids', id, checkedId));
   if (idPrefix !== undefined) {
@@ -67,21 +67,21 @@ function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void
     asOption('text', text, value => checkedName('text', value, maxTextLength));
   }
   if (textIn !== undefined && (text === undefined || !isListOf(searchedTexts, textIn) || textIn.length === 0)) {
-    throw new InvalidOptionError('textIn', `be a list of ${searchedTexts.join(', ')}, beside \`text\``, textIn);
+    throw new InvalidOptionError('textIn', `be an array of ${searchedTexts.join(', ')}, and requires \`text\``, textIn);
   }
 }
 
 /** None at all would match every job: then a value was forgotten. */
 function checkLabels(metadata: Readonly<Record<string, string>>): void {
   if (Object.keys(asOption('metadata', metadata, checkedMetadata)).length === 0) {
-    throw new InvalidOptionError('metadata', 'have a label', metadata);
+    throw new InvalidOptionError('metadata', 'have at least one key', metadata);
   }
 }
 
 function checkList(filter: JobFilter, field: 'states' | 'reasons', known: readonly unknown[]): void {
   const values: readonly unknown[] | undefined = filter[field];
   if (values !== undefined && !isListOf(known, values)) {
-    throw new InvalidOptionError(field, `be a list of ${known.join(', ')}`, values);
+    throw new InvalidOptionError(field, `be an array of ${known.join(', ')}`, values);
   }
 }
 
@@ -92,7 +92,7 @@ export function isListOf<T>(known: readonly T[], values: unknown): values is rea
 /** A database would refuse, or read as another name, what can be none. */
 function checkNames(field: 'queues' | 'names', values: readonly string[] | undefined): void {
   if (values !== undefined && !Array.isArray(values)) {
-    throw new InvalidOptionError(field, 'be a list of strings', values);
+    throw new InvalidOptionError(field, 'be an array of strings', values);
   }
   values?.forEach((value: string) => checkedText(field, value));
 }

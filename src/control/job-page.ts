@@ -82,10 +82,14 @@ async function searchPage(
   { cursor, limit, order = 'created', examine }: PageOptions & { limit: number },
 ): Promise<JobPage> {
   if (store.search === undefined) {
-    throw new InvalidOptionError('order', 'be left out, and so `examine`, as this store has no search', order);
+    throw new InvalidOptionError(
+      'order',
+      'be omitted, like `examine`, because this store does not support search',
+      order,
+    );
   }
   if (!jobOrders.includes(order)) {
-    throw new InvalidOptionError('order', `be ${jobOrders.join(', ')}`, order);
+    throw new InvalidOptionError('order', `be one of ${jobOrders.join(', ')}`, order);
   }
   if (examine !== undefined) {
     checkedInteger('examine', examine, 1, maxExamined);

@@ -37,7 +37,8 @@ export function checkedList(field: string, values: readonly string[] | undefined
   const isValue = (value: unknown) =>
     typeof value === 'string' && isStorable(value) && (known?.includes(value) ?? true);
   if (values !== undefined && (!Array.isArray(values) || values.length > maxValues || !values.every(isValue))) {
-    const rule = known === undefined ? `be a list of up to ${maxValues} texts` : `be a list of ${known.join(', ')}`;
+    const rule =
+      known === undefined ? `be an array of up to ${maxValues} strings` : `be an array of ${known.join(', ')}`;
     throw new InvalidOptionError(field, rule, values);
   }
 }

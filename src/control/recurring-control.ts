@@ -90,7 +90,7 @@ export function recurringControlOf(scope: string, withStores: WithStores, clock:
     replaceAll: (jobs: Readonly<Record<string, RecurringOptions>>) => {
       return on('replaceAll', async store => {
         if (typeof jobs !== 'object' || jobs === null || Array.isArray(jobs)) {
-          throw new InvalidOptionError('jobs', 'be an object of recurring jobs by id', jobs);
+          throw new InvalidOptionError('jobs', 'be an object that maps ids to recurring job options', jobs);
         }
         const now = clock.now();
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
@@ -168,7 +168,7 @@ function checkedTemplate(scope: string, job: Submission): Submission {
   if (template.uniqueKey !== null || template.notBefore !== null || template.after.length > 0) {
     throw new InvalidOptionError(
       'job',
-      'have no unique key, due time or parents: every occurrence is a job of its own',
+      'have no `uniqueKey`, `notBefore`, `delay` or `after`, because each occurrence creates a separate job',
       template.id,
     );
   }

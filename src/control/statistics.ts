@@ -35,7 +35,7 @@ export async function statisticsOf(
   const end = to === undefined ? clock.now() : checkedInstant('to', to);
   const begin = from === undefined ? Math.max(0, end - microsOfMs(defaultMs)) : checkedInstant('from', from);
   if (begin >= end || end - begin > microsOfMs(maxMs)) {
-    throw new InvalidOptionError('from', 'be before `to`, by eight days at most', from);
+    throw new InvalidOptionError('from', 'be before `to`, by at most eight days', from);
   }
 
   const first = begin - (begin % microsOfMs(periodMs));

@@ -14,7 +14,9 @@ export class WaitTimeoutError extends JobsError {
   readonly state: JobState | null;
 
   constructor(key: JobKey, state: JobState | null) {
-    super(`Job ${describeKey(key)} ${state === null ? 'was not there' : `was still ${state}`} when the wait was over.`);
+    super(
+      `Timed out waiting for job ${describeKey(key)}: it ${state === null ? 'does not exist' : `is still ${state}`}.`,
+    );
     this.key = key;
     this.state = state;
   }

@@ -98,8 +98,8 @@ forEachDriver(driver => {
 
   test('what can’t be told apart is refused', () => {
     expect(() => new Jobs({ orm, context: [orm.em] })).toThrow(InvalidOptionError);
-    expect(() => new Jobs({ orm, context: [audit.em, audit.em] })).toThrow('whose `contextName` is their own');
-    expect(() => new Jobs({ orm, context: [audit] as never })).toThrow('be a list of EntityManagers');
-    expect(() => new Jobs({ orm, context: audit.em as never })).toThrow('be a list of EntityManagers');
+    expect(() => new Jobs({ orm, context: [audit.em, audit.em] })).toThrow('with a distinct `contextName`');
+    expect(() => new Jobs({ orm, context: [audit] as never })).toThrow('be an array of EntityManagers');
+    expect(() => new Jobs({ orm, context: audit.em as never })).toThrow('be an array of EntityManagers');
   });
 });

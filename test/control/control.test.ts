@@ -138,7 +138,7 @@ test('where a call may not be made, its promise rejects and the store is not ask
 describe('refused before the store is asked', () => {
   test.each([null, undefined, 5, '\ud800', 'a\u0000'])('a scope that is %p', scope => {
     expect(() => world().control(scope as string)).toThrow(InvalidOptionError);
-    expect(() => world().control(scope as string)).toThrow('expected `scope` to be well-formed text without NUL');
+    expect(() => world().control(scope as string)).toThrow('`scope` must be a well-formed string without NUL');
   });
 
   test.each([null, undefined, 5, '', 'a b', 'é', 'x'.repeat(129)])('an id that is %p', async id => {

@@ -120,7 +120,7 @@ forEachDriver(driver => {
     clock.advance(15_001);
     expect(await world.jobs.health()).toMatchObject({
       status: 'degraded',
-      checks: { executors: { status: 'degraded', problem: 'executors whose lease is over: 1' } },
+      checks: { executors: { status: 'degraded', problem: 'executors with an expired lease: 1' } },
     });
     await world.jobs.store.recoverLapsed(10);
     expect(await world.jobs.health()).toMatchObject({ status: 'ok' });
@@ -240,8 +240,8 @@ forEachDriver(driver => {
 
     expect([status, checks.storage, checks.executors]).toEqual([
       'down',
-      { status: 'down', problem: 'Error: The database gave no answer within 50 ms.' },
-      { status: 'down', problem: 'not known', active: [] },
+      { status: 'down', problem: 'Error: The database did not respond within 50 ms.' },
+      { status: 'down', problem: 'not checked', active: [] },
     ]);
     // The first one asks for nothing more.
     expect(statements.filter(statement => statement.includes('max_running'))).toHaveLength(1);
@@ -271,7 +271,7 @@ forEachDriver(driver => {
       const { status, checks } = await world.jobs.health({ timeout: '1m' });
       await world.orm.close(true);
 
-      expect([status, checks.schema.problem]).toEqual(['down', 'not known']);
+      expect([status, checks.schema.problem]).toEqual(['down', 'not checked']);
       expect(checks.storage).toEqual({ status: 'down', problem: expect.any(String) });
     });
   }

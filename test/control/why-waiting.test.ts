@@ -21,7 +21,7 @@ forEachDriver(driver => {
     expect(await why('nobody')).toEqual({ reason: 'not_found', text: expect.stringContaining('"nobody"') });
 
     await submit();
-    expect(await why()).toEqual({ reason: 'about_to_start', text: expect.stringContaining('Nothing holds it back') });
+    expect(await why()).toEqual({ reason: 'about_to_start', text: expect.stringContaining('Nothing is blocking it') });
 
     await start(on, { scope: 'acme', id: 'asked' });
     expect(await why()).toEqual({

@@ -102,7 +102,7 @@ describe('a definition with a schema', () => {
     const make = () => defineJob({ name: 'a', schema: schema as never });
 
     expect(make).toThrow(InvalidOptionError);
-    expect(make).toThrow('expected `schema` to implement Standard Schema (zod, valibot, arktype…); without one write');
+    expect(make).toThrow('`schema` must implement Standard Schema (zod, valibot, arktype…); without one write');
   });
 
   test('takes a function that is a schema, as arktype makes them', () => {

@@ -50,9 +50,7 @@ test.each([
   const read = () => durationMs(duration as Duration, 'timeout');
 
   expect(read).toThrow(InvalidOptionError);
-  expect(read).toThrow(
-    /^Invalid option: expected `timeout` to be milliseconds or a number with a unit such as '30s', up/,
-  );
+  expect(read).toThrow(/^Invalid option: `timeout` must be milliseconds or a number with a unit such as '30s', up/);
 });
 
 test('more days than a number holds are no duration', () => {

@@ -43,8 +43,8 @@ const cause = new Error('the cause');
 
 /** One of each, made as the library makes it; its code, and what its message has to say. */
 const examples: [JobsError, code: string, says: RegExp][] = [
-  [new coreErrors.InvalidSubmissionError('queue', 'be text'), 'INVALID_SUBMISSION', /expected `queue` to be text/],
-  [new coreErrors.InvalidOptionError('lease', 'be false', 5), 'INVALID_OPTION', /expected `lease` to be false, got 5/],
+  [new coreErrors.InvalidSubmissionError('queue', 'be text'), 'INVALID_SUBMISSION', /`queue` must be text/],
+  [new coreErrors.InvalidOptionError('lease', 'be false', 5), 'INVALID_OPTION', /`lease` must be false, got 5/],
   [new coreErrors.TransactionEndedError('It was rolled back.'), 'TRANSACTION_ENDED', /This transaction has ended\. It was rolled back/],
   [new coreErrors.TransactionControlError('em.commit()'), 'TRANSACTION_CONTROL', /em\.commit\(\) was called inside `job\.transactional\(\)`/],
   [new coreErrors.TransactionRequiredError('stage()', 'use submit()'), 'TRANSACTION_REQUIRED', /stage\(\) must be called in .* use submit\(\)/],
@@ -52,17 +52,17 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.EntityManagerMismatchError('Pass the inner one.'), 'ENTITY_MANAGER_MISMATCH', /Pass the inner one/],
   [new coreErrors.JobIdentityConflictError(key, [{ field: 'payload' }]), 'JOB_IDENTITY_CONFLICT', /"order-1" in scope "acme" .* payload differs/],
   [new coreErrors.ParentNotFoundError(key, 'order-0'), 'PARENT_NOT_FOUND', /"order-1" in scope "acme" depends on "order-0"/],
-  [new controlErrors.RepairMismatchError(key, { name: 'mail', version: '1' }, { name: 'mail', version: '2' }), 'REPAIR_MISMATCH', /"order-1" in scope "acme" is a mail of version 1 .* a mail of version 2/],
+  [new controlErrors.RepairMismatchError(key, { name: 'mail', version: '1' }, { name: 'mail', version: '2' }), 'REPAIR_MISMATCH', /"order-1" in scope "acme" is mail@1 .* a payload of mail@2/],
   [new coreErrors.AttemptMissingError(key, 2), 'ATTEMPT_MISSING', /Attempt 2 of job "order-1" in scope "acme" has no row/],
-  [new coreErrors.AttemptSettledError(key, 2, '`transactional()`', 'was settled', { cause }), 'ATTEMPT_SETTLED', /`transactional\(\)` came after attempt 2 of job "order-1" .* was settled/],
+  [new coreErrors.AttemptSettledError(key, 2, '`transactional()`', 'was settled', { cause }), 'ATTEMPT_SETTLED', /`transactional\(\)` was called after attempt 2 of job "order-1" .* was settled/],
   [new coreErrors.StaleAttemptError(key, 2), 'STALE_ATTEMPT', /Attempt 2 of job "order-1" in scope "acme" no longer owns/],
   [new coreErrors.EntitiesNotRegisteredError(['DurableJob']), 'ENTITIES_NOT_REGISTERED', /DurableJob: add `\.\.\.jobEntities` .* to `entities`/],
   [new coreErrors.SchemaMissingError({ cause }), 'SCHEMA_MISSING', /npx mikro-orm migration:create.*migration:up/],
   [new coreErrors.UnsupportedDriverError('MySqlDriver'), 'UNSUPPORTED_DRIVER', /SQLite and PostgreSQL .* not MySqlDriver/],
-  [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) got no connection .*`stage\(\)`.* can be repeated/],
+  [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) timed out waiting for a connection.*`stage\(\)`.* can be retried/],
   [new coreErrors.InsertRefusedError(key), 'INSERT_REFUSED', /"order-1" in scope "acme"\. .* a trigger or rule/],
   [new controlErrors.UpdateRefusedError(key), 'UPDATE_REFUSED', /"order-1" in scope "acme", .* a trigger or rule/],
-  [new controlErrors.QueryTooSlowError('list()', { cause }), 'QUERY_TOO_SLOW', /list\(\) was ended by the database/],
+  [new controlErrors.QueryTooSlowError('list()', { cause }), 'QUERY_TOO_SLOW', /list\(\) exceeded the statement timeout/],
   [new handlerErrors.PermanentError('declined', { cause }), 'PERMANENT', /^declined$/],
   [new handlerErrors.RetryAfterError('1m', 'busy', { cause }), 'RETRY_AFTER', /^busy$/],
   [new handlerErrors.SnoozeError('1m'), 'SNOOZE', /asked to be called later/],
@@ -70,11 +70,11 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new handlerErrors.PayloadInvalidError('no id', { cause }), 'PAYLOAD_INVALID', /^no id$/],
   [new handlerErrors.ResultInvalidError('too long'), 'RESULT_INVALID', /^too long$/],
   [new abortReason.AttemptAbortedError(key, 2, 'cancelled'), 'ATTEMPT_ABORTED', /Attempt 2 of job "order-1" .* a cancel of the job was requested/],
-  [new message.InvalidMessageError('id', 'be text'), 'INVALID_MESSAGE', /expected `id` to be text/],
+  [new message.InvalidMessageError('id', 'be text'), 'INVALID_MESSAGE', /`id` must be text/],
   [new message.MessageContractError('m-1', 'inbox', [{ field: 'content' }]), 'MESSAGE_CONTRACT', /The inbox has another message with the id "m-1": its content differs/],
   [new middleware.MiddlewareError('`next()` was called twice'), 'MIDDLEWARE', /`next\(\)` was called twice/],
   [new refuseRemoval.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is for reading/],
-  [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme" was not there/],
+  [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /needs the package amqplib.* npm install amqplib/],
   [new drainLimit.DrainLimitError(10), 'DRAIN_LIMIT', /ran 10 attempts .* raise `limit`/],
   [new unitErrors.UnitRolledBackError('a stage failed', { cause }), 'UNIT_ROLLED_BACK', /a stage failed/],
@@ -178,13 +178,13 @@ test.each([
   ['an invalid Date', new Date(NaN), 'an invalid Date'],
   ['null', null, 'null'],
   ['a symbol', Symbol('x'), 'Symbol(x)'],
-  ['an object', {}, 'an object with nothing'],
-  ['an object by its fields', { warn: 1, info: 2 }, 'an object with warn, info'],
-  ['a list', [{}, {}], 'a list of 2'],
+  ['an object', {}, 'an empty object'],
+  ['an object by its fields', { warn: 1, info: 2 }, 'an object with keys warn, info'],
+  ['a list', [{}, {}], 'an array of length 2'],
   ['an object without a prototype', Object.create(null), 'a value of type object'],
   ['an object whose toString throws', { toString: () => { throw new Error('no'); } }, 'a value of type object'],
 ])('a wrong option is shown whatever it is: %s', (_, value, shown) => {
-  expect(new InvalidOptionError('a', 'be b', value).message).toBe(`Invalid option: expected \`a\` to be b, got ${shown}.`);
+  expect(new InvalidOptionError('a', 'be b', value).message).toBe(`Invalid option: \`a\` must be b, got ${shown}.`);
 }); // prettier-ignore
 
 describe('an error is known as one of ours', () => {

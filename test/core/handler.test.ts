@@ -22,7 +22,7 @@ test.each<[string, unknown]>([
   ['a submission', sendMail.create({})],
 ])('%s is no definition', (_, definition) => {
   expect(() => registerHandler(definition as typeof sendMail, handle)).toThrow(InvalidOptionError);
-  expect(() => registerHandler(definition as typeof sendMail, handle)).toThrow('expected `definition` to be made by');
+  expect(() => registerHandler(definition as typeof sendMail, handle)).toThrow('`definition` must be created by');
 });
 
 test.each<[string, unknown]>([
@@ -31,7 +31,5 @@ test.each<[string, unknown]>([
   ['an object with a handle method', { handle }],
 ])('%s is no handler, and the error says of which job', (_, run) => {
   expect(() => registerHandler(sendMail, run as typeof handle)).toThrow(InvalidOptionError);
-  expect(() => registerHandler(sendMail, run as typeof handle)).toThrow(
-    'expected `handler of mail.send` to be a function',
-  );
+  expect(() => registerHandler(sendMail, run as typeof handle)).toThrow('`handler of mail.send` must be a function');
 });

@@ -76,7 +76,7 @@ describe('a value becomes JSON text', () => {
     ['Infinity', [Infinity], 'only finite numbers; `[0]` is Infinity'],
     ['an invalid Date', new Date(NaN), "only valid Dates; the payload isn't one"],
     ['an invalid Date deep inside', { a: { due: new Date('x') } }, "only valid Dates; `a.due` isn't one"],
-    ['undefined in a list', { lines: [{ at: new Date(0), sku: ['x'] }, { of: { toJSON: () => [1, undefined] } }] }, 'no undefined in a list; `lines[1].of[1]` is undefined'],
+    ['undefined in a list', { lines: [{ at: new Date(0), sku: ['x'] }, { of: { toJSON: () => [1, undefined] } }] }, 'in an array; `lines[1].of[1]` is undefined'],
     ['a Map', new Map(), 'values that JSON can represent; the payload is [object Map]'],
     ['a BigInt', { a: 10n }, 'no BigInt'],
     ['a cycle', cycle(), 'no cycle'],
@@ -149,7 +149,7 @@ describe('raw JSON text', () => {
     const create = () => sendMail.createFromJson(json as string);
 
     expect(create).toThrow(InvalidSubmissionError);
-    expect(create).toThrow(expect.objectContaining({ field: 'payload', rule: 'be JSON text' }));
+    expect(create).toThrow(expect.objectContaining({ field: 'payload', rule: 'be a valid JSON string' }));
   });
 
   test('what the parser said is kept as the cause', () => {
@@ -157,7 +157,7 @@ describe('raw JSON text', () => {
   });
 
   test('a lone surrogate that is not escaped is refused, as no database would store it', () => {
-    expect(() => sendMail.createFromJson('"\ud800"')).toThrow('expected `payload` to be well-formed text without NUL');
+    expect(() => sendMail.createFromJson('"\ud800"')).toThrow('`payload` must be a well-formed string without NUL');
   });
 });
 
@@ -192,7 +192,7 @@ describe('a schema', () => {
 
   test('is named with the path of what does not fit', () => {
     expect(() => invoice.create({ id: 1, due: 'soon' } as never)).toThrow(
-      /^Invalid submission: expected `payload` to fit the schema of its definition \(id: .+; due: .+\)\.$/,
+      /^Invalid submission: `payload` must match the schema of its definition \(id: .+; due: .+\)\.$/,
     );
   });
 
@@ -200,7 +200,7 @@ describe('a schema', () => {
     const { create } = defineJob({ name: 'a', schema: z.object({ lines: z.array(z.object({ due: z.date() })) }) });
     const rule = (payload: unknown) => () => create(payload as never);
 
-    expect(rule({ lines: [{ due: new Date(0) }] })).toThrow(/lines\.0\.due: .+\), which sees it as JSON.+`z\.coerce\.date\(\)`\.$/);
+    expect(rule({ lines: [{ due: new Date(0) }] })).toThrow(/lines\.0\.due: .+\)\. The schema validates the parsed JSON.+`z\.coerce\.date\(\)`\.$/);
     expect(rule({ lines: [{ due: 'soon' }] })).toThrow(/lines\.0\.due: .+\)\.$/);
   }); // prettier-ignore
 

@@ -35,7 +35,7 @@ test.each([
   ['a number', 7],
 ])('a scope with %s is refused', (_, scope) => {
   expect(() => scopeHash(scope as string)).toThrow(InvalidSubmissionError);
-  expect(() => scopeHash(scope as string)).toThrow('expected `scope` to be well-formed text without NUL');
+  expect(() => scopeHash(scope as string)).toThrow('`scope` must be a well-formed string without NUL');
 });
 
 test('the replacement character itself is a legal scope', () => {

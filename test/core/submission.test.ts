@@ -229,13 +229,35 @@ describe('limits', () => {
   });
 
   test.each([
-    [{ id: 77 }, 'expected `id` to be 1 to 128 printable ASCII characters without spaces, got 77.'],
+    [{ id: 77 }, '`id` must be 1 to 128 printable ASCII characters without spaces, got 77.'],
     [{ id: 'order 77' }, "without spaces, got 'order 77'."],
     [{ queue: null }, 'without NUL, got null.'],
     [{ timeout: 'soon' }, "got 'soon'."],
   ])('the message about %j says what was given', (options, message) => {
     expect(() => create(options)).toThrow(message);
   });
+
+  test.each<[object, string, string]>([
+    [{ id: 'a', delay: '5s' }, 'delay', "`delay` can't be combined with `id`. Use `uniqueKey` to deduplicate, or a fixed `notBefore`."],
+    [{ metadata: { by: 'ann', orderId: 77 } }, 'metadata', 'Invalid submission: `metadata.orderId` must be a string, got 77.'],
+    [{ metadata: { by: 'a\0' } }, 'metadata', 'Invalid submission: `metadata.by` must have a well-formed key and value without NUL.'],
+    [{ metadata: { by: 'a'.repeat(65_536) } }, 'metadata', 'Invalid submission: `metadata` must be at most 64 KiB as JSON.'],
+    [{ metadata: ['ann'] }, 'metadata', 'Invalid submission: `metadata` must be a plain object with string values, got an array of length 1.'],
+    [{ backoff: {} }, 'backoff', 'Unknown option `backoff`. Use `retry`.'],
+    [{ attempts: 3 }, 'attempts', 'Unknown option `attempts`. Use `maxAttempts`.'],
+    [{ jobId: 'a' }, 'jobId', 'Unknown option `jobId`. Use `id`.'],
+    [{ removeOnComplete: true }, 'removeOnComplete', "Unknown option `removeOnComplete`. Use `keep`, or the executor's `retention`."],
+    [{ removeOnFail: true }, 'removeOnFail', "Unknown option `removeOnFail`. Use the executor's `retention`."],
+    [{ retryLimit: 2 }, 'retryLimit', 'Unknown option `retryLimit`. Use `maxAttempts`, which includes the first attempt.'],
+    [{ retry: { delay: 5 } }, 'retry.delay', 'Unknown option `retry.delay`. Use `retry.base`.'],
+    [{ maxAttempt: 5 }, 'maxAttempt', 'Unknown option `maxAttempt`. Did you mean `maxAttempts`?'],
+    [{ queues: ['a'] }, 'queues', 'Unknown option `queues`. Did you mean `queue`?'],
+    [{ uniquekey: 'a' }, 'uniquekey', 'Unknown option `uniquekey`. Did you mean `uniqueKey`?'],
+    [{ retry: { jitetr: 0 } }, 'retry.jitetr', 'Unknown option `retry.jitetr`. Did you mean `retry.jitter`?'],
+    [{ retry: { jobId: 'a' } }, 'retry.jobId', 'Unknown option `retry.jobId`. Valid options: `base`, `factor`, `cap`, `jitter`, `lifetime`.'],
+  ])('the message names the fix: %#', (options, field, message) => {
+    expect(() => create(options)).toThrow(expect.objectContaining({ code: 'INVALID_SUBMISSION', field, message }));
+  }); // prettier-ignore
 
   test.each(refused)('%s is refused as `%s`', (_, field, options) => {
     expect(() => create(options)).toThrow(InvalidSubmissionError);
@@ -253,7 +275,7 @@ describe('limits', () => {
     if (isTaken) {
       expect(Buffer.byteLength(submit().payload)).toBeGreaterThan(999_995);
     } else {
-      expect(submit).toThrow('expected `payload` to have at most 1,000,000 bytes as UTF-8');
+      expect(submit).toThrow('`payload` must be at most 1,000,000 bytes as UTF-8');
     }
   });
 
@@ -323,7 +345,7 @@ describe('only a definition makes submissions', () => {
     ['text', 'order-1'],
   ])('%s is refused', (_, value) => {
     expect(() => checkedSubmission(value)).toThrow(InvalidSubmissionError);
-    expect(() => checkedSubmission(value)).toThrow('to be made by `create` or `createFromJson` of a job definition');
+    expect(() => checkedSubmission(value)).toThrow('Pass `definition.create(payload)`.');
   });
 
   test('what a submission says can be read, logged and compared', () => {
@@ -340,7 +362,7 @@ test('what remains is up to the definition, but an identity that the caller gave
   expect(short.create({}, { keep: 'everything' }).keep).toBe('everything');
   expect(short.create({}, { id: 'a' }).keep).toBe('job');
   expect(short.create({}, { id: 'a', keep: 'nothing' }).keep).toBe('nothing');
-  expect(() => short.create({}, { keep: 'some' as never })).toThrow('expected `keep` to be');
+  expect(() => short.create({}, { keep: 'some' as never })).toThrow('`keep` must be');
 });
 
 describe('the dependencies of one call', () => {

@@ -74,11 +74,11 @@ const cases: Case[] = [
   { title: 'nothing holds back a due job that is served', expected: null },
   { title: 'a running job doesn’t wait', job: { state: 'running', attemptCount: 2 }, expected: { reason: 'not_waiting', state: 'running' }, text: 'It is running, in attempt 2 of 8.' },
   { title: 'nor does one that has succeeded', job: { state: 'succeeded' }, expected: { reason: 'not_waiting', state: 'succeeded' }, text: 'It has succeeded.' },
-  { title: 'a failed job is to be run again', job: { state: 'failed', failureReason: 'timeout', attemptCount: 8 }, expected: { reason: 'not_waiting', state: 'failed' }, text: 'It has failed (timeout), in attempt 8 of 8. To run it again, call `resurrect()`.' },
+  { title: 'a failed job is to be run again', job: { state: 'failed', failureReason: 'timeout', attemptCount: 8 }, expected: { reason: 'not_waiting', state: 'failed' }, text: 'It failed permanently (timeout), in attempt 8 of 8. To run it again, call `resurrect()`.' },
   { title: 'an interrupted job is to be decided about', job: { state: 'interrupted', failureReason: 'lease_lapsed' }, expected: { reason: 'not_waiting', state: 'interrupted' }, text: '`markSucceeded()`, otherwise `retry()`' },
   { title: 'a cancelled job says why', job: { state: 'cancelled', failureReason: 'cancelled_by_parent' }, expected: { reason: 'not_waiting', state: 'cancelled' }, text: 'It was cancelled (cancelled_by_parent).' },
-  { title: 'a job waits for its parents, also when it would be due later', job: { state: 'awaiting', nextRunAt: later }, facts: { parents }, expected: { reason: 'parents', parents }, text: 'It waits for "a" (running), "b" (deleted), and starts' },
-  { title: 'an interrupted parent needs a decision', job: { state: 'awaiting' }, facts: { parents: [{ id: 'a', state: 'interrupted' }] }, expected: { reason: 'parents', parents: [{ id: 'a', state: 'interrupted' }] }, text: 'Decide about the interrupted ones' },
+  { title: 'a job waits for its parents, also when it would be due later', job: { state: 'awaiting', nextRunAt: later }, facts: { parents }, expected: { reason: 'parents', parents }, text: 'It is waiting for "a" (running), "b" (deleted), and starts' },
+  { title: 'an interrupted parent needs a decision', job: { state: 'awaiting' }, facts: { parents: [{ id: 'a', state: 'interrupted' }] }, expected: { reason: 'parents', parents: [{ id: 'a', state: 'interrupted' }] }, text: 'Resolve the interrupted ones' },
   { title: 'of many parents some are named', job: { state: 'awaiting' }, facts: { parents: [...parents, ...parents, ...parents] }, expected: { reason: 'parents', parents: [...parents, ...parents, ...parents] }, text: '"a" (running) and 3 others' },
   { title: 'a job whose parents have succeeded is about to be queued', job: { state: 'awaiting' }, expected: { reason: 'about_to_start' } },
   { title: 'a scheduled job is due later, whatever else holds it back', job: { nextRunAt: later }, facts: { executors: [], settings: { ...settings, isPaused: true } }, expected: { reason: 'due_later', dueAt: later }, text: 'It is due at 2030-01-01T15:00:00.000Z. To start it now, call `runNow()`.' },
@@ -90,9 +90,9 @@ const cases: Case[] = [
   { title: 'a handler for another version is none', facts: { executors: [{ ...worker, definitions: [{ name: 'report.build', version: '1' }] }] }, expected: { ...notServed, missing: 'definition' } },
   { title: 'nobody takes the queue', facts: { executors: [{ ...worker, queues: ['mails'] }] }, expected: { ...notServed, missing: 'queue' }, text: 'the queue "reports". Add it to the `queues`' },
   { title: 'handler and queue are at different executors', facts: { executors: [{ ...worker, queues: [] }, { ...worker, definitions: mail }] }, expected: { ...notServed, missing: 'both' }, text: 'and also takes' },
-  { title: 'an executor whose lease has ended serves nothing', facts: { executors: [{ ...worker, leaseUntil: now }] }, expected: { ...notServed, missing: 'executor', lapsed: [{ id: 'e-1', name: 'worker', host: 'alpha' }] }, text: '"worker" on alpha served it until its lease ended' },
+  { title: 'an executor whose lease has ended serves nothing', facts: { executors: [{ ...worker, leaseUntil: now }] }, expected: { ...notServed, missing: 'executor', lapsed: [{ id: 'e-1', name: 'worker', host: 'alpha' }] }, text: '"worker" on alpha handled such jobs until its lease expired' },
   { title: 'an executor without a lease, or that says nothing, serves all', facts: { executors: [{ ...worker, leaseUntil: null, definitions: null, queues: null }] }, expected: null },
-  { title: 'a full queue starts nothing', facts: { settings: { ...settings, maxRunning: 2 }, running: 2 }, expected: { reason: 'cap_reached', queue: 'reports', maxRunning: 2, running: 2 }, text: 'runs 2 jobs and may run 2 at once' },
+  { title: 'a full queue starts nothing', facts: { settings: { ...settings, maxRunning: 2 }, running: 2 }, expected: { reason: 'cap_reached', queue: 'reports', maxRunning: 2, running: 2 }, text: 'has reached its concurrency limit of 2 (2 running)' },
   { title: 'one below its cap does', facts: { settings: { ...settings, maxRunning: 2 }, running: 1 }, expected: null },
 ]; // prettier-ignore
 
@@ -116,18 +116,18 @@ describe('when nothing holds a job back', () => {
   const crashed = (attemptCount: number) =>
     ({ ...job, failureReason: 'lease_lapsed', attemptCount, maxAttempts: 8, failureCount: 0 }) as JobSnapshot;
   const turns: Array<[title: string, WaitingReason, expected: WaitingReason, text: string]> = [
-    ['others come first', turnFor(job, { count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are started before it'],
-    ['one comes first', turnFor(job, { count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is started before it'],
+    ['others come first', turnFor(job, { count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are ahead of it'],
+    ['one comes first', turnFor(job, { count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is ahead of it'],
     ['thousands come first', turnFor(job, { count: 10_000, isMore: true }, [worker]), { reason: 'others_first', count: 10_000, isMore: true }, 'More than 10,000 due jobs'],
-    ['all executors are busy', turnFor(job, none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that serve it (2)'],
+    ['all executors are busy', turnFor(job, none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that handle it (2)'],
     ['all executors are stalled', turnFor(job, { count: 5, isMore: false }, [stalled, stalled]), { reason: 'executors_busy', executors: 2, running: 20, problems: [stall] }, stall.message],
     ['one executor is stalled', turnFor(job, { count: 5, isMore: false }, [stalled, busy]), { reason: 'others_first', count: 5, isMore: false, problems: [stall] }, stall.message],
     ['its definition is suspended', turnFor(job, none, [{ ...worker, problems: [suspension] }]), { reason: 'about_to_start', problems: [suspension] }, suspension.message],
-    ['an executor has other problems', turnFor(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing holds it back'],
-    ['it has crashed once', turnFor(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['an executor has other problems', turnFor(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['it has crashed once', turnFor(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
     ['it has crashed twice', turnFor(crashed(2), none, [worker]), { reason: 'about_to_start', isCrashSuspect: true }, 'one at a time'],
-    ['one executor has room', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing holds it back'],
-    ['an executor doesn’t say how many it runs', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing holds it back'],
+    ['one executor has room', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['an executor doesn’t say how many it runs', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
   ]; // prettier-ignore
 
   test.each(turns)('%s', (_, found, expected, text) => {

@@ -149,7 +149,7 @@ forEachDriver(driver => {
     await executor.start();
     await until(async () => (await world.job('a')).state === 'failed');
 
-    expect((await world.job('a')).lastError).toContain('expected `percent` to be a number from 0 to 100, got NaN');
+    expect((await world.job('a')).lastError).toContain('`percent` must be a number from 0 to 100, got NaN');
   });
 
   if (driver === 'sqlite') {

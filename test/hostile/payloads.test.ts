@@ -26,7 +26,7 @@ describe('before anything is sent', () => {
     'the text %s is refused, as it is no JSON',
     (_, text) => {
       expect(() => taking.createFromJson(text)).toThrow(
-        expect.objectContaining({ code: 'INVALID_SUBMISSION', field: 'payload', rule: 'be JSON text' }),
+        expect.objectContaining({ code: 'INVALID_SUBMISSION', field: 'payload', rule: 'be a valid JSON string' }),
       );
     },
   );

@@ -49,11 +49,11 @@ test('who asks for handlers without the module is told so', async () => {
 test('nor with an option that is wrong', async () => {
   const wrong = async (options: object) => (await shop.compile({ providers: [Billing] }, options)).init();
 
-  await expect(wrong({ executors: [] })).rejects.toThrow('expected `executors` to be a known option');
-  await expect(wrong({ executor: { concurrency: 0 } })).rejects.toThrow('expected `concurrency`');
-  await expect(wrong({ broker: {} })).rejects.toThrow('expected `transport`');
-  expect(() => HandleJob(charge, { transaction: true } as object)).toThrow('expected `transaction`');
-  expect(() => HandleJob('card.charge' as never)).toThrow('be made by `defineJob`');
+  await expect(wrong({ executors: [] })).rejects.toThrow('Unknown option `executors`. Did you mean `executor`?');
+  await expect(wrong({ executor: { concurrency: 0 } })).rejects.toThrow('`concurrency` must');
+  await expect(wrong({ broker: {} })).rejects.toThrow('`transport` must');
+  expect(() => HandleJob(charge, { transaction: true } as object)).toThrow('Unknown option `transaction`');
+  expect(() => HandleJob('card.charge' as never)).toThrow('be created by `defineJob`');
   expect(() => HandleJob(charge)(Billing, 'charge', {})).toThrow('not a static one');
 });
 

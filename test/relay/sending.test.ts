@@ -220,7 +220,7 @@ forEachDriver(driver => {
 
   test.each([
     ['true', true, 'It answered true.'],
-    ['fewer than it got', [], 'It answered a list of 0.'],
+    ['fewer than it got', [], 'It answered an array of length 0.'],
     ['promises', [Promise.resolve()], 'It answered one with [object Promise].'],
   ])('a transport that answers %s is told what is wrong', async (_, answers, text) => {
     world.receiver.answer = () => answers as never;

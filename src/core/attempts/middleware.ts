@@ -25,7 +25,7 @@ export class MiddlewareError extends JobsError {
 /** @throws InvalidOptionError */
 export function checkedMiddleware<Em>(middleware: ReadonlyArray<JobMiddleware<Em>>): ReadonlyArray<JobMiddleware<Em>> {
   if (!Array.isArray(middleware) || middleware.some(each => typeof each !== 'function')) {
-    throw new InvalidOptionError('middleware', 'be a list of functions', middleware);
+    throw new InvalidOptionError('middleware', 'be an array of functions', middleware);
   }
 
   return Object.freeze([...(middleware as ReadonlyArray<JobMiddleware<Em>>)]);

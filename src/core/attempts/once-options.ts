@@ -47,7 +47,7 @@ export function resolveOnce(
   work: unknown,
 ): { readonly ttlMs: number; readonly claimTtlMs: number } {
   if (typeof key !== 'string' || key.length === 0 || key.length > 255 || !isStorable(key)) {
-    throw new InvalidOptionError('key', 'be well-formed text of 1 to 255 characters without NUL', key);
+    throw new InvalidOptionError('key', 'be a well-formed string of 1 to 255 characters without NUL', key);
   }
   if (typeof options !== 'object' || options === null) {
     throw new InvalidOptionError('options', `be an object such as { ttl: '30d' }`, options);

@@ -1,9 +1,9 @@
 import { InvalidOptionError } from './errors.ts';
 import type { Micros } from './time.ts';
 
-/** Where the library reads the time. The database's clock is never used. */
+/** The library's time source. The database's clock is never used. */
 export interface Clock {
-  /** The wall time now, in microseconds since the Unix epoch. */
+  /** The current wall-clock time, in microseconds since the Unix epoch. */
   now(): Micros;
 }
 
@@ -16,7 +16,11 @@ export const uptime: Clock = { now: () => Math.round(performance.now() * 1000) }
 /** @throws InvalidOptionError for something that the time can't be read from */
 export function checkedClock(clock: Clock): Clock {
   if (typeof clock?.now !== 'function' || !Number.isSafeInteger(clock.now())) {
-    throw new InvalidOptionError('clock', 'have a `now()` that returns whole microseconds since 1970', clock);
+    throw new InvalidOptionError(
+      'clock',
+      'have a `now()` that returns integer microseconds since the Unix epoch',
+      clock,
+    );
   }
 
   return clock;
@@ -25,8 +29,8 @@ export function checkedClock(clock: Clock): Clock {
 const secondInMicros = 1_000_000;
 
 /**
- * Creation times: the wall time made strictly increasing within this process, so that the order of creation is a column.
- * It never runs more than a second ahead: after the wall clock was set back, it follows.
+ * Generates creation timestamps that increase strictly within this process, so that jobs sort in creation order. It
+ * never runs more than a second ahead of the wall clock: if that is set back, it follows.
  */
 export class CreationClock implements Clock {
   readonly #clock: Clock;
@@ -36,17 +40,17 @@ export class CreationClock implements Clock {
     this.#clock = clock;
   }
 
-  /** The wall time itself, for what is due. */
+  /** The unadjusted wall-clock time, for comparing due times. */
   now(): Micros {
     return this.#clock.now();
   }
 
-  /** The time of one creation, later than the one before. */
+  /** Returns a timestamp later than the previous one. */
   next(): Micros {
     return this.nextOf(1);
   }
 
-  /** The time of the first of so many creations, which follow each other microsecond by microsecond. */
+  /** Reserves `count` timestamps, one microsecond apart, and returns the first. */
   nextOf(count: number): Micros {
     const now = this.#clock.now();
     const isAhead = this.#last >= now && this.#last - now < secondInMicros;

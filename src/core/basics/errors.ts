@@ -2,7 +2,7 @@ import type { JobKey } from './job-key.ts';
 
 const brand = Symbol.for('mikro-orm-jobs.error');
 
-/** The base class of all errors of this library. `code` is stable, and the details are fields. */
+/** The base class of all errors of this library. `code` is stable; the message may change between versions. */
 export abstract class JobsError extends Error {
   abstract readonly code: string;
 
@@ -13,7 +13,7 @@ export abstract class JobsError extends Error {
   }
 }
 
-/** Recognises errors of ours by a registered symbol, so that an ESM and a CommonJS copy of this package know each other's. */
+/** Checks a registered symbol, so that the ESM and CommonJS copies of this package recognise each other's errors. */
 export function isJobsError(error: unknown): error is JobsError {
   return typeof error === 'object' && error !== null && brand in error;
 }
@@ -24,10 +24,10 @@ export class InvalidSubmissionError extends JobsError {
   readonly field: string;
   readonly rule: string;
 
-  /** @param options with `got`, the message shows that value */
-  constructor(field: string, rule: string, options: ErrorOptions & { readonly got?: unknown } = {}) {
+  /** @param options `got` is the value to show in the message; `message` replaces the whole message */
+  constructor(field: string, rule: string, options: ErrorOptions & { got?: unknown; message?: string } = {}) {
     const got = 'got' in options ? `, got ${shown(options.got)}` : '';
-    super(`Invalid submission: expected \`${field}\` to ${rule}${got}.`, options);
+    super(options.message ?? `Invalid submission: \`${field}\` must ${rule}${got}.`, options);
     this.field = field;
     this.rule = rule;
   }
@@ -40,15 +40,16 @@ export class InvalidOptionError extends JobsError {
   readonly rule: string;
   readonly value: unknown;
 
-  constructor(option: string, rule: string, value: unknown) {
-    super(`Invalid option: expected \`${option}\` to ${rule}, got ${shown(value)}.`);
+  /** @param options `message` replaces the whole message */
+  constructor(option: string, rule: string, value: unknown, options: { message?: string } = {}) {
+    super(options.message ?? `Invalid option: \`${option}\` must ${rule}, got ${shown(value)}.`);
     this.option = option;
     this.rule = rule;
     this.value = value;
   }
 }
 
-/** `stage()`, or another call that works in a transaction of yours, was made without an open one. */
+/** `stage()`, or another call that needs your transaction, was called without an open one. */
 export class TransactionRequiredError extends JobsError {
   readonly code = 'TRANSACTION_REQUIRED';
 
@@ -64,17 +65,17 @@ export class AmbientTransactionError extends JobsError {
 
   constructor(operation: string, advice: string) {
     super(
-      `${operation} works on its own connection and was called inside a transaction: with SQLite it would wait for that ` +
-        `transaction forever, elsewhere it would not be part of it. ${advice}`,
+      `${operation} uses its own connection and was called inside a transaction. On SQLite it would wait for that ` +
+        `transaction forever; on other databases it would not be part of it. ${advice}`,
     );
     this.operation = operation;
   }
 }
 
 /**
- * The transaction has ended, and what you asked for would have been committed by itself. Either it was rolled back because
- * something else failed, for example in the same `Promise.all()`. Or SQLite has ended it by itself, as it may when the disk
- * is full, and your code caught the error and went on (with MikroORM 6, only the commit fails then).
+ * The transaction has already ended, so the write would have been auto-committed. Either another failure rolled it
+ * back, for example in the same `Promise.all()`, or SQLite aborted it (as it may on a full disk) and your code caught
+ * the error and continued. With MikroORM 6, only the commit fails in the second case.
  */
 export class TransactionEndedError extends JobsError {
   readonly code = 'TRANSACTION_ENDED';
@@ -84,7 +85,7 @@ export class TransactionEndedError extends JobsError {
   }
 }
 
-/** The callback of `job.transactional()` called `begin`, `commit` or `rollback`. All that it wrote is rolled back. */
+/** The callback of `job.transactional()` called `begin`, `commit` or `rollback`. Its writes are rolled back. */
 export class TransactionControlError extends JobsError {
   readonly code = 'TRANSACTION_CONTROL';
   readonly call: string;
@@ -113,10 +114,7 @@ export interface IdentityDifference {
   readonly submitted?: unknown;
 }
 
-/**
- * A different request with this scope and id is stored, and is unchanged. Roll your transaction back: the rest of it
- * belongs to a request that was refused.
- */
+/** A different job with this scope and id already exists, and is unchanged. Roll back your transaction. */
 export class JobIdentityConflictError extends JobsError {
   readonly code = 'JOB_IDENTITY_CONFLICT';
   readonly key: JobKey;
@@ -129,7 +127,7 @@ export class JobIdentityConflictError extends JobsError {
   }
 }
 
-/** A parent is neither stored nor part of the same call. Nothing of the call is stored. */
+/** A parent job is neither stored nor part of the same call. No job of the call is stored. */
 export class ParentNotFoundError extends JobsError {
   readonly code = 'PARENT_NOT_FOUND';
   readonly key: JobKey;
@@ -145,8 +143,8 @@ export class ParentNotFoundError extends JobsError {
 }
 
 /**
- * Somebody has deleted the row of the attempt by hand, so nothing was written. It is the `cause` of the
- * `AttemptAbortedError` with which `job.transactional()` rejects.
+ * The attempt's row was deleted manually, so nothing was written. This is the `cause` of the `AttemptAbortedError` with
+ * which `job.transactional()` rejects.
  */
 export class AttemptMissingError extends JobsError {
   readonly code = 'ATTEMPT_MISSING';
@@ -160,16 +158,17 @@ export class AttemptMissingError extends JobsError {
   }
 }
 
-/** `job.transactional()` was called a second time, or it or `job.once()` after the attempt had ended. */
+/** `job.transactional()` was called twice, or it or `job.once()` was called after the attempt had ended. */
 export class AttemptSettledError extends JobsError {
   readonly code = 'ATTEMPT_SETTLED';
   readonly key: JobKey;
   readonly attempt: number;
 
-  /** @param since what it came after, for example `'was settled'` */
+  /** @param since what had already happened to the attempt, for example `'was settled'` */
   constructor(key: JobKey, attempt: number, operation: string, since: string, options?: ErrorOptions) {
     super(
-      `${operation} came after attempt ${attempt} of job ${describeKey(key)} ${since}; it is the last thing that a handler does, once.`,
+      `${operation} was called after attempt ${attempt} of job ${describeKey(key)} ${since}. Await it inside the handler, ` +
+        'and call `job.transactional()` only once, as the last step.',
       options,
     );
     this.key = key;
@@ -178,8 +177,8 @@ export class AttemptSettledError extends JobsError {
 }
 
 /**
- * The attempt no longer owns its job, because it was recovered elsewhere. What it wrote in its transaction is rolled
- * back. It is the `cause` of an `AttemptAbortedError` whose `why` is `lost`.
+ * The attempt no longer owns its job, because another executor recovered it. The writes of its transaction are rolled
+ * back. This is the `cause` of an `AttemptAbortedError` whose `why` is `lost`.
  */
 export class StaleAttemptError extends JobsError {
   readonly code = 'STALE_ATTEMPT';
@@ -193,20 +192,20 @@ export class StaleAttemptError extends JobsError {
   }
 }
 
-/** `jobEntities` are missing in the ORM's configuration. */
+/** `jobEntities` are missing from the ORM's configuration. */
 export class EntitiesNotRegisteredError extends JobsError {
   readonly code = 'ENTITIES_NOT_REGISTERED';
   readonly entities: readonly string[];
 
   constructor(entities: readonly string[]) {
     super(
-      `The ORM doesn't know ${entities.join(', ')}: add \`...jobEntities\` (from 'mikro-orm-jobs') to \`entities\` in its configuration, and to \`entitiesTs\` if it has that.`,
+      `The ORM doesn't know ${entities.join(', ')}: add \`...jobEntities\` (from 'mikro-orm-jobs') to \`entities\` in its configuration, and to \`entitiesTs\` if that is set.`,
     );
     this.entities = entities;
   }
 }
 
-/** The library's tables, columns of them, or privileges that an executor or relay needs are missing in the database. */
+/** The database lacks the library's tables or columns, or privileges that an executor or relay needs. */
 export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 
@@ -236,30 +235,27 @@ export class UnsupportedDriverError extends JobsError {
   }
 }
 
-/** No connection was free in time. */
+/** No connection became available within `connectionTimeout`. Nothing was written, so the call can be retried. */
 export class ConnectionTimeoutError extends JobsError {
   readonly code = 'CONNECTION_TIMEOUT';
 
   constructor(operation: string, options?: ErrorOptions) {
     super(
-      `${operation} got no connection in time. Is it awaited while an \`em.begin()\` is open on a driver or pool with one ` +
-        'connection? Then use that transaction (`stage()`), or call it afterwards. Nothing was written, and the call can be repeated.',
+      `${operation} timed out waiting for a connection. If an open \`em.begin()\` holds the only connection, use that ` +
+        'transaction (`stage()`), or make the call after it ends. Nothing was written, and the call can be retried.',
       options,
     );
   }
 }
 
-/**
- * The database didn't store the row, and there is no other in its place. The usual reason is a trigger or rule of
- * yours.
- */
+/** The database skipped the insert although no conflicting row exists, usually because of a trigger or rule. */
 export class InsertRefusedError extends JobsError {
   readonly code = 'INSERT_REFUSED';
   readonly key: JobKey;
 
   constructor(key: JobKey) {
     super(
-      `The database silently skipped the insert of job ${describeKey(key)}. Is there a trigger or rule on its table?`,
+      `The database silently skipped the insert of job ${describeKey(key)}. Check for a trigger or rule on its table.`,
     );
     this.key = key;
   }
@@ -281,10 +277,11 @@ export function shown(value: unknown): string {
       return Number.isNaN(value.getTime()) ? 'an invalid Date' : value.toISOString();
     }
     if (Array.isArray(value)) {
-      return `a list of ${value.length}`;
+      return `an array of length ${value.length}`;
     }
     if (isPlain(value)) {
-      return `an object with ${Object.keys(value).join(', ').slice(0, 100) || 'nothing'}`;
+      const keys = Object.keys(value).join(', ').slice(0, 100);
+      return keys === '' ? 'an empty object' : `an object with keys ${keys}`;
     }
 
     return typeof value === 'string' ? `'${value.slice(0, 100)}'` : String(value).slice(0, 100);

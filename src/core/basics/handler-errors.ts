@@ -2,15 +2,17 @@ import { durationMs, type Duration } from './duration.ts';
 import { describeKey, InvalidOptionError, JobsError } from './errors.ts';
 import type { JobKey } from './job-key.ts';
 
-/** Throw it from a handler if a retry wouldn't help. The job fails at once with the reason `permanent_error`. */
+/**
+ * Throw this from a handler when a retry wouldn't help. The job fails permanently with the reason `permanent_error`.
+ */
 export class PermanentError extends JobsError {
   readonly code = 'PERMANENT';
 }
 
 /**
- * Throw it from a handler that was told to come back later, for example by HTTP 429. Counts as a failure with the
- * reason `throttled`. The job is retried at the given time, but at most an hour from now, or the policy's `cap` if that
- * is longer.
+ * Throw this from a handler to set the time of the retry, for example from the `Retry-After` header of an HTTP 429. It
+ * uses up an attempt and counts as a failure with the reason `throttled`. The delay is limited to one hour, or to the
+ * retry policy's `cap` if that is longer.
  */
 export class RetryAfterError extends JobsError {
   readonly code = 'RETRY_AFTER';
@@ -23,8 +25,8 @@ export class RetryAfterError extends JobsError {
 }
 
 /**
- * Throw it from a handler that can't do its work yet. The job runs again at the given time. This isn't a failure, and
- * uses up no start.
+ * Throw this from a handler that can't do its work yet. The job runs again after the delay, or at the given time. A
+ * snooze isn't a failure and doesn't use up an attempt.
  */
 export class SnoozeError extends JobsError {
   readonly code = 'SNOOZE';
@@ -37,24 +39,24 @@ export class SnoozeError extends JobsError {
 }
 
 /**
- * The stored payload doesn't fit the definition's schema, or somebody has edited a job's row so that it can't be read. The
- * handler wasn't called, and the job fails with the reason `payload_invalid`.
+ * The stored payload doesn't match the definition's schema, or a manual edit made the job's row unreadable. The handler
+ * isn't called, and the job fails with the reason `payload_invalid`.
  */
 export class PayloadInvalidError extends JobsError {
   readonly code = 'PAYLOAD_INVALID';
 }
 
 /**
- * The handler returned something that can't be a result reference, or `job.once` got a result that can't be stored. The
- * job fails with the reason `result_invalid`.
+ * The handler's return value isn't a valid result reference, or the result of a `job.once` callback can't be stored.
+ * The job fails with the reason `result_invalid`.
  */
 export class ResultInvalidError extends JobsError {
   readonly code = 'RESULT_INVALID';
 }
 
 /**
- * Thrown by `job.once` if another attempt is running the work under this key. If the handler doesn't catch it, the job
- * runs again after `delay` and gets the result. This isn't a failure, and uses up no start.
+ * Thrown by `job.once` while another attempt is running the callback for this key. If the handler doesn't catch it, the
+ * job runs again after `delay` and gets the stored result. This isn't a failure and doesn't use up an attempt.
  */
 export class KeyInProgressError extends JobsError {
   readonly code = 'KEY_IN_PROGRESS';

@@ -1,10 +1,10 @@
 import { InvalidOptionError } from './errors.ts';
 
 /**
- * The options of a call, which must be an object with no others: a misspelt one would be ignored without a word.
+ * Checks that the options of a call are an object without unknown keys, so that a misspelt option is never ignored.
  *
- * @param path what they belong to, with a dot at its end, for example `'retry.'`
- * @throws InvalidOptionError naming the option that isn't known, and those that are
+ * @param path the parent option, with a trailing dot, for example `'retry.'`
+ * @throws InvalidOptionError naming the unknown option and its replacement, or else the valid options
  */
 export function checkKnown<T extends object>(options: T, known: readonly string[], path = ''): T {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
@@ -12,11 +12,72 @@ export function checkKnown<T extends object>(options: T, known: readonly string[
   }
   for (const [option, value] of Object.entries(options)) {
     if (!known.includes(option)) {
-      throw new InvalidOptionError(path + option, `be a known option (${listed(known)})`, value);
+      const message = `Unknown option \`${path}${option.slice(0, 100)}\`. ${adviceFor(option, known, path)}`;
+      throw new InvalidOptionError(path + option, `be a known option (${listed(known)})`, value, { message });
     }
   }
 
   return options;
+}
+
+/** Options of BullMQ and pg-boss, with our equivalent and a note where its meaning differs. */
+const equivalents = new Map<string, readonly [option: string, note?: string]>([
+  ['attempts', ['maxAttempts']],
+  ['backoff', ['retry']],
+  ['deduplication', ['uniqueKey']],
+  ['delay', ['retry.base']],
+  ['drainDelay', ['pollInterval']],
+  ['jobId', ['id']],
+  ['lockDuration', ['lease']],
+  ['lockRenewTime', ['renewEvery']],
+  ['pattern', ['cron']],
+  ['removeOnComplete', ['retention']],
+  ['removeOnFail', ['retention']],
+  ['stalledInterval', ['maintenanceInterval']],
+  ['tz', ['timeZone']],
+  ['expireInSeconds', ['timeout', ", with a duration such as '30s'"]],
+  ['localConcurrency', ['concurrency']],
+  ['pollingIntervalSeconds', ['pollInterval', ", with a duration such as '2s'"]],
+  ['retryBackoff', ['retry']],
+  ['retryDelay', ['retry', ", as in `{ base: '5s' }`"]],
+  ['retryDelayMax', ['retry', ", as in `{ cap: '10m' }`"]],
+  ['retryLimit', ['maxAttempts', ', which includes the first attempt']],
+  ['singletonKey', ['uniqueKey']],
+  ['startAfter', ['notBefore', ' or `delay`']],
+  ['teamSize', ['concurrency']],
+]);
+
+/** Job options of BullMQ and pg-boss whose equivalent is, at least in part, not an option of a job. */
+const jobOptionAdvice = new Map([
+  ['deleteAfterSeconds', "Use the executor's `retention`."],
+  ['removeOnComplete', "Use `keep`, or the executor's `retention`."],
+  ['removeOnFail', "Use the executor's `retention`."],
+  ['repeat', 'Use `jobs.recurring.upsert()`.'],
+]);
+
+function adviceFor(option: string, known: readonly string[], path: string): string {
+  const [equivalent, note = ''] = equivalents.get(option) ?? [];
+  if (known.some(name => path + name === equivalent)) {
+    return `Use \`${equivalent}\`${note}.`;
+  }
+  if (known.includes('keep') && jobOptionAdvice.has(option)) {
+    return jobOptionAdvice.get(option)!;
+  }
+
+  const similar = known.find(name => isTypoOf(option.toLowerCase(), name.toLowerCase()));
+  return similar === undefined ? `Valid options: ${listed(known)}.` : `Did you mean \`${path}${similar}\`?`;
+}
+
+/** Whether the names differ by at most one inserted, deleted or replaced character, or by two swapped neighbours. */
+function isTypoOf(typed: string, name: string): boolean {
+  let start = 0;
+  while (start < name.length && typed[start] === name[start]) {
+    start++;
+  }
+
+  const [a, b] = [typed.slice(start), name.slice(start)];
+  const isSwapped = a[0] === b[1] && a[1] === b[0] && a.slice(2) === b.slice(2);
+  return a.slice(1) === b || a === b.slice(1) || a.slice(1) === b.slice(1) || isSwapped;
 }
 
 function listed(known: readonly string[]): string {

@@ -1,14 +1,15 @@
 import { InvalidOptionError } from './errors.ts';
 
-/** Receives log entries; a pino logger fits. Every entry has a stable `event` among its fields. */
+/** Receives log entries; a pino logger is compatible. Every entry has a stable `event` field. */
 export interface Logger {
   info(fields: LogFields, message: string): void;
   warn(fields: LogFields, message: string): void;
   error(fields: LogFields, message: string): void;
 }
 
+/** The structured fields of a log entry. */
 export interface LogFields {
-  /** Stable, for example `attempt_lost`. */
+  /** A stable name, for example `attempt_lost`. */
   readonly event: string;
   readonly error?: unknown;
   readonly [field: string]: unknown;
@@ -27,7 +28,7 @@ export const consoleLogger: Logger = {
 export function checkedLogger(logger: Logger): Logger {
   const isLogger = (['info', 'warn', 'error'] as const).every(level => typeof logger?.[level] === 'function');
   if (!isLogger) {
-    throw new InvalidOptionError('logger', 'have the methods `info`, `warn` and `error`, as a pino logger has', logger);
+    throw new InvalidOptionError('logger', 'have the methods `info`, `warn` and `error`, like a pino logger', logger);
   }
 
   return logger;

@@ -1,4 +1,4 @@
-/** An instant in whole microseconds since the Unix epoch, UTC. Safe as a number until the year 2255. */
+/** A timestamp in integer microseconds since the Unix epoch. It is a safe integer until the year 2255. */
 export type Micros = number;
 
 /** The first instant that a column of ours can hold. */

@@ -10,8 +10,8 @@ export class RepairMismatchError extends JobsError {
 
   constructor(key: JobKey, stored: DefinitionName, repaired: DefinitionName) {
     super(
-      `Job ${describeKey(key)} is a ${stored.name} of version ${stored.version} and can't be repaired with a ` +
-        `${repaired.name} of version ${repaired.version}: make the repaired payload with its own definition.`,
+      `Job ${describeKey(key)} is ${stored.name}@${stored.version} and can't be repaired with a payload of ` +
+        `${repaired.name}@${repaired.version}. Create the repaired payload with the job's own definition.`,
     );
     this.key = key;
     this.stored = { name: stored.name, version: stored.version };
@@ -31,8 +31,8 @@ export class UpdateRefusedError extends JobsError {
 
   constructor(key: JobKey) {
     super(
-      `The database didn't update job ${describeKey(key)}, although its state allows it. Is there a trigger or rule ` +
-        'on its table?',
+      `The database didn't update job ${describeKey(key)}, although its state allows it. Check for a trigger or rule ` +
+        'on its table.',
     );
     this.key = key;
   }
@@ -45,7 +45,7 @@ export class QueryTooSlowError extends JobsError {
 
   constructor(operation: string, options?: ErrorOptions) {
     super(
-      `${operation} was ended by the database, as it took too long. Narrow the filter, or ask again when the database is less busy.`,
+      `${operation} exceeded the statement timeout. Narrow the filter, or retry when the database is less busy.`,
       options,
     );
     this.operation = operation;

@@ -87,7 +87,7 @@ export class HintChannel {
       } catch (error) {
         this.#logger.error(
           { event: 'hint_listener_failed', error },
-          'a listener of the store failed; the others were called',
+          'a store listener threw; the other listeners were still called',
         );
       }
     }

@@ -123,7 +123,7 @@ function parsed(cron: string, timeZone: string): Cron {
       return schedule;
     }
   } catch (error) {
-    throw new InvalidOptionError('cron', `be a cron expression (${(error as Error).message})`, cron);
+    throw new InvalidOptionError('cron', `be a valid cron expression (${(error as Error).message})`, cron);
   }
 
   throw new InvalidOptionError('cron', 'match at least one date', cron);

@@ -6,8 +6,8 @@ import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
 export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
   if (job === null) {
     return (
-      `There is no job "${key.id}" in the scope "${key.scope}". Its transaction was rolled back, it is in another scope, or ` +
-      'its retention has ended.'
+      `There is no job "${key.id}" in the scope "${key.scope}". Check the id and the scope. Its transaction may also be ` +
+      'uncommitted or rolled back, or the job may have been deleted after its retention period.'
     );
   }
 
@@ -22,8 +22,8 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
       return stateText(job);
     case 'parents':
       return found.parents.some(({ state }) => state === 'interrupted')
-        ? `It waits for ${namesOf(found.parents)}. Decide about the interrupted ones: \`markSucceeded()\` or \`retry()\`.`
-        : `It waits for ${namesOf(found.parents)}, and starts when all of them have succeeded.`;
+        ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`retry()\`.`
+        : `It is waiting for ${namesOf(found.parents)}, and starts when all of them have succeeded.`;
     case 'due_later':
       return `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
     case 'waits_for_retry':
@@ -35,30 +35,30 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
       const by = found.changedBy === null ? '' : ` by ${found.changedBy}`;
       return (
         `The queue "${found.queue}" is paused; it was last changed${by} at ${found.changedAt.toISOString()}. ` +
-        'To start its jobs again, call `jobs.queues.resume()`.'
+        'To resume it, call `jobs.queues.resume()`.'
       );
     }
     case 'not_served':
       return notServedText(found, job);
     case 'cap_reached':
       return (
-        `The queue "${found.queue}" runs ${numberOf(found.running)} jobs and may run ${numberOf(found.maxRunning)} at once. ` +
-        'Wait for one of them to end, or raise the cap with `jobs.queues.limit()`.'
+        `The queue "${found.queue}" has reached its concurrency limit of ${numberOf(found.maxRunning)} (${numberOf(found.running)} running). ` +
+        'Wait for a job to finish, or raise the limit with `jobs.queues.limit()`.'
       );
     case 'others_first':
       return (
-        `${found.isMore ? 'More than ' : ''}${numberOf(found.count)} due ${found.count === 1 ? 'job is' : 'jobs are'} started ` +
-        'before it. Wait for them, or run more executors.'
+        `${found.isMore ? 'More than ' : ''}${numberOf(found.count)} due ${found.count === 1 ? 'job is' : 'jobs are'} ahead ` +
+        'of it. Wait for them, or run more executors.'
       );
     case 'executors_busy':
       return (
-        `It is the next one, but the executors that serve it (${found.executors}) run as many jobs as they can ` +
-        `(${numberOf(found.running)}). Wait for one of these to end, or run more executors.`
+        `It is next, but the executors that handle it (${found.executors}) have no free slot ` +
+        `(${numberOf(found.running)} running). Wait for a job to finish, or run more executors.`
       );
     case 'about_to_start':
       return (
-        'Nothing holds it back: an executor starts it as soon as it looks for jobs. If it still waits in a minute, see whether the ' +
-        "executor's process runs, and what it logs."
+        'Nothing is blocking it: an executor will start it on its next poll. If it is still waiting in a minute, check that the ' +
+        "executor's process is running, and read its log."
       );
   }
 }
@@ -70,7 +70,7 @@ function hindranceTexts({ problems = [], isCrashSuspect }: Hindrances): string[]
 
   return [
     ...(isCrashSuspect ? [suspect] : []),
-    ...problems.map(({ message }) => `An executor that serves it reports: ${message}`),
+    ...problems.map(({ message }) => `An executor that handles it reports: ${message}`),
   ];
 }
 
@@ -80,9 +80,9 @@ function stateText({ state, failureReason, attemptCount, attemptLimit, cancelReq
       return !cancelRequestedAt
         ? `It is running, in attempt ${attemptCount} of ${attemptLimit}.`
         : `It was cancelled at ${cancelRequestedAt.toISOString()}, but its handler hasn't ended. It stays running until the ` +
-            'handler obeys `job.signal`, its `timeout` passes, or its executor stops.';
+            'handler reacts to `job.signal`, its `timeout` expires, or its executor stops.';
     case 'failed':
-      return `It has failed (${failureReason}), in attempt ${attemptCount} of ${attemptLimit}. To run it again, call \`resurrect()\`.`;
+      return `It failed permanently (${failureReason}), in attempt ${attemptCount} of ${attemptLimit}. To run it again, call \`resurrect()\`.`;
     case 'cancelled':
       return `It was cancelled (${failureReason}). To run it again, call \`retry()\`.`;
     case 'interrupted':
@@ -91,7 +91,7 @@ function stateText({ state, failureReason, attemptCount, attemptLimit, cancelReq
       return 'It has succeeded.';
     case 'awaiting':
     case 'queued':
-      return 'It waits.';
+      return 'It is waiting.';
   }
 }
 
@@ -100,14 +100,14 @@ function notServedText({ missing, lapsed }: NotServed, { queue, name, version }:
   const what = {
     executor: 'No executor is active. Start one that has ' + handler + '.',
     definition: `No active executor has ${handler}. Add it to the \`handlers\` of an executor.`,
-    queue: `No active executor takes jobs of the queue "${queue}". Add it to the \`queues\` of an executor.`,
-    both: `No active executor has ${handler} and also takes jobs of the queue "${queue}".`,
+    queue: `No active executor takes jobs from the queue "${queue}". Add it to the \`queues\` of an executor.`,
+    both: `No active executor has ${handler} and also takes jobs from the queue "${queue}".`,
   }[missing];
   const [first] = lapsed;
 
   return first === undefined
     ? what
-    : `${what} "${first.name}" on ${first.host} served it until its lease ended: see whether its process still runs.`;
+    : `${what} "${first.name}" on ${first.host} handled such jobs until its lease expired: check whether its process is still running.`;
 }
 
 /** The first few. */

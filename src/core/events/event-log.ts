@@ -20,7 +20,10 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
     case 'recurring_fired':
       return logger.info({ ...event }, 'a recurring job fired');
     case 'schedule_broken':
-      return logger.error({ ...event }, "this process can't read a recurring job, and leaves it to others");
+      return logger.error(
+        { ...event },
+        "this process can't parse a recurring job and skips it; other executors may still fire it",
+      );
     case 'executor_started':
       return logger.info(
         { ...event },
@@ -37,24 +40,24 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
       return logger.warn({ ...event }, 'executors stopped renewing their leases; their jobs are being recovered');
     case 'loop_failed': {
       const fields = { event: `${event.loop}_failed`, error: event.error };
-      return logger.error(fields, `${event.loop} failed; trying again`);
+      return logger.error(fields, `${event.loop} failed; retrying`);
     }
     case 'loop_recovered':
-      return logger.info({ event: `${event.loop}_recovered` }, `${event.loop} works again`);
+      return logger.info({ event: `${event.loop}_recovered` }, `${event.loop} recovered`);
     case 'children_left_cancelled':
       return logger.warn(
         { ...event },
-        'a job runs again or has succeeded, but its children that were cancelled stay so; ' +
-          '`retry(id, { children: true })` brings them back',
+        'a job was retried or marked as succeeded, but its cancelled children stay cancelled; ' +
+          '`retry(id, { children: true })` requeues them',
       );
     case 'jobs_purged':
       return logger.info({ ...event }, 'finished jobs were deleted by an operator');
     case 'dead_letters_purged':
       return logger.info({ ...event }, 'dead letters were deleted by an operator');
     case 'message_stopped':
-      return logger.error({ ...event }, "an outgoing message isn't sent any more; it waits for a person");
+      return logger.error({ ...event }, 'an outgoing message was moved to review; resend or discard it');
     case 'message_replayed':
-      return logger.info({ ...event }, 'a received message is handled again, by an operator');
+      return logger.info({ ...event }, 'a received message was replayed by an operator');
     case 'messages_resent':
       return logger.info({ ...event }, 'outgoing messages were resent by an operator');
     case 'messages_discarded':
@@ -76,10 +79,10 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
 
 function logEnding(logger: Logger, event: JobsEvent<'attempt_settled' | 'attempt_recovered'>): void {
   if (event.state === 'failed') {
-    logger.error({ ...event }, 'a job failed for good');
+    logger.error({ ...event }, 'a job failed permanently');
   } else if (event.state === 'interrupted') {
-    logger.warn({ ...event }, "a job was interrupted and won't run again by itself");
+    logger.warn({ ...event }, "a job was interrupted and won't be retried automatically");
   } else if (event.failureReason === 'handler_error' && event.state === 'queued' && event.attempt === 1) {
-    logger.warn({ ...event }, 'a job failed and will be retried; of its further failures only the last is logged');
+    logger.warn({ ...event }, 'a job failed and will be retried; only its first and final failures are logged');
   }
 }

@@ -25,77 +25,87 @@ import {
 
 declare const types: unique symbol;
 
-/** A kind of job: its name, version and payload type, and the defaults for its submissions. */
+/** A job type: its name, version and payload type, and the defaults for its submissions. */
 export interface JobDefinition<Input, Output, Name extends string = string> {
-  /** Stored with every job, so it stays the same when you rename code. */
+  /** Stored with every job, so it must not change when you rename code. */
   readonly name: Name;
-  /** Each version is a definition of its own, with its own handler. */
+  /** Each version is a separate definition with its own handler. */
   readonly version: string;
   /**
-   * Makes a submission, to be passed to `stage` or `submit`. The payload is serialised now; changing the object
-   * afterwards has no effect.
+   * Creates a submission to pass to `stage` or `submit`. The payload is serialized immediately, so later changes to the
+   * object have no effect.
    *
-   * @throws InvalidSubmissionError if the payload or an option can't be stored, or the payload doesn't fit the schema
+   * @throws InvalidSubmissionError if the payload or an option is invalid, or the payload doesn't match the schema
    */
   create(payload: Input, options?: SubmissionOptions & Identity): Submission<Name>;
-  /** Like `create`, but takes JSON text and stores it byte for byte, which preserves numbers beyond 2^53. */
+  /** Like `create`, but takes a JSON string and stores it byte for byte, which preserves numbers beyond 2^53. */
   createFromJson(json: string, options?: SubmissionOptions & Identity): Submission<Name>;
-  /** Returns what a handler gets for a stored payload. @throws PayloadInvalidError if it doesn't fit the schema */
+  /**
+   * Parses and validates a stored payload, as the handler receives it.
+   *
+   * @throws PayloadInvalidError if it doesn't match the schema
+   */
   parse(json: string): Output;
-  /** How long one attempt may run, in ms; null: no limit. */
+  /** The timeout of one attempt in milliseconds, or null for no limit. */
   readonly timeoutMs: number | null;
-  /** `false`: never retried. */
+  /** The retry policy, or `false` if the job is never retried. */
   readonly retryPolicy: ResolvedRetryPolicy | false;
-  /** Types only. */
+  /** Carries the payload types; absent at run time. */
   readonly [types]?: { readonly input: Input; readonly output: Output };
 }
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the only type that every definition is assignable to
 export type AnyDefinition = JobDefinition<any, any>;
-/** What `create` takes. */
+/** The payload type that a definition's `create` accepts. */
 export type PayloadInput<D> = D extends { readonly [types]?: { readonly input: infer I } } ? I : never;
-/** What a handler gets. */
+/** The payload type that a definition's handler receives. */
 export type Payload<D> = D extends { readonly [types]?: { readonly output: infer O } } ? O : never;
 
+/** The options of `defineJob`. */
 export interface DefinitionOptions<Name extends string> {
   /** 1 to 255 characters, for example `'invoice.send'`. Stored with every job, so keep it when you rename code. */
   readonly name: Name;
   /** Stored with every job. Each version has its own handler. @default '1' */
   readonly version?: string;
-  /** @default 'default' */
+  /** The queue of its jobs; 1 to 255 characters. @default 'default' */
   readonly queue?: string;
-  /** Higher first. @default 0 */
+  /** Jobs with a higher priority start first; a 32-bit integer. @default 0 */
   readonly priority?: number;
-  /** How often a job may be started, including the first time. @default 10 */
+  /** The maximum number of attempts, including the first; 1 to 1,000,000. @default 10 */
   readonly maxAttempts?: number;
-  /** @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2; `false` never retries */
+  /**
+   * The backoff between attempts.
+   * @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2; `false` never retries
+   */
   readonly retry?: RetryPolicy | false;
   /** How long one attempt may run before its signal is aborted and it fails with reason `timeout`. @default no limit */
   readonly timeout?: Duration;
   /**
-   * What happens to a job whose attempt was cut short by a crash or a stop. `'hold'`: it becomes `interrupted` and
-   * waits for a person. `'requeue'`: it runs again, which is right for handlers that can safely be repeated.
+   * What happens when a crash or a shutdown interrupts an attempt. `'hold'`: the job becomes `interrupted` and waits
+   * for an operator. `'requeue'`: it runs again, which suits idempotent handlers.
    * @default 'hold'
    */
   readonly onInterrupt?: OnInterrupt;
   /**
-   * What remains of a job that succeeded at its first attempt, without a result: `'everything'`; `'job'`: without a row
-   * for the attempt; `'nothing'`. Jobs to which you gave an `id` remain, unless that very submission says `'nothing'`:
-   * with the job goes its identity, and the same id would be a new job.
+   * What is kept of a job that succeeds on its first attempt without a result: `'everything'`, `'job'` (no attempt row)
+   * or `'nothing'`. A job with an explicit `id` is kept unless its own submission says `'nothing'`, because a deleted
+   * job no longer deduplicates that id.
    * @default 'everything'
    */
   readonly keep?: Keep;
 }
 
 /**
- * Defines a job with a schema. The payload types come from the schema, and it validates payloads when they are
- * submitted and before they are handled.
+ * Defines a job with a schema. The payload types are inferred from the schema, which validates payloads on submission
+ * and again before the handler runs.
+ *
+ * @throws InvalidOptionError for an invalid or unknown option
  */
 export function defineJob<const Name extends string, S extends StandardSchema>(
   options: DefinitionOptions<Name> & { readonly schema: S },
 ): JobDefinition<SchemaInput<S>, SchemaOutput<S>, Name>;
 /**
- * Defines a job without a schema. Nothing checks the payload at run time. Name its type:
+ * Defines a job without a schema, so payloads aren't validated at run time. Pass the payload type explicitly:
  * `defineJob<{ id: string }>()({ name: 'mail.send' })`.
  */
 export function defineJob<P>(): <const Name extends string>(
@@ -114,7 +124,7 @@ export function defineJob(options?: DefinitionOptions<string> & { readonly schem
 export function checkDefinition(definition: AnyDefinition): void {
   // A schema has a `parse` as well.
   if (typeof definition?.parse !== 'function' || typeof definition.createFromJson !== 'function') {
-    throw new InvalidOptionError('definition', 'be made by `defineJob`', definition);
+    throw new InvalidOptionError('definition', 'be created by `defineJob`', definition);
   }
 }
 

@@ -1,4 +1,4 @@
-/** Why a job or an attempt didn't succeed. These strings are stable, and stored beside the error text. */
+/** Why a job or an attempt didn't succeed. These values are stable, and are stored next to the error. */
 export const failureReasons = [
   'handler_error',
   'attempts_exhausted',

@@ -3,34 +3,35 @@ import type { Keep } from './keep.ts';
 import type { JobSnapshot } from './snapshot.ts';
 import type { TraceContext } from './trace-context.ts';
 
-/** A job with its payload, and with all else that a snapshot leaves out. */
+/** A job snapshot with its payload and remaining fields. */
 export interface JobDetails extends JobSnapshot {
-  /** The JSON text as it was submitted, byte for byte. */
+  /** The submitted JSON string, byte for byte. */
   readonly payload: string;
-  /** The JSON text that an operator has put in its place: the job runs with it. Null: nobody has. */
+  /** The JSON string that an operator substituted and that the job now runs with; null if it wasn't repaired. */
   readonly repairedPayload: string | null;
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
-  /** Null: as the definition says. */
+  /** The timeout of one attempt in milliseconds; null if the definition's applies. */
   readonly timeoutMs: number | null;
-  /** No retry starts after this. Null: there is no such limit. */
+  /** No retry starts after this time; null for no limit. */
   readonly retryUntil: Date | null;
-  /** The executor that is running the job; null: none is. */
+  /** The executor that is running the job; null if it isn't running. */
   readonly executorId: string | null;
-  /** What remains of it when it has succeeded. Left out: everything. */
+  /** What is kept of the job after it succeeds. Absent means `'everything'`. */
   readonly keep?: Keep;
 }
 
-/** Jobs that wait or waited for each other, directly or by way of others. */
+/** The dependency graph of a job: its direct and indirect parents and children. */
 export interface JobFamily {
-  /** The job itself, then the others, the closest first. */
+  /** The job itself, then the others, nearest first. */
   readonly jobs: readonly JobSnapshot[];
-  /** Who waits for whom among them. */
+  /** The dependencies between these jobs. */
   readonly edges: readonly JobEdge[];
   /** Whether there are more than `limit` jobs. */
   readonly isMore: boolean;
 }
 
+/** A dependency: the child waits for the parent. */
 export interface JobEdge {
   readonly parentId: JobKey['id'];
   readonly childId: JobKey['id'];

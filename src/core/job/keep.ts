@@ -1,8 +1,8 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 
 /**
- * What remains of a job that succeeded at its first attempt and has no result. `job`: the job without its attempt's row. `nothing`: not even
- * the job. What failed, was cancelled, retried or interrupted stays with all its rows.
+ * What is kept of a job that succeeds on its first attempt without a result. `job`: the job without its attempt row.
+ * `nothing`: the job is deleted too. Jobs that failed or were cancelled, retried or interrupted keep all their rows.
  */
 export type Keep = 'everything' | 'job' | 'nothing';
 
@@ -23,5 +23,5 @@ export function keepOf(chosen: Keep | undefined, byDefault: Keep, id: string | u
 
 /** A job that won't remain can't be a parent: once it is gone, it would count as cancelled. */
 export function parentWontRemain(parentId: string): InvalidSubmissionError {
-  return new InvalidSubmissionError('after', `name jobs that remain; "${parentId}" has \`keep: 'nothing'\``);
+  return new InvalidSubmissionError('after', `name jobs that are kept; "${parentId}" has \`keep: 'nothing'\``);
 }

@@ -23,6 +23,9 @@ export async function oneOrSeveral(
 /** @throws InvalidSubmissionError */
 function refuseOthers(others: readonly unknown[]): void {
   if (others.length > 0) {
-    throw new InvalidSubmissionError('submissions', 'be a submission or a list of submissions');
+    const rule = 'be one submission or an array of submissions';
+    throw new InvalidSubmissionError('submissions', rule, {
+      message: `Invalid submission: got ${others.length + 1} arguments in place of one. Pass \`definition.create(payload)\`, or an array of them.`,
+    });
   }
 }

@@ -37,7 +37,7 @@ export function checkedReason(reason: string | undefined): string | undefined {
     reason !== undefined &&
     (typeof reason !== 'string' || !isStorable(reason) || byteLength(reason) > maxReasonBytes)
   ) {
-    throw new InvalidOptionError('reason', 'be well-formed text without NUL, up to 1 KiB', reason);
+    throw new InvalidOptionError('reason', 'be a well-formed string without NUL, at most 1 KiB', reason);
   }
 
   return reason;
@@ -57,6 +57,12 @@ export function asOption<V, T>(option: string, value: V, check: (value: V) => T)
   try {
     return check(value);
   } catch (error) {
-    throw error instanceof InvalidSubmissionError ? new InvalidOptionError(option, error.rule, value) : error;
+    if (!(error instanceof InvalidSubmissionError)) {
+      throw error;
+    }
+
+    // The original message can be more specific than the rule.
+    const message = error.field === option ? error.message.replace(/^Invalid submission/, 'Invalid option') : undefined;
+    throw new InvalidOptionError(option, error.rule, value, { message });
   }
 }

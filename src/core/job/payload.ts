@@ -52,7 +52,7 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
   }
 
   if (text === undefined) {
-    throw new InvalidSubmissionError('payload', 'be JSON: not undefined, a function or a symbol');
+    throw new InvalidSubmissionError('payload', 'be JSON-serializable: not undefined, a function or a symbol');
   }
 
   return byteLength(text) > maxBytes ? null : text;
@@ -64,8 +64,8 @@ const oversize = new RangeError('the JSON text exceeds its limit');
 function notSerializable(cause: unknown, place: JsonPlace): InvalidSubmissionError {
   const rule =
     place.depth > maxDepth
-      ? 'be JSON that is nested at most 1,000 levels deep'
-      : 'be JSON: no BigInt, no cycle, no `toJSON` that throws';
+      ? 'be nested at most 1,000 levels deep'
+      : 'be JSON-serializable: no BigInt, no cycle, no `toJSON` that throws';
 
   return new InvalidSubmissionError('payload', rule, { cause });
 }
@@ -73,7 +73,7 @@ function notSerializable(cause: unknown, place: JsonPlace): InvalidSubmissionErr
 function refuseOversize(): never {
   throw new InvalidSubmissionError(
     'payload',
-    'have at most 1,000,000 bytes as UTF-8. Store large data elsewhere, and pass its id',
+    'be at most 1,000,000 bytes as UTF-8. Store large data elsewhere, and pass its id',
   );
 }
 
@@ -90,10 +90,10 @@ export function checkedJson(json: unknown): string {
       return json;
     }
   } catch (error) {
-    throw new InvalidSubmissionError('payload', 'be JSON text', { cause: error });
+    throw new InvalidSubmissionError('payload', 'be a valid JSON string', { cause: error });
   }
 
-  throw new InvalidSubmissionError('payload', 'be JSON text');
+  throw new InvalidSubmissionError('payload', 'be a valid JSON string');
 }
 
 /**
@@ -110,19 +110,21 @@ export function checkAgainstSchema(text: string, schema: StandardSchema | undefi
   try {
     result = validate(text, schema);
   } catch (error) {
-    throw new InvalidSubmissionError('payload', 'fit the schema of its definition, which threw', { cause: error });
+    throw new InvalidSubmissionError('payload', 'match the schema of its definition, but the schema threw an error', {
+      cause: error,
+    });
   }
   if (isPromise(result)) {
     result.then(undefined, () => {});
-    throw new InvalidSubmissionError('schema', "be synchronous: submissions can't wait for it");
+    throw new InvalidSubmissionError('schema', "be synchronous, because `create()` can't await it");
   }
   if (result.issues !== undefined) {
     const hint = result.issues.some(issue => types.isDate(valueAt(payload, issue)))
-      ? ', which sees it as JSON: there a Date is text, and zod makes a Date of it with `z.coerce.date()`'
+      ? '. The schema validates the parsed JSON, where a Date is a string: with zod, use `z.coerce.date()`'
       : '';
     throw new InvalidSubmissionError(
       'payload',
-      `fit the schema of its definition (${describeIssues(result.issues)})${hint}`,
+      `match the schema of its definition (${describeIssues(result.issues)})${hint}`,
     );
   }
 }
@@ -166,13 +168,16 @@ function refuseChanged(holder: unknown, key: string, value: unknown, place: Json
   }
   // An invalid Date becomes null, and a schema that coerces makes 1970 of it.
   if (value === null && types.isDate(Object.getOwnPropertyDescriptor(holder, key)?.value)) {
-    throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(place)} isn't one`);
+    throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(place)} is an invalid Date`);
   }
 }
 
 function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPlace): void {
   if (Array.isArray(holder) && ['undefined', 'function', 'symbol'].includes(typeof value)) {
-    throw new InvalidSubmissionError('payload', `contain no undefined in a list; ${String(place)} is ${typeof value}`);
+    throw new InvalidSubmissionError(
+      'payload',
+      `not contain undefined, a function or a symbol in an array; ${String(place)} is ${typeof value}`,
+    );
   }
   if (typeof value === 'object' && withoutJson.some(isOne => isOne(value))) {
     const tag = Object.prototype.toString.call(value);

@@ -2,21 +2,21 @@ import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 
-/** When a failed job is retried. All fields are optional. */
+/** The exponential backoff between the attempts of a job. All fields are optional. */
 export interface RetryPolicy {
   /** The delay after the first failure. @default '2s' */
   readonly base?: Duration;
-  /** Each further failure multiplies the delay by this; at least 1. @default 2 */
+  /** The multiplier of the delay for each further failure; at least 1. @default 2 */
   readonly factor?: number;
-  /** The longest delay. @default '10m' */
+  /** The maximum delay. @default '10m' */
   readonly cap?: Duration;
-  /** Varies each delay at random by up to this share of it, 0 to 1. No delay exceeds the cap. @default 0.2 */
+  /** Randomizes each delay by up to this fraction, 0 to 1. No delay exceeds `cap`. @default 0.2 */
   readonly jitter?: number;
   /** No retry is scheduled later than this after the job was first due. @default no limit except `maxAttempts` */
   readonly lifetime?: Duration;
 }
 
-/** The same with defaults, as plain numbers, as it is stored. */
+/** A `RetryPolicy` as it is stored: with defaults applied and durations in milliseconds. */
 export interface ResolvedRetryPolicy {
   readonly baseMs: number;
   readonly factor: number;
@@ -89,6 +89,6 @@ function check({ factor, jitter, baseMs, capMs }: ResolvedRetryPolicy): void {
     throw new InvalidOptionError('retry.jitter', 'be a number from 0 to 1', jitter);
   }
   if (capMs < baseMs) {
-    throw new InvalidOptionError('retry.cap', `be at least the base (${baseMs} ms)`, capMs);
+    throw new InvalidOptionError('retry.cap', `be at least \`retry.base\` (${baseMs} ms)`, capMs);
   }
 }

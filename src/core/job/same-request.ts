@@ -5,8 +5,9 @@ import type { Submission } from './submission.ts';
 export type RequestFields = Pick<Submission, 'name' | 'version' | 'payload' | 'queue' | 'maxAttempts' | 'notBefore'>;
 
 /**
- * Lists how a submission differs from the job stored under its identity; an empty list means it is the same request.
- * Texts are compared exactly, JSON isn't normalised, and no `notBefore` differs from one at the time of creation.
+ * Returns the differences between a submission and the job stored under its scope and id; an empty array means the same
+ * request. Strings are compared exactly, JSON isn't normalized, and a missing `notBefore` differs from one that equals
+ * the creation time.
  */
 export function differencesBetween(stored: RequestFields, submitted: RequestFields): IdentityDifference[] {
   const plain = (['name', 'version', 'queue', 'maxAttempts'] as const)

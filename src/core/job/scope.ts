@@ -28,7 +28,7 @@ const maxHashes = 1000;
 /** @throws InvalidSubmissionError for text that has no exact UTF-8: two such scopes would share one hash */
 export function checkedScope(scope: string): string {
   if (typeof scope !== 'string' || !isStorable(scope)) {
-    throw new InvalidSubmissionError('scope', 'be well-formed text without NUL', { got: scope });
+    throw new InvalidSubmissionError('scope', 'be a well-formed string without NUL', { got: scope });
   }
 
   return scope;

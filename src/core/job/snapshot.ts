@@ -3,32 +3,32 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { AttemptState, JobState } from './states.ts';
 import type { OnInterrupt } from './submission.ts';
 
-/** A job as it was when it was read. Frozen, and without the payload. */
+/** A frozen snapshot of a job, without its payload. */
 export interface JobSnapshot extends JobKey {
   readonly name: string;
   readonly version: string;
-  /** Its queue. An operator may have moved it there. */
+  /** The current queue; an operator may have moved the job. */
   readonly queue: string;
   readonly priority: number;
   readonly state: JobState;
-  /** Starts so far. */
+  /** The number of attempts so far. */
   readonly attemptCount: number;
   /** Failures since the job was submitted or last resurrected. Snoozes and interruptions don't count. */
   readonly failureCount: number;
-  /** Starts allowed, as submitted. */
+  /** The maximum number of attempts, as submitted. */
   readonly maxAttempts: number;
-  /** Starts allowed now. A snooze adds one; `resurrect` adds as many as were submitted. */
+  /** The current attempt limit. A snooze adds one; `resurrect` grants `maxAttempts` new attempts. */
   readonly attemptLimit: number;
   readonly onInterrupt: OnInterrupt;
-  /** 0 to 100, of the current or the last attempt. */
+  /** The progress of the current or last attempt, 0 to 100. */
   readonly progress: number;
   readonly progressMessage: string | null;
-  /** The result reference that the handler returned, or `markSucceeded` was given; null unless the job succeeded. */
+  /** The string that the handler returned or `markSucceeded` was given; null unless the job succeeded. */
   readonly resultRef: string | null;
   readonly failureReason: FailureReason | null;
-  /** The last error, at most 8 KiB. It stays after a later success. */
+  /** The last error, at most 8 KiB. It is kept after a later success. */
   readonly lastError: string | null;
-  /** Its first line, for lists and tables: `TypeError: amount is undefined`. Another store than ours may leave it out. */
+  /** The first line of `lastError`, such as `TypeError: amount is undefined`. A custom store may omit it. */
   readonly lastErrorMessage?: string | null;
   readonly cancelRequestedAt: Date | null;
   readonly cancelReason: string | null;
@@ -38,21 +38,21 @@ export interface JobSnapshot extends JobKey {
   /** The `actor` of the last operator action; null if there was none, or it had no `actor`. */
   readonly changedBy: string | null;
   readonly metadata: Readonly<Record<string, string>>;
-  /** The id of the recurring job that made it, which may have been removed; `notBefore` is then its occurrence. */
+  /** The id of the recurring job that created it, which may since have been removed; `notBefore` is the occurrence. */
   readonly recurringId: string | null;
-  /** As submitted. */
+  /** The earliest start time, as submitted. */
   readonly notBefore: Date | null;
-  /** When it may start, or could have started. */
+  /** When the job is or was due. */
   readonly nextRunAt: Date;
   readonly createdAt: Date;
   readonly finishedAt: Date | null;
-  /** +1 with every write. */
+  /** Incremented by every write. */
   readonly revision: number;
 }
 
-/** One attempt of a job, as it was when it was read. */
+/** A snapshot of one attempt of a job. */
 export interface AttemptSnapshot extends JobKey {
-  /** 1 for the first start. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
   readonly state: AttemptState;
   readonly executorId: string;
@@ -60,7 +60,7 @@ export interface AttemptSnapshot extends JobKey {
   readonly progressMessage: string | null;
   readonly failureReason: FailureReason | null;
   readonly error: string | null;
-  /** Its first line, as `lastErrorMessage` of a job. */
+  /** The first line of `error`. A custom store may omit it. */
   readonly errorMessage?: string | null;
   readonly resultRef: string | null;
   readonly startedAt: Date;
@@ -76,7 +76,7 @@ export type Matched = 'none' | 'identity' | 'uniqueKey';
 /** The result of `stage` or `submit`. */
 export interface StageResult {
   readonly job: JobSnapshot;
-  /** Whether this call created the job. Otherwise `job` was stored before. */
+  /** Whether this call created the job. If false, `job` already existed. */
   readonly created: boolean;
   readonly matched: Matched;
 }

@@ -1,6 +1,6 @@
 /**
- * The part of the Standard Schema interface that we use, as its specification allows: any library that implements it
- * (zod, valibot, arktype…) fits, and none is a dependency. https://standardschema.dev
+ * The subset of the Standard Schema interface (https://standardschema.dev) that this library uses. Any library that
+ * implements it, such as zod, valibot or arktype, is compatible; none is a dependency.
  */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {

@@ -4,7 +4,7 @@ export type JobState = (typeof jobStates)[number];
 
 /** The states of jobs that haven't finished. Only these jobs hold their unique key. */
 export const activeStates = ['awaiting', 'queued', 'running'] as const satisfies readonly JobState[];
-/** The states of jobs that have finished. `retry` and `resurrect` run them again, except for succeeded ones. */
+/** The states of finished jobs. `retry` and `resurrect` can run all but succeeded jobs again. */
 export const finishedStates = [
   'succeeded',
   'failed',
@@ -13,7 +13,7 @@ export const finishedStates = [
 ] as const satisfies readonly JobState[];
 export type FinishedState = (typeof finishedStates)[number];
 
-/** The states of an attempt. It is `failed` also if the job is retried; `snoozed` isn't a failure. */
+/** The states of an attempt. A failed attempt is `failed` even if the job is retried; `snoozed` isn't a failure. */
 export const attemptStates = ['running', 'succeeded', 'failed', 'cancelled', 'interrupted', 'snoozed'] as const;
 export type AttemptState = (typeof attemptStates)[number];
 

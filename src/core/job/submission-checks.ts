@@ -1,14 +1,14 @@
 import { timerMs, type Duration } from '../basics/duration.ts';
-import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
+import { InvalidOptionError, InvalidSubmissionError, shown } from '../basics/errors.ts';
 import type { OnInterrupt } from './submission.ts';
-import { byteLength, isStorable } from '../basics/text.ts';
+import { byteLength, isStorable, storable } from '../basics/text.ts';
 
 const maxMetadataBytes = 65_536;
 
 /** Names, versions, queues and keys: 1 to `max` characters that every database keeps as they are. */
 export function checkedName(field: string, value: unknown, max = 255): string {
   if (typeof value !== 'string' || value.length === 0 || value.length > max || !isStorable(value)) {
-    throw new InvalidSubmissionError(field, `be well-formed text of 1 to ${max} characters without NUL`, {
+    throw new InvalidSubmissionError(field, `be a well-formed string of 1 to ${max} characters without NUL`, {
       got: value,
     });
   }
@@ -60,8 +60,9 @@ export function asSubmission<T>(field: string, resolve: () => T): T {
     return resolve();
   } catch (error) {
     const { option = field, rule = 'be valid' } = error as Partial<InvalidOptionError>;
-    const got = error instanceof InvalidOptionError ? { got: error.value } : {};
-    throw new InvalidSubmissionError(option, rule, { cause: error, ...got });
+    const message =
+      error instanceof InvalidOptionError ? error.message.replace(/^Invalid option/, 'Invalid submission') : undefined;
+    throw new InvalidSubmissionError(option, rule, { cause: error, message });
   }
 }
 
@@ -70,14 +71,26 @@ export function checkedMetadata(metadata: Readonly<Record<string, string>>): Rea
   const isRecord = typeof metadata === 'object' && metadata !== null && !(Symbol.iterator in metadata);
   const copy = isRecord ? Object.freeze(Object.fromEntries(Object.entries(metadata))) : null;
 
-  if (copy === null || isOversize(copy) || !Object.entries(copy).every(isLabel)) {
-    throw new InvalidSubmissionError(
-      'metadata',
-      'be an object of well-formed strings without NUL, at most 64 KiB as JSON',
-    );
+  if (copy === null) {
+    throw invalidMetadata(`\`metadata\` must be a plain object with string values, got ${shown(metadata)}`);
+  }
+  if (isOversize(copy)) {
+    throw invalidMetadata('`metadata` must be at most 64 KiB as JSON');
+  }
+
+  const [key, value] = Object.entries<unknown>(copy).find(entry => !isLabel(entry)) ?? [];
+  if (key !== undefined) {
+    const rule =
+      typeof value === 'string' ? 'have a well-formed key and value without NUL' : `be a string, got ${shown(value)}`;
+    throw invalidMetadata(`\`metadata.${storable(key.slice(0, 100))}\` must ${rule}`);
   }
 
   return copy;
+}
+
+function invalidMetadata(problem: string): InvalidSubmissionError {
+  const rule = 'be an object of well-formed strings without NUL, at most 64 KiB as JSON';
+  return new InvalidSubmissionError('metadata', rule, { message: `Invalid submission: ${problem}.` });
 }
 
 /** The lengths are summed first, so that a huge object is never serialized. */

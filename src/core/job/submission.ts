@@ -20,13 +20,10 @@ import { isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
-/**
- * What happens to a job whose attempt was cut short by a crash or a stop: `hold` leaves it to a person, `requeue` runs
- * it again.
- */
+/** After a crash or a shutdown interrupts an attempt, `hold` waits for an operator and `requeue` runs the job again. */
 export type OnInterrupt = 'hold' | 'requeue';
 
-/** The options of a submission. What you leave out comes from the definition. */
+/** The options of a submission. Omitted options come from the definition. */
 export interface SubmissionOptions {
   /**
    * Separates jobs, for example by tenant: the same id in two scopes is two jobs. Compared byte for byte.
@@ -35,9 +32,9 @@ export interface SubmissionOptions {
   readonly scope?: string;
   /** @default the definition's, or 'default' */
   readonly queue?: string;
-  /** Higher first; a 32-bit integer. @default the definition's, or 0 */
+  /** Jobs with a higher priority start first; a 32-bit integer. @default the definition's, or 0 */
   readonly priority?: number;
-  /** How often the job may be started, including the first time. @default the definition's, or 10 */
+  /** The maximum number of attempts, including the first. @default the definition's, or 10 */
   readonly maxAttempts?: number;
   /** @default the definition's; `false` never retries */
   readonly retry?: RetryPolicy | false;
@@ -45,18 +42,18 @@ export interface SubmissionOptions {
   readonly timeout?: Duration;
   /** @default the definition's, or 'hold' */
   readonly onInterrupt?: OnInterrupt;
-  /** What remains of the job once it has succeeded. @default the definition's; with an `id`, at least the job */
+  /** What is kept of the job after it succeeds. @default the definition's; with an `id`, at least the job */
   readonly keep?: Keep;
   /**
-   * Only one active job (queued, running or awaiting) of the scope can have this key. A second submission returns the
-   * job that has it. The key is free again when that job has finished. Up to 255 characters.
+   * Deduplicates jobs: only one active job (queued, running or awaiting) in the scope can have this key, and a second
+   * submission returns that job. The key is released when the job finishes. Up to 255 characters.
    */
   readonly uniqueKey?: string;
-  /** Labels for people and for the handler. Not part of the identity. */
+  /** Strings for operators and the handler, at most 64 KiB as JSON. Not part of the identity. */
   readonly metadata?: Readonly<Record<string, string>>;
   /**
-   * The jobs to wait for: at most 100 of the same scope, from the same call or stored before. The job starts when all
-   * of them have succeeded, and is cancelled if one of them fails for good, is cancelled or is gone. Not part of the
+   * The job's dependencies: at most 100 jobs of the same scope, from the same call or already stored. The job starts
+   * when all have succeeded, and is cancelled if one fails permanently, is cancelled or is deleted. Not part of the
    * identity.
    */
   readonly after?: ReadonlyArray<JobKey>;
@@ -69,14 +66,13 @@ export interface SubmissionOptions {
 }
 
 /**
- * Who the job is and when it may start. With an `id`, give the instant (`notBefore`): a relative `delay` would make a
- * repeated request differ.
+ * The id and start time of a job. `id` excludes `delay`, which would make a repeated request differ: use `notBefore`.
  */
 export type Identity =
   | {
       /** 1 to 128 printable ASCII characters without spaces, unique within the scope. @default a UUIDv7 */
       readonly id?: string;
-      /** The job doesn't start before this. Part of the identity. @default null: at once */
+      /** The earliest start time. Part of the identity. @default null: immediately */
       readonly notBefore?: Date | null;
       readonly delay?: never;
     }
@@ -88,24 +84,24 @@ export type Identity =
     };
 
 /**
- * A request for one job, made by a definition's `create`. It is frozen, and its payload is serialised already.
- * Submitting the same object again repeats the request.
+ * A request for one job, created by a definition's `create`. It is frozen, and its payload is already serialized.
+ * Submitting the same object again is idempotent while the job is stored.
  */
 export interface Submission<Name extends string = string> extends JobKey {
   readonly name: Name;
   readonly version: string;
-  /** The JSON text, exactly as it is stored and compared. */
+  /** The JSON string, exactly as it is stored and compared. */
   readonly payload: string;
   readonly queue: string;
   readonly priority: number;
   readonly maxAttempts: number;
   readonly notBefore: Date | null;
   readonly onInterrupt: OnInterrupt;
-  /** What remains of the job once it has succeeded. Left out: everything. */
+  /** What is kept of the job after it succeeds. Absent means `'everything'`. */
   readonly keep?: Keep;
-  /** Only when the submission says otherwise than its definition. */
+  /** The timeout in milliseconds; null unless the submission overrides its definition. */
   readonly timeoutMs: number | null;
-  /** Only when the submission says otherwise than its definition. */
+  /** Null unless the submission overrides its definition. */
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
   readonly lifetimeMs: number | null;
   readonly uniqueKey: string | null;
@@ -223,7 +219,9 @@ export function withTrace(submission: Submission, trace: TraceContext): Submissi
 /** @throws InvalidSubmissionError for anything that `definition.create()` didn't make */
 export function checkedSubmission(value: unknown): Submission {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, brand)) {
-    throw new InvalidSubmissionError('submission', 'be made by `create` or `createFromJson` of a job definition');
+    throw new InvalidSubmissionError('submission', 'be created by `definition.create()` or `createFromJson()`', {
+      message: 'Invalid submission: the value was not created by a job definition. Pass `definition.create(payload)`.',
+    });
   }
 
   return value as unknown as Submission;
@@ -232,19 +230,17 @@ export function checkedSubmission(value: unknown): Submission {
 function checkOptions(options: SubmissionOptions & Identity): void {
   asSubmission('options', () => checkKnown(options, knownOptions));
   if (options.id !== undefined && options.delay !== undefined) {
-    throw new InvalidSubmissionError(
-      'delay',
-      'stand without an `id`: a request that may be repeated gives the instant, `notBefore`',
-    );
+    const message = "`delay` can't be combined with `id`. Use `uniqueKey` to deduplicate, or a fixed `notBefore`.";
+    throw new InvalidSubmissionError('delay', 'be omitted when `id` is set', { message });
   }
   if (options.notBefore != null && options.delay !== undefined) {
-    throw new InvalidSubmissionError('delay', 'be left out if `notBefore` is given');
+    throw new InvalidSubmissionError('delay', 'be omitted when `notBefore` is set');
   }
 }
 
 function checkedPayload(payload: string): string {
   if (!isStorable(payload)) {
-    throw new InvalidSubmissionError('payload', 'be well-formed text without NUL');
+    throw new InvalidSubmissionError('payload', 'be a well-formed string without NUL');
   }
 
   return payload;
@@ -275,7 +271,7 @@ function checkedInstant(instant: Date): number {
 
 function checkedParents(key: JobKey, parents: ReadonlyArray<JobKey>): readonly string[] {
   if (!Array.isArray(parents) || parents.length > maxParents) {
-    throw new InvalidSubmissionError('after', `be a list of at most ${maxParents} jobs`);
+    throw new InvalidSubmissionError('after', `be an array of at most ${maxParents} jobs`);
   }
 
   const ids = (parents as ReadonlyArray<JobKey | null | undefined>).map(parent => {

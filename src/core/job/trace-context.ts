@@ -2,7 +2,7 @@
 export interface TraceContext {
   /** `traceparent`: `00-<trace id>-<parent id>-<flags>`, in lower case. */
   readonly traceParent: string;
-  /** `tracestate`, of the tracing systems on the way; up to 512 characters. */
+  /** `tracestate`: vendor-specific trace data, up to 512 characters. */
   readonly traceState?: string;
 }
 

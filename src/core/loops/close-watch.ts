@@ -36,7 +36,7 @@ export class CloseWatch {
     if (isStarted()) {
       logger.warn(
         { event: 'closed_before_stop' },
-        `the ORM is being closed while ${what} runs on it, so the ${name} is stopped first: call \`await ${name}.stop()\` ` +
+        `the ORM is being closed while ${what} is still running, so the ${name} is stopped first: call \`await ${name}.stop()\` ` +
           'before `orm.close()`',
       );
     }

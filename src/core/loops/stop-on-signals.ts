@@ -116,11 +116,7 @@ function signalExitListeners(signal: NodeJS.Signals): number {
 function checkedSignals(signals: readonly NodeJS.Signals[]): readonly NodeJS.Signals[] {
   const canBeHeard = (signal: NodeJS.Signals) => Object.hasOwn(constants.signals, signal) && !deaf.includes(signal);
   if (!Array.isArray(signals) || signals.length === 0 || !signals.every(canBeHeard)) {
-    throw new InvalidOptionError(
-      'signals',
-      "name at least one signal that can be listened for, such as 'SIGTERM'",
-      signals,
-    );
+    throw new InvalidOptionError('signals', "name at least one signal that can be handled, such as 'SIGTERM'", signals);
   }
 
   return [...new Set(signals as readonly NodeJS.Signals[])];

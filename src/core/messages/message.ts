@@ -4,25 +4,26 @@ import { sha256 } from '../basics/sha256.ts';
 import { isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';
 
-/** A message from or to a broker. The content is text, and is never changed. */
+/** A message from or to a broker. The content is a string and is never modified. */
 export interface Message {
   /** The sender's id, which is the same for every delivery of the message. 1 to 255 characters. */
   readonly id: string;
-  /** The kind of message, for example `'order.paid'`. 1 to 255 characters. */
+  /** The message type, for example `'order.paid'`. 1 to 255 characters. */
   readonly name: string;
-  /** The version of that kind. 1 to 64 characters. */
+  /** The version of the message type. 1 to 64 characters. */
   readonly version: string;
-  /** Usually JSON. It is never parsed here, so numbers beyond 2^53 survive. */
+  /** Usually JSON. The library never parses it, so numbers beyond 2^53 are preserved. */
   readonly content: string;
 }
 
-/** Where a message goes, and what is stored with it. */
+/** The destination, ordering key and other options of an outgoing message. */
 export interface OutboxOptions {
   /** Up to 255 characters. @default null: the relay decides */
   readonly destination?: string | null;
   /**
-   * Messages with one key are sent in the order in which they were added, one after the other. Take something small,
-   * such as an order or a customer. 1 to 255 characters. @default null: there is no order
+   * The ordering key: messages with the same key are sent one at a time, in the order in which they were added. Choose
+   * a narrow key, such as an order or customer id. 1 to 255 characters.
+   * @default null: unordered
    */
   readonly key?: string | null;
   /** At most 200 characters and 255 bytes as UTF-8. */
@@ -31,7 +32,7 @@ export interface OutboxOptions {
   readonly traceParent?: string | null;
   /** W3C `tracestate`, at most 512 characters. */
   readonly traceState?: string | null;
-  /** The message isn't sent after this. @default null: no limit */
+  /** The message isn't sent after this time. @default null: no limit */
   readonly sendBefore?: Date | null;
 }
 
@@ -68,25 +69,26 @@ export class InvalidMessageError extends JobsError {
   readonly field: string;
   readonly rule: string;
 
-  constructor(field: string, rule: string) {
-    super(`Invalid message: expected \`${field}\` to ${rule}.`);
+  /** @param options `message` replaces the whole error message */
+  constructor(field: string, rule: string, options: { message?: string } = {}) {
+    super(options.message ?? `Invalid message: \`${field}\` must ${rule}.`);
     this.field = field;
     this.rule = rule;
   }
 }
 
-/** One difference between the stored message and the one that has the same id. Contents are never shown. */
+/** One difference between a stored message and a new one with the same id. Contents are never shown. */
 export interface ContractDifference {
   readonly field: 'name' | 'version' | 'content' | 'destination';
   readonly stored?: string | null;
   readonly given?: string | null;
 }
 
-/** A different message with this id is stored, and is unchanged. */
+/** A different message with this id already exists, and is unchanged. */
 export class MessageContractError extends JobsError {
   readonly code = 'MESSAGE_CONTRACT';
   readonly messageId: string;
-  /** Where the other message is stored: among the received ones (`inbox`) or the outgoing ones (`outbox`). */
+  /** Whether the existing message is a received one (`inbox`) or an outgoing one (`outbox`). */
   readonly box: 'inbox' | 'outbox';
   readonly differences: readonly ContractDifference[];
 
@@ -98,18 +100,15 @@ export class MessageContractError extends JobsError {
   }
 }
 
-/**
- * The database didn't store the row, and there is no other in its place. The usual reason is a trigger or rule of
- * yours.
- */
+/** The database skipped the insert although no conflicting row exists, usually because of a trigger or rule. */
 export class MessageRefusedError extends JobsError {
   readonly code = 'MESSAGE_REFUSED';
   readonly messageId: string;
 
   constructor(messageId: string, box: 'inbox' | 'outbox') {
     super(
-      `The database silently skipped the insert of message "${messageId}" into the ${box}. Is there a trigger or ` +
-        'rule on its table?',
+      `The database silently skipped the insert of message "${messageId}" into the ${box}. Check for a trigger or ` +
+        'rule on its table.',
     );
     this.messageId = messageId;
   }
@@ -191,10 +190,13 @@ function checkedMessage(message: unknown): Message {
   }
   const { id, name, version, content } = message as Message;
   if (typeof content !== 'string') {
-    throw new InvalidMessageError('content', 'be text: `JSON.stringify()` an object, and decode a Buffer');
+    throw new InvalidMessageError(
+      'content',
+      'be a string: call `JSON.stringify()` on an object, or `toString()` on a Buffer',
+    );
   }
   if (!content.isWellFormed()) {
-    throw new InvalidMessageError('content', 'be well-formed text');
+    throw new InvalidMessageError('content', 'be a well-formed string');
   }
 
   return {
@@ -213,13 +215,15 @@ function checkedOptions(options: OutboxOptions): OutboxOptions {
   try {
     return checkKnown(options, knownOptions);
   } catch (error) {
-    throw error instanceof InvalidOptionError ? new InvalidMessageError(error.option, error.rule) : error;
+    throw error instanceof InvalidOptionError
+      ? new InvalidMessageError(error.option, error.rule, { message: error.message })
+      : error;
   }
 }
 
 function checkedText(field: string, value: unknown, max: number): string {
   if (typeof value !== 'string' || value.length === 0 || value.length > max || !isStorable(value)) {
-    throw new InvalidMessageError(field, `be well-formed text of 1 to ${max} characters without NUL`);
+    throw new InvalidMessageError(field, `be a well-formed string of 1 to ${max} characters without NUL`);
   }
 
   return value;
@@ -231,10 +235,10 @@ function checkedMetadata(field: string, value: unknown, max: number, maxBytes = 
   }
   if (typeof value !== 'string' || value.length > max || Buffer.byteLength(value, 'utf8') > maxBytes) {
     const bytes = maxBytes === Infinity ? '' : ` and ${maxBytes} bytes as UTF-8`;
-    throw new InvalidMessageError(field, `be text of at most ${max} characters${bytes}`);
+    throw new InvalidMessageError(field, `be a string of at most ${max} characters${bytes}`);
   }
   if (!isStorable(value)) {
-    throw new InvalidMessageError(field, 'be well-formed text without NUL');
+    throw new InvalidMessageError(field, 'be a well-formed string without NUL');
   }
 
   return value;

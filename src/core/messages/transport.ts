@@ -1,12 +1,12 @@
 import type { Message } from './message.ts';
 
-/** A message as a transport gets it. */
+/** A message as a transport receives it. */
 export interface OutgoingMessage extends Message {
   /** What to send, byte for byte: `{"id":…,"name":…,"version":…,"content":…}`. */
   readonly document: string;
-  /** Where it goes; null if the transport decides. */
+  /** The destination; null if the transport decides. */
   readonly destination: string | null;
-  /** Messages with one key are sent in their order, one after the other. */
+  /** The ordering key: messages with the same key are sent one at a time, in order. */
   readonly key: string | null;
   readonly correlationId: string | null;
   /** W3C `traceparent` of the code that added the message. */
@@ -15,20 +15,22 @@ export interface OutgoingMessage extends Message {
   readonly traceState: string | null;
 }
 
-/** Undefined: taken. A text: taken, with this receipt. An error: not taken. */
+/**
+ * The result for one message: `undefined` if accepted, a string if accepted with that receipt, an error if rejected.
+ */
 export type PublishAnswer = string | undefined | Error;
 
-/** Hands messages to a receiver, such as a broker. */
+/** Delivers messages to a receiver, such as a broker. */
 export interface Transport {
   /**
-   * Resolves when the receiver is responsible for the messages: with nothing if it has all of them, else with an answer
-   * for each, in their order. Answer an error only where the receiver has refused that very message. Reject if nobody
-   * knows what became of them, for example because the connection is gone.
+   * Publishes a batch, and resolves once the receiver has taken responsibility for it: with `undefined` if it accepted
+   * every message, otherwise with one result per message, in order. Return an error only for a message that the
+   * receiver rejected. Reject the promise if the outcome is unknown, for example after a lost connection.
    *
-   * No two of the messages have the same key, so there is no order to keep. A message may come more than once, always
-   * with the same id and document.
+   * No two messages of a batch share a key, so they can be sent in any order. Delivery is at least once: a message may
+   * be passed again, always with the same id and document.
    *
-   * @param signal aborted when the time for this call is over
+   * @param signal aborted when this call times out
    */
   publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[] | void>;
   /** Called when the relay has stopped. */

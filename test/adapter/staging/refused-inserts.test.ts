@@ -36,7 +36,7 @@ forEachDriver(driver => {
       const refused = {
         code: 'INSERT_REFUSED',
         key: { scope: '', id: 'guarded' },
-        message: expect.stringContaining('Is there a trigger'),
+        message: expect.stringContaining('Check for a trigger'),
       };
 
       await expect(host.jobs.submit(guarded())).rejects.toMatchObject(refused);

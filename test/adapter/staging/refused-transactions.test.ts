@@ -200,13 +200,13 @@ const refusals: {
   {
     title: 'it is not given an EntityManager',
     code: 'INVALID_OPTION',
-    message: /expected `em` to be an EntityManager/,
+    message: /`em` must be an EntityManager/,
     open: (_host, stage) => stage(undefined as unknown as EntityManager),
   },
   {
     title: 'it is given the ORM in place of the EntityManager',
     code: 'INVALID_OPTION',
-    message: /expected `em` to be an EntityManager/,
+    message: /`em` must be an EntityManager/,
     open: ({ orm }, stage) => stage(orm as unknown as EntityManager),
   },
 ];

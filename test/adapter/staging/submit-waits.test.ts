@@ -52,7 +52,7 @@ forEachDriver(driver => {
         status: 'rejected',
         reason: expect.objectContaining({
           code: 'CONNECTION_TIMEOUT',
-          message: expect.stringContaining(`${of} got no connection in time`),
+          message: expect.stringContaining(`${of} timed out waiting for a connection`),
         }),
       })),
     );
@@ -144,7 +144,7 @@ forEachDriver(driver => {
 
 const gaveUp = {
   code: 'CONNECTION_TIMEOUT',
-  message: expect.stringMatching(/^submit\(\) got no connection in time.*`stage\(\)`/),
+  message: expect.stringMatching(/^submit\(\) timed out waiting for a connection.*`stage\(\)`/),
 };
 
 /** MikroORM 7 is told by `Jobs` how long to wait, 6 by its pool. */

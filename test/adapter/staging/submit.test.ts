@@ -66,7 +66,7 @@ forEachDriver(driver => {
     await expect(refused).rejects.toMatchObject({
       code: 'AMBIENT_TRANSACTION',
       operation: 'submit()',
-      message: expect.stringMatching(/inside a transaction.*Use `stage\(em, …\)` there\.$/),
+      message: expect.stringMatching(/inside a transaction.*Use `stage\(em, …\)` inside a transaction\.$/),
     });
     expect(sent).toEqual([]);
     expect(await jobIds(host)).toEqual([]);

@@ -79,7 +79,7 @@ export async function checkPages(): Promise<void> {
   const health = await fetch(`${url}/health`, { headers });
   const { status, details } = (await health.json()) as { status: string; details: { jobs: { problem?: string } } };
   assert.deepEqual([health.status, status], [200, 'ok']);
-  assert.match(details.jobs.problem ?? '', /queues that are further behind/);
+  assert.match(details.jobs.problem ?? '', /queues whose lag exceeds maxLag/);
   await app.get(Jobs).cancel('late');
   await app.close();
 }
