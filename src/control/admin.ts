@@ -22,48 +22,55 @@ import { statisticsOf, type StatisticsOptions } from './statistics.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 import type { WithStores } from './with-stores.ts';
 
-/** Reads and actions for operators. Reaches all scopes; for a single tenant use `jobs.scope(s)`. */
+/** Queries and actions for operators, across all scopes. For a single tenant use `jobs.scope(s)`. */
 export interface Admin {
   /**
-   * What needs attention, as data: the problems that the CLI's `status` and the dashboard show, and from which `health()` takes its
-   * status. Unlike `health()`, it throws when the database fails.
+   * Returns the problems that need attention: those that the CLI's `status` and the dashboard show, and from which
+   * `health()` derives its status. Unlike `health()`, it throws when the database fails.
    */
   overview(options?: OverviewOptions): Promise<Overview>;
+  /** Lists matching jobs in pages, newest first by default. */
   list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
-  /** The jobs with this id, in whatever scopes they are, the newest first. */
+  /** Returns the jobs with this id in any scope, newest first. */
   find(id: string): Promise<JobSnapshot[]>;
+  /** Counts matching jobs by state, queue and definition. */
   counts(filter?: JobFilter): Promise<JobCounts>;
   /**
-   * Counts matching jobs up to a number, 10,000 at most: `{ count: 10000, isMore: true }`. It never looks at all jobs, so `isMore` may
-   * also be true below that number, where few of very many jobs match. If it is false, the count is exact.
+   * Counts matching jobs up to a limit: `{ count: 10000, isMore: true }`. The scan is bounded, so `isMore` can also be
+   * true below the limit, when few of very many jobs match. If `isMore` is false, the count is exact.
    *
    * @param options.upTo 1 to 10,000, which is the default
    */
   count(filter?: JobFilter, options?: { readonly upTo?: number }): Promise<BoundedCount>;
   /**
-   * What is queued, by queue and definition. The call takes as long with ten jobs as with ten million: of a lane with thousands of
-   * jobs only a part is counted, and it says so. It lists at most 10,000 lanes; each priority of a definition counts as one.
+   * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane with thousands of
+   * jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It returns at most 10,000 lanes;
+   * each priority of a definition counts as one.
    */
   lanes(): Promise<Lane[]>;
-  /** Queues with due jobs, the latest one first. Doesn't count all jobs of a queue that has thousands. */
+  /** Returns the queues with due jobs, longest lag first. A queue with thousands of jobs is counted only in part. */
   lag(): Promise<QueueLag[]>;
-  /** The recurring jobs of all scopes, in pages. `scope(s).recurring` changes those of a scope. */
+  /** Lists the recurring jobs of all scopes, in pages. To change them, use `scope(s).recurring`. */
   recurring(page?: RecurringPageOptions): Promise<RecurringPage>;
   /**
-   * What operators have done: each call with an `actor` that changed something. Of a bulk call there is one entry with its filter,
-   * and one for each job.
+   * Returns the audit trail: every call with an `actor` that changed something. A bulk call has one entry with its
+   * filter, and one for each job.
    *
-   * @throws SchemaMissingError if the table is missing, as before a migration
+   * @throws SchemaMissingError if the audit table hasn't been migrated yet
    */
   audit(filter?: AuditFilter, page?: MessagePageOptions): Promise<AuditPage>;
   /**
-   * How many attempts there were, and how long they took: in all, by queue and definition, and for every five minutes. Executors
-   * store their numbers once a minute, and keep them for a week.
+   * Returns attempt counts and durations: in total, by queue and definition, and by five-minute period. Executors store
+   * their statistics once a minute and keep them for a week.
    */
   statistics(options?: StatisticsOptions): Promise<Statistics>;
-  /** @param options.all also stopped executors and those that were declared dead. @default false */
+  /**
+   * Lists the active executors.
+   * @param options.all also list stopped and lapsed executors.
+   * @default false
+   */
   executors(options?: { readonly all?: boolean }): Promise<ExecutorSnapshot[]>;
-  /** Queued jobs that no active executor serves, and that would wait forever. */
+  /** Counts queued jobs that no active executor handles, and that would therefore wait forever. */
   unknown(): Promise<UnknownJobs[]>;
   /** Cancels matching jobs that haven't finished and aren't cancelled yet. */
   cancelAll(filter: JobFilter, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;

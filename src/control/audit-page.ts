@@ -7,12 +7,15 @@ import { asOption, checkedInstant, checkedInteger } from '../core/job/option-che
 import { checkedScope } from '../core/job/scope.ts';
 import { checkedList, type MessagePageOptions } from './message-pages.ts';
 
+/** One page of the audit trail. */
 export interface AuditPage {
-  /** The last one first. */
+  /** Newest first. */
   readonly entries: readonly AuditEntry[];
-  /** Null: this was the last page. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
-  /** Set if the search ended before the page was full, as it had looked at thousands of entries: it came as far as this. */
+  /**
+   * The time that the scan reached, if it stopped after thousands of entries with the page not full; otherwise null.
+   */
   readonly searchedTo: Date | null;
 }
 

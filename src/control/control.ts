@@ -21,19 +21,18 @@ import { waitForEnd } from './wait.ts';
 import { whyWaiting, type WhyWaiting } from './why-waiting.ts';
 import type { WithStores } from './with-stores.ts';
 
-/** What a scope has for single jobs. `jobs` itself has the same for the scope `''`. */
+/** The methods for single jobs of a scope. `jobs` itself has them for the scope `''`. */
 export interface JobsById extends SingleJobs {
   /**
-   * Says why a job isn't running: the reason, the facts, and a `text` that says what to do. Also answers for jobs that don't wait or
-   * don't exist.
+   * Explains why a job isn't running: a `reason`, its details, and a `text` with the fix. It also works for jobs that
+   * aren't waiting or don't exist.
    */
   whyWaiting(id: string): Promise<WhyWaiting>;
 
   /**
-   * The job with its parents and children, with theirs, and so on: all that waited for each other. Nothing if there is no
-   * such job.
+   * Returns the job's dependency graph: its direct and indirect parents and children. Empty if there is no such job.
    *
-   * @param options.limit the most jobs, the closest first: 1 to 1,000
+   * @param options.limit the maximum number of jobs, nearest first: 1 to 1,000
    * @default 200
    */
   family(id: string, options?: { readonly limit?: number }): Promise<JobFamily>;
@@ -41,14 +40,14 @@ export interface JobsById extends SingleJobs {
   /**
    * Waits until the job has finished. It polls, so use it in scripts and tests, not in requests.
    *
-   * @throws WaitTimeoutError if the job hasn't finished in time
+   * @throws WaitTimeoutError if the job hasn't finished within `timeout`
    */
   wait(id: string, options: { readonly timeout: Duration }): Promise<JobSnapshot>;
 }
 
 /**
- * Reads and controls the jobs of one scope, and can't reach any other. Each call uses a transaction of its own, and is
- * refused inside one of yours.
+ * Reads and controls the jobs of one scope, and can't reach any other. Each call uses its own transaction, and throws
+ * `AmbientTransactionError` inside one of yours.
  */
 export interface Control extends JobControl, JobsById {
   /** Lists jobs of this scope, newest first. */
@@ -61,24 +60,24 @@ export interface Control extends JobControl, JobsById {
   cancelAll(filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 
   /**
-   * Deletes matching jobs of this scope that have finished, in whatever state, with their attempts and errors: for
-   * personal data. The same request then creates a new job. Unfinished jobs stay, and so does a job that another one
-   * awaits or that somebody changes at that moment: `affected` is then less than `matched`.
+   * Deletes matching finished jobs of this scope, in any final state, with their attempts and errors, for example to
+   * erase personal data. The same request then creates a new job. It skips unfinished jobs, parents of awaiting jobs
+   * and jobs that are being changed concurrently, so `affected` can be less than `matched`.
    */
   purge(filter: Omit<JobFilter, 'scope'>, options: BulkOptions): Promise<BulkAnswer>;
 
   /** Recurring jobs of this scope. */
   readonly recurring: RecurringControl;
 
-  /** Failed jobs of this scope that wait for a person. */
+  /** The permanently failed jobs of this scope. */
   readonly deadLetters: DeadLetters<ScopedDeadLetterFilter>;
 }
 
-/** The jobs of one scope: by themselves, or in a transaction of yours. */
+/** The jobs of one scope, controlled in separate transactions or in yours. */
 export interface ScopedJobs<Em> extends Control {
   /**
-   * Reads and controls jobs in the open transaction of `em`: what you change there is undone if it rolls back. Executors
-   * hear of it after the commit. Until then the changed jobs are locked, so write your own rows first, and commit soon.
+   * Reads and controls jobs in the open transaction of `em`, so a rollback undoes the changes. Executors are notified
+   * after the commit. Until then the changed jobs are locked, so write your own rows first and commit soon.
    *
    * @param em as for `jobs.stage()`
    * @throws TransactionRequiredError, EntityManagerMismatchError when one of the methods is called, before any SQL

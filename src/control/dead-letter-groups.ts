@@ -9,31 +9,32 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { dateOf } from '../core/basics/time.ts';
 import { supported } from './supported.ts';
 
-/** Dead letters of one definition that have failed for one reason, with errors that differ by numbers and ids only. */
+/** Dead letters with the same definition and failure reason, whose errors differ only in numbers and ids. */
 export interface DeadLetterGroup {
   /**
-   * Names the group for other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They look again, and leave out what
-   * ended after `last`. It may travel through a form.
+   * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They run a new query,
+   * and exclude jobs that finished after `last`. The id is safe to put in a form or URL.
    */
   readonly id: string;
   readonly name: string;
   readonly version: string;
   readonly state: DeadState;
   readonly reason: FailureReason | null;
-  /** The first line of the error, with `…` for numbers and ids; null: there is no error. */
+  /** The first line of the error, with `…` in place of numbers and ids; null if there is no error. */
   readonly pattern: string | null;
-  /** How many of the jobs that were looked at belong to it. */
+  /** How many of the examined jobs belong to the group. */
   readonly count: number;
-  /** When the last of them ended. */
+  /** When its most recent job finished. */
   readonly last: Date;
-  /** The last ones, up to five. */
+  /** Its most recent jobs, up to five. */
   readonly examples: readonly JobKey[];
 }
 
+/** The return value of `deadLetters.groups()`. */
 export interface DeadLetterGroups {
-  /** The largest one first. */
+  /** Largest first. */
   readonly groups: readonly DeadLetterGroup[];
-  /** Set if there may be more dead letters than were looked at: those that ended before this. */
+  /** If set, dead letters that finished before this time may exist and weren't examined. */
   readonly searchedTo: Date | null;
 }
 

@@ -17,8 +17,8 @@ import { warnOfUndefined } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
 /**
- * Selects dead letters of a scope, as `JobFilter` selects jobs. `states` may name `failed`, `interrupted` and `cancelled`;
- * without it, failed jobs are meant.
+ * Selects dead letters of a scope, as `JobFilter` selects jobs. `states` accepts `failed`, `interrupted` and
+ * `cancelled`, and defaults to `failed`.
  */
 export interface ScopedDeadLetterFilter extends Omit<JobFilter, 'scope'> {
   /** @deprecated Use `reasons`. */
@@ -28,50 +28,56 @@ export interface ScopedDeadLetterFilter extends Omit<JobFilter, 'scope'> {
   /** @deprecated Use `queues`. */
   readonly queue?: string;
   /**
-   * The `id` of a group of `groups()`: its jobs, without those that ended later. Not beside `states`, `names`, `reasons` and
-   * `finishedBefore`, which it says itself.
+   * The `id` of a group from `groups()`: selects its jobs, except those that finished later. Can't be combined with
+   * `states`, `names`, `reasons` or `finishedBefore`, which the group determines.
    */
   readonly group?: string;
-  /** Also interrupted jobs, whose last attempt may have done some or all of its work. Not beside `states`. @default false */
+  /**
+   * Includes interrupted jobs, whose last attempt may have done some or all of its work. Can't be combined with
+   * `states`.
+   * @default false
+   */
   readonly includeInterrupted?: boolean;
-  /** Also cancelled jobs. Not beside `states`. @default false */
+  /** Includes cancelled jobs. Can't be combined with `states`. @default false */
   readonly includeCancelled?: boolean;
 }
 
+/** Selects dead letters in one scope or in all. */
 export interface DeadLetterFilter extends ScopedDeadLetterFilter {
-  /** Without it, all scopes. */
+  /** Omit it to select all scopes. */
   readonly scope?: string;
 }
 
 /**
- * Failed jobs that wait for a person, and if the filter says so, interrupted and cancelled ones. This is a view of the
- * jobs, not a separate queue.
+ * Permanently failed jobs and, if the filter includes them, interrupted and cancelled ones. This is a view of the jobs,
+ * not a separate dead-letter queue.
  *
- * Calls that change jobs go through the matching ones, newest first, until they have changed `limit` of them. Jobs that
+ * Methods that change jobs process the matching ones newest first, until they have changed `limit` of them. Jobs that
  * can't be changed are skipped. With `preview` they only count.
  */
 export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
-  /** Newest first. */
+  /** Lists dead letters in pages, newest first. */
   list(filter?: Filter, page?: PageOptions): Promise<JobPage>;
-  /** Counts them by failure reason. */
+  /** Counts dead letters by failure reason. */
   count(filter?: Omit<Filter, 'group'>): Promise<Readonly<Partial<Record<FailureReason, number>>>>;
   /**
-   * Groups the last ones by what went wrong: definition, reason, and error without its numbers and ids. To do something with all jobs
-   * of a group, pass its `id` to another call, as `group`.
+   * Groups the most recent dead letters by definition, failure reason, and error without its numbers and ids. To act on
+   * a whole group, pass its `id` as `group` to another method.
    *
-   * @param filter.newest how many to look at, those that ended last first: 1 to 10,000. @default 1000
+   * @param filter.newest how many of the most recently finished jobs to examine: 1 to 10,000.
+   * @default 1000
    */
   groups(filter?: Omit<Filter, 'group'> & { readonly newest?: number }): Promise<DeadLetterGroups>;
   /**
-   * Runs them again with the starts they have left. Jobs without any aren't affected. With `children`, what was cancelled
-   * because of them comes back, too, and isn't counted.
+   * Requeues dead letters with their remaining attempts; jobs with none left are skipped. With `children`, jobs that
+   * were cancelled because of them are requeued too, and aren't counted.
    */
   retry(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
-  /** The same with a fresh budget. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */
+  /** Like `retry`, with a fresh set of attempts. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */
   resurrect(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
   /**
-   * Deletes them for good, with their attempts. The same request then creates a new job. A job that another one awaits
-   * isn't deleted.
+   * Permanently deletes dead letters and their attempts. The same request then creates a new job. Parents of awaiting
+   * jobs aren't deleted.
    */
   purge(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
 }

@@ -11,30 +11,31 @@ import type { Problem } from './problems.ts';
 import type { QueueLag } from './queue-lag.ts';
 import type { ControlStores } from './with-stores.ts';
 
-/** `degraded`: it works, but somebody should look. `down`: nothing works. */
+/** `degraded`: the system works but needs attention. `down`: nothing works. */
 export type HealthStatus = 'ok' | 'degraded' | 'down';
 
+/** The options of `jobs.health()`. */
 export interface HealthOptions extends Pick<OverviewOptions, 'maxLag' | 'maxMessageLag'> {
   /** How long to wait for the database. @default '5s' */
   readonly timeout?: Duration;
 }
 
-/** A plain object that a health endpoint can return as it is. */
+/** A plain object that a health endpoint can serialize directly. */
 export interface Health {
-  /** The worst of the checks. */
+  /** The worst status of the checks. */
   readonly status: HealthStatus;
   readonly checks: {
-    /** Whether the database answered in time. */
+    /** Whether the database responded within `timeout`. */
     readonly storage: HealthCheck;
     /** Whether all tables and columns exist, and whether the executors and relays of this process have their privileges. */
     readonly schema: HealthCheck;
     /** `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job. */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
-    /** `degraded` for due jobs that no executor serves, and for a late or stalled queue. */
+    /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
     /**
-     * `degraded` for late, stopped or dead-lettered messages. `lagMs`: how long the first due outgoing message has waited, also
-     * behind one of its key that waits for a person.
+     * `degraded` for late, stopped or dead-lettered messages. `lagMs` is how long the first due outgoing message has
+     * waited, even if a message in `review` with the same key blocks it.
      */
     readonly messages: HealthCheck & { readonly lagMs: number };
   };
@@ -45,22 +46,25 @@ export interface Health {
   readonly problems?: ReadonlyArray<Problem['code']>;
 }
 
+/** The result of one health check. */
 export interface HealthCheck {
   readonly status: HealthStatus;
   /** What is wrong; null if nothing is. */
   readonly problem: string | null;
 }
 
+/** An active executor in a health report. */
 export interface ExecutorHealth extends Pick<
   ExecutorSnapshot,
   'id' | 'name' | 'host' | 'concurrency' | 'running' | 'problems'
 > {
-  /** How long its lease still holds, in ms; negative if it has ended, null without a lease. */
+  /** The time left on its lease in milliseconds; negative if it has expired, null without a lease. */
   readonly leaseLeftMs: number | null;
 }
 
+/** A queue with due jobs in a health report. */
 export interface QueueHealth extends QueueLag {
-  /** The limit that you gave for this queue; null if there is none. */
+  /** The `maxLag` of this queue in milliseconds; null if there is none. */
   readonly maxLagMs: number | null;
 }
 

@@ -5,19 +5,21 @@ import { checkedText } from '../core/job/option-checks.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
 import { doneBy, type ActorOption } from './queue-control.ts';
 
+/** One page of dead-lettered messages. */
 export interface InboxPage {
-  /** The last one to fail first. */
+  /** Most recently failed first. */
   readonly messages: readonly DeadLetteredMessage[];
-  /** Null: this was the last page. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
 }
 
-/** Received messages that have failed for good, for operators. */
+/** Lets operators manage received messages that failed permanently. */
 export interface InboxControl {
+  /** Lists dead-lettered messages in pages. */
   list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
   /**
-   * Has the next delivery of a message handled as if it were the first. If the message was sent from this database, it is
-   * also sent again; otherwise have your broker deliver it, for example from its dead-letter queue.
+   * Resets a message so that its next delivery is handled like the first. If it was sent from this database, it is also
+   * resent; otherwise redeliver it from your broker, for example from its dead-letter queue.
    */
   replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
 }

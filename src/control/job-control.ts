@@ -25,47 +25,47 @@ import { supported } from './supported.ts';
 import { undefinedKeysOf } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
-/** Reads and controls single jobs, by their ids. */
+/** Reads and controls single jobs by id. */
 export interface SingleJobs {
-  /** Returns the job with its payload, and with all else that a snapshot leaves out. */
+  /** Returns the job with its payload and remaining fields, or null if there is none. */
   get(id: string, options: { readonly payload: true }): Promise<JobDetails | null>;
   /** Returns the job, or null if there is none. */
   get(id: string): Promise<JobSnapshot | null>;
 
-  /** Returns all attempts of the job, the first one first. */
+  /** Returns all attempts of the job, oldest first. */
   attempts(id: string): Promise<AttemptSnapshot[]>;
 
   /**
    * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
-   * cancelled whatever the handler does. `finished`: it was too late. Cancelling again changes nothing.
+   * as cancelled whatever the handler does. `finished`: it had already finished. The call is idempotent.
    *
-   * @param options.reason for people, up to 1 KiB as UTF-8
+   * @param options.reason free text, up to 1 KiB as UTF-8
    */
   cancel(id: string, options?: { readonly reason?: string } & ActorOption): Promise<CancelAnswer>;
 
   /**
-   * Runs a failed, cancelled or interrupted job again, with the starts it has left; `no_starts_left` if there are none.
-   * The jobs that were cancelled because of it stay cancelled, unless you say `children: true`.
+   * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
+   * none. Jobs that were cancelled because of it stay cancelled unless you pass `children: true`.
    *
-   * @throws InvalidOptionError for a wrong option
+   * @throws InvalidOptionError for an invalid option
    */
   retry(id: string, options?: RetryOptions): Promise<RetryAnswer>;
 
   /**
-   * Runs it again with a fresh budget: as many starts as were submitted, no failures counted, and no retry lifetime.
-   * The job's identity stays the same. If several callers do this at once, it happens once.
+   * Like `retry`, but grants `maxAttempts` new attempts, resets the failure count and removes the retry lifetime. The
+   * job's identity is unchanged. Of several concurrent calls, only one takes effect.
    *
-   * @throws RepairMismatchError if the repaired payload was made by another definition or version
+   * @throws RepairMismatchError if the repaired payload was created by another definition or version
    */
   resurrect(id: string, options?: ResurrectOptions): Promise<ResurrectAnswer>;
 
   /**
-   * Makes a failed or interrupted job succeed, when you have found that its work was done after all. Jobs that wait for
-   * it can then start; its attempts and last error stay as they were. `succeeded`: it has succeeded, now or before; a
-   * repeated call changes nothing. `cancelled`: it stays cancelled. `not_finished`: it may still run.
+   * Marks a failed or interrupted job as succeeded, for when its work was done after all. Its children can then start;
+   * its attempts and last error are unchanged. `succeeded`: it has succeeded, now or earlier, so the call is
+   * idempotent. `cancelled`: it stays cancelled. `not_finished`: it may still run.
    *
-   * @param options.resultRef what its handler would have returned
-   * @throws InvalidOptionError if a handler could not return that
+   * @param options.resultRef the string that its handler would have returned
+   * @throws InvalidOptionError if `resultRef` isn't a valid result reference
    */
   markSucceeded(
     id: string,
@@ -73,18 +73,18 @@ export interface SingleJobs {
   ): Promise<MarkSucceededAnswer>;
 
   /**
-   * Changes payload, queue or priority of a queued or awaiting job. It keeps its due time, attempts and unique key.
-   * `not_waiting`: it is running or has finished; `resurrect` takes the same options.
+   * Changes the payload, queue or priority of a queued or awaiting job, which keeps its due time, attempts and unique
+   * key. Returns `not_waiting` if it is running or has finished; `resurrect` takes the same options.
    *
-   * @throws RepairMismatchError if the repaired payload was made by another definition or version
+   * @throws RepairMismatchError if the repaired payload was created by another definition or version
    */
   repair(id: string, options: RepairOptions): Promise<RepairAnswer>;
 
-  /** Starts a queued job early, also one that waits for a retry. `not_queued`: it is running, awaiting or finished. */
+  /** Makes a delayed or retrying job due now. Returns `not_queued` if it is running, awaiting or finished. */
   runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
 }
 
-/** Single jobs of one scope. */
+/** Reads and controls single jobs of one scope. */
 export interface JobControl extends SingleJobs {
   readonly scope: string;
 }
@@ -95,32 +95,36 @@ interface OnlyIfOption {
   readonly onlyIf?: JobFilter;
 }
 
+/** Extends a retry or resurrection to dependent jobs. */
 export interface ChildrenOption {
   /**
-   * Also brings back the jobs that were cancelled because of this one, and all below them. Those stay cancelled that a
-   * person has cancelled, or that wait for another job that failed or was cancelled. Works later, too, when the job itself
-   * runs or has succeeded.
+   * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
+   * was cancelled directly, or if another of its parents failed or was cancelled. This also works later, when the job
+   * itself is running or has succeeded.
    * @default false
    */
   readonly children?: boolean;
 }
 
+/** The options of `retry()`. */
 export interface RetryOptions extends ActorOption, ChildrenOption {
-  /** When it may start. @default now */
+  /** The earliest start time. @default now */
   readonly at?: Date;
 }
 
+/** The options of `resurrect()`. */
 export interface ResurrectOptions extends RepairOptions, ChildrenOption {}
 
+/** The options of `repair()`. */
 export interface RepairOptions extends ActorOption {
   /**
-   * A submission with the new payload, made by the job's own definition: `chargeCard.create({ … })`. Nothing but its
-   * payload is used. The job runs with it from now on.
+   * A submission with the new payload, created by the job's own definition: `chargeCard.create({ … })`. Only its
+   * payload is used, for all further attempts.
    */
   readonly repaired?: Submission;
-  /** @default what it had */
+  /** The new priority. @default unchanged */
   readonly priority?: number;
-  /** Moves the job to another queue. @default where it was */
+  /** Moves the job to another queue. @default unchanged */
   readonly queue?: string;
 }
 

@@ -1,7 +1,7 @@
 import type { JobCount } from '../core/contracts/job-queries.ts';
 import { jobStates, type JobState } from '../core/job/states.ts';
 
-/** Numbers of jobs. `byState` has every state, even with 0. */
+/** Job counts. `byState` includes every state, even with a count of 0. */
 export interface JobCounts {
   readonly total: number;
   readonly byState: Readonly<Record<JobState, number>>;

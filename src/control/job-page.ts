@@ -9,22 +9,23 @@ import { jobOrders, type JobOrder } from '../core/contracts/operator-queries.ts'
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { finishedStates, type JobState } from '../core/job/states.ts';
 
+/** Pagination and order of a job list. */
 export interface PageOptions {
   /** The `next` of the previous page, with the same filter and order. */
   readonly cursor?: string;
-  /** 1 to 200. @default 50 */
+  /** The page size, 1 to 200. @default 50 */
   readonly limit?: number;
   /**
-   * `created`: the newest first. `ended`: finished jobs, the one that ended last first. `due`: queued jobs, the one that may
-   * start first first.
+   * `created`: newest first. `ended`: finished jobs, most recently finished first. `due`: queued jobs, earliest due
+   * time first.
    *
    * @default 'created'
    */
   readonly order?: JobOrder;
   /**
-   * About how many jobs to look at, 1 to 1,000,000, if there is no index for the filter. The page then has what was found
-   * among them, which may be nothing, and `searchedTo` and `next` say where to go on. Filters by state, scope or time
-   * alone seldom need it.
+   * Roughly how many jobs to scan, 1 to 1,000,000, when no index covers the filter. The page contains the matches among
+   * them, possibly none; `searchedTo` and `next` say where to continue. Filters by state, scope or time alone rarely
+   * need it.
    *
    * @default all; with an `order`, or one of `text`, `metadata`, `ids` and `idPrefix`: 10,000 on PostgreSQL, 2,000 on
    *   SQLite
@@ -32,14 +33,15 @@ export interface PageOptions {
   readonly examine?: number;
 }
 
+/** One page of jobs. */
 export interface JobPage {
-  /** In the order that was asked for; the newest first by default. */
+  /** In the requested order; newest first by default. */
   readonly jobs: readonly JobSnapshot[];
-  /** Null: this was the last page. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
   /**
-   * Set if the search ended before the page was full, because it had looked at as many jobs as `examine` allows: this is
-   * when the last of them was created, had ended or is due. Go on with `next`. Null: nothing was left out.
+   * Set if the scan reached the `examine` limit before the page was full: the creation, finish or due time of the last
+   * job scanned. Continue with `next`. Null if the scan wasn't cut short.
    */
   readonly searchedTo: Date | null;
 }

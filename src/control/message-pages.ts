@@ -6,7 +6,7 @@ import type { MessagePosition } from '../core/contracts/message-position.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import type { PageOptions } from './job-page.ts';
 
-/** Messages have one order. */
+/** Pagination of a list whose order is fixed. */
 export type MessagePageOptions = Pick<PageOptions, 'cursor' | 'limit'>;
 
 const defaultLimit = 50;

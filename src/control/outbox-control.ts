@@ -17,28 +17,30 @@ import { bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './bul
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 
+/** One page of outgoing messages. */
 export interface OutboxPage {
   /** Newest first. */
   readonly messages: readonly OutboxMessageSnapshot[];
-  /** Null: this was the last page. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
 }
 
 /**
- * The outgoing messages of the database, for operators. `resend` and `discard` change at most `limit` of what matches, in no
- * promised order, and answer how many they looked at and how many they changed.
+ * Lets operators manage outgoing messages. `resend` and `discard` change at most `limit` matching messages, in no
+ * guaranteed order, and return how many matched and how many they changed.
  */
 export interface OutboxControl {
-  /** Without `states`, those that wait for a person. Never with their contents. */
+  /** Lists messages without their content. Without `states`, it lists those that wait for an operator. */
   list(filter?: OutboxFilter, page?: MessagePageOptions): Promise<OutboxPage>;
-  /** A message with its content; null if there is none. */
+  /** Returns a message with its content, or null if there is none. */
   get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
+  /** Counts the unsent messages. */
   counts(): Promise<OutboxCounts>;
-  /** Sends messages in `review` again, with the same id and content. Messages with a key keep their place. */
+  /** Resends messages in `review`, with the same id and content. Messages with a key keep their position. */
   resend(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
   /**
-   * Gives up messages that are `pending` or in `review`, for good. Those behind them, with the same key, go on. They are deleted
-   * after the relay's `retention`.
+   * Permanently discards messages that are `pending` or in `review`, which unblocks later messages with the same key.
+   * Discarded messages are deleted after the relay's `retention`.
    */
   discard(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
 }

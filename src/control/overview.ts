@@ -16,24 +16,25 @@ import type { Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
 import type { ControlStores } from './with-stores.ts';
 
+/** The thresholds of `admin.overview()`. */
 export interface OverviewOptions {
   /**
-   * How long the first due job of a queue may wait: one duration for all queues, or one for each that you name. Paused
-   * queues don't count.
+   * How long the first due job of a queue may wait: one duration for all queues, or durations by queue name. Paused
+   * queues are ignored.
    * @default any lag is accepted while the queue's executors are working
    */
   readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
   /** How long an outgoing message may stay unsent. @default '5m' */
   readonly maxMessageLag?: Duration;
-  /** Jobs and received messages that failed before this instant are no longer a problem. @default 24 hours ago */
+  /** Jobs and received messages that failed before this time aren't reported. @default 24 hours ago */
   readonly failedSince?: Date;
 }
 
-/** What needs attention, with the executors, queued jobs and queue settings from which that was decided. */
+/** The problems that need attention, with the executors, queued jobs and queue settings that they were derived from. */
 export interface Overview {
-  /** The most serious first; empty if all is well. */
+  /** Most serious first; empty if there are none. */
   readonly problems: readonly Problem[];
-  /** The active ones. */
+  /** The active executors. */
   readonly executors: readonly ExecutorSnapshot[];
   readonly lanes: readonly Lane[];
   readonly settings: readonly QueueSettings[];

@@ -2,14 +2,14 @@ import type { Backlog } from '../core/contracts/job-queries.ts';
 import type { Lane } from '../core/contracts/lane-queries.ts';
 import type { QueueSettings } from '../core/contracts/queue-store.ts';
 
-/** How late a queue is. */
+/** How far a queue is behind. */
 export interface QueueLag {
   readonly queue: string;
-  /** Jobs that are due now; at least so many if `isMore` is true. */
+  /** The number of due jobs; a lower bound if `isMore` is true. */
   readonly due: number;
-  /** True if counting ended early, because there are thousands of them. Otherwise it is missing, and `due` is exact. */
+  /** True if counting stopped early because there are thousands of jobs. Otherwise absent, and `due` is exact. */
   readonly isMore?: boolean;
-  /** How long the first of them has been due, in ms. Jobs scheduled for later don't count. */
+  /** How long the oldest due job has been due, in milliseconds. Jobs scheduled for later don't count. */
   readonly lagMs: number;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;

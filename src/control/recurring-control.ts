@@ -19,58 +19,56 @@ import {
 import { doneBy, type ActorOption } from './queue-control.ts';
 import type { WithStores } from './with-stores.ts';
 
-/** When a recurring job fires, and which jobs it makes. */
+/** The schedule of a recurring (cron) job, and the job that it creates. */
 export interface RecurringOptions {
-  /** Five fields, or six with seconds first: `'0 3 * * *'`. Names, steps, ranges and lists as usual. */
+  /** Five fields, or six with seconds first: `'0 3 * * *'`. Supports names, steps, ranges and lists. */
   readonly cron: string;
-  /** The IANA name of the expression's time zone. Never the machine's own. @default 'UTC' */
+  /** The IANA time zone of the expression. The machine's time zone is never used. @default 'UTC' */
   readonly timeZone?: string;
   /**
-   * What to do about occurrences that no executor looked for within a minute. `'one'`: one job for the latest. `'none'`:
-   * nothing. `{ upTo }`: a job for each of the latest ones, up to that many.
+   * How to handle occurrences that no executor checked for within a minute. `'one'`: one job for the latest. `'none'`:
+   * no job. `{ upTo }`: one job for each of the latest occurrences, up to that number.
    * @default 'one'
    */
   readonly missed?: Missed;
   /**
-   * While an earlier job of it is active, `'skip'` skips the occurrence and `'queue'` adds the job anyway.
+   * While a job of an earlier occurrence is active, `'skip'` skips the occurrence and `'queue'` enqueues it anyway.
    * @default 'queue'
    */
   readonly overlap?: Overlap;
   /**
-   * A submission with the payload, queue and so on for each job. Its id isn't used. It can't have a due time, a unique
-   * key or parents.
+   * The template for each job: a submission with the payload, queue and other options. Its id is ignored. It can't have
+   * a due time, a unique key or parents.
    */
   readonly job: Submission;
 }
 
-/** The recurring jobs of one scope. The jobs that they make are in the same scope. */
+/** The recurring jobs of one scope. The jobs that they create are in the same scope. */
 export interface RecurringControl {
   /**
-   * Creates or updates a recurring job. An update keeps the next occurrence unless cron or time zone have changed.
+   * Creates or updates a recurring job. An update keeps the next occurrence unless `cron` or `timeZone` changed.
    *
-   * @param id like a job's
+   * @param id follows the rules for job ids
    * @throws InvalidOptionError for an invalid option
    */
   upsert(id: string, options: RecurringOptions): Promise<void>;
-  /** Makes these the only recurring jobs of the scope. Returns the ids of those that it has removed. */
+  /** Upserts these recurring jobs and removes all others of the scope. Returns the removed ids. */
   replaceAll(jobs: Readonly<Record<string, RecurringOptions>>): Promise<string[]>;
+  /** Returns the recurring job, or null if there is none. */
   get(id: string, options?: OccurrencesOption): Promise<RecurringSnapshot | null>;
-  /** Soonest first. */
+  /** Lists the recurring jobs, earliest next occurrence first. */
   list(options?: OccurrencesOption): Promise<RecurringSnapshot[]>;
-  /** Stops it from firing until `resume`. False: there is none with this id. */
+  /** Stops it from firing until `resume`. Returns false if the id is unknown. */
   pause(id: string, options?: ActorOption): Promise<boolean>;
-  /**
-   * Continues with the next occurrence from now. Those that passed meanwhile are skipped. False: there is none with
-   * this id.
-   */
+  /** Resumes it with the next occurrence from now, skipping those that passed. Returns false if the id is unknown. */
   resume(id: string, options?: ActorOption): Promise<boolean>;
-  /** Removes it, but not the jobs that it has made. False: there is none with this id. */
+  /** Removes it, but not the jobs that it created. Returns false if the id is unknown. */
   remove(id: string, options?: ActorOption): Promise<boolean>;
   /**
-   * Makes one job now; the next occurrence stays the same. With `overlap: 'skip'` it returns the active job instead, if
-   * there is one. Null: there is none with this id.
+   * Enqueues one job now, without changing the next occurrence. With `overlap: 'skip'` it returns the active job
+   * instead, if there is one. Returns null if the id is unknown.
    *
-   * @throws PayloadInvalidError if somebody has edited its row so that it can't be read
+   * @throws PayloadInvalidError if a manual edit made its row unreadable
    */
   runNow(id: string, options?: ActorOption): Promise<JobSnapshot | null>;
 }

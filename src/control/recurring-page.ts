@@ -11,17 +11,19 @@ import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { supported } from './supported.ts';
 
+/** Pagination of `admin.recurring()`. */
 export interface RecurringPageOptions extends OccurrencesOption {
   /** The `next` of the previous page. */
   readonly cursor?: string;
-  /** 1 to 200. @default 50 */
+  /** The page size, 1 to 200. @default 50 */
   readonly limit?: number;
 }
 
+/** One page of recurring jobs. */
 export interface RecurringPage {
-  /** Scope by scope, in an order that stays the same and means nothing. */
+  /** Grouped by scope, in a stable but arbitrary order. */
   readonly recurring: readonly RecurringSnapshot[];
-  /** Null: this was the last page. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
 }
 

@@ -5,7 +5,7 @@ import { Schedule, type Missed } from '../core/contracts/schedule.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import type { JobState } from '../core/job/states.ts';
 
-/** A recurring job, as it was when it was read. */
+/** A snapshot of a recurring job. */
 export interface RecurringSnapshot {
   readonly scope: string;
   readonly id: string;
@@ -19,16 +19,16 @@ export interface RecurringSnapshot {
   readonly isPaused: boolean;
   readonly nextFireAt: Date | null;
   readonly lastFireAt: Date | null;
-  /** The state of the job that it made last; null: it has made none, or that one is gone. */
+  /** The state of the last job that it created; null if there is none, or that job was deleted. */
   readonly lastState: JobState | null;
   /** The id of that job. */
   readonly lastJobId: string | null;
-  /** The next occurrences, unless it is paused or changed meanwhile. */
+  /** The upcoming occurrences, unless it is paused or changed before then. */
   readonly occurrences: readonly Date[];
 }
 
 export interface OccurrencesOption {
-  /** How many of the next occurrences to list for each, 0 to 100. @default 1 */
+  /** How many upcoming occurrences to list for each recurring job, 0 to 100. @default 1 */
   readonly occurrences?: number;
 }
 

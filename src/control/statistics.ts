@@ -14,10 +14,11 @@ import type {
 } from '../core/contracts/statistics-queries.ts';
 import { checkedInstant } from '../core/job/option-checks.ts';
 
+/** The time range of `admin.statistics()`. */
 export interface StatisticsOptions {
-  /** The beginning, rounded down to five minutes. @default three hours before `to` */
+  /** The start, rounded down to five minutes. @default three hours before `to` */
   readonly from?: Date;
-  /** The end, at most eight days later. @default now */
+  /** The end, at most eight days after `from`. @default now */
   readonly to?: Date;
 }
 

@@ -6,11 +6,11 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { isFinished, type JobState } from '../core/job/states.ts';
 import type { ControlStores } from './with-stores.ts';
 
-/** The job hadn't finished when the time was over. */
+/** The job didn't finish within the `timeout` of `wait()`. */
 export class WaitTimeoutError extends JobsError {
   readonly code = 'WAIT_TIMEOUT';
   readonly key: JobKey;
-  /** Null: there was no such job. */
+  /** The job's last state; null if there was no such job. */
   readonly state: JobState | null;
 
   constructor(key: JobKey, state: JobState | null) {

@@ -6,9 +6,9 @@ import { waitingText } from '../core/contracts/waiting-text.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { ControlStores } from './with-stores.ts';
 
-/** Why a job doesn't run, and what to do about it. */
+/** Why a job isn't running, and what to do about it. */
 export type WhyWaiting = WaitingReason & {
-  /** The same for people, in a few sentences. */
+  /** A human-readable explanation; the wording may change between versions. */
   readonly text: string;
 };
 

@@ -11,7 +11,10 @@ const explanation: Record<AbortWhy, string> = {
   lost: 'it no longer owns the job',
 };
 
-/** The reason of a handler's signal. If `why` is `lost`, `cause` is a StaleAttemptError or an AttemptMissingError. */
+/**
+ * The `reason` of a handler's aborted signal. If `why` is `lost`, `cause` is a StaleAttemptError or an
+ * AttemptMissingError.
+ */
 export class AttemptAbortedError extends JobsError {
   readonly code = 'ATTEMPT_ABORTED';
   readonly key: JobKey;

@@ -1,23 +1,23 @@
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import type { HandlerResult, RunningJob } from './handler.ts';
 
-/** What middleware gets: the running job, without the functions that write to it. */
+/** The job that middleware receives: the running job without `progress`, `transactional` and `once`. */
 export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'transactional' | 'once'>;
 
 /**
- * Wraps the handlers of an executor, for example to set a context, to measure or to log. It calls `next()` once, to run
- * the handler, and returns its result. A string of its own replaces the result reference. An error that it throws
- * counts as the handler's.
+ * Wraps the handlers of an executor, for example to set a context, measure or log. Call `next()` once to run the
+ * handler, and return its result; returning another string replaces the result reference. An error that middleware
+ * throws counts as the handler's.
  *
- * Without `next()` the handler doesn't run, and the attempt ends as the middleware does. If `next()` isn't awaited, the
- * executor still waits for the handler, and its errors count.
+ * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
+ * awaited, the executor still waits for the handler, and its errors count.
  */
 export type JobMiddleware<Em> = {
   // A method's type on purpose: its EntityManager is compared loosely, as that of handlers is.
   call(job: MiddlewareJob<Em>, next: () => Promise<HandlerResult>): Promise<HandlerResult>;
 }['call'];
 
-/** Middleware called `next()` twice, or after it had ended. The handler didn't run again. */
+/** Middleware called `next()` twice, or after it had returned. The handler didn't run again. */
 export class MiddlewareError extends JobsError {
   readonly code = 'MIDDLEWARE';
 }

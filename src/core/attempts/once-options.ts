@@ -5,13 +5,14 @@ import { checkKnown } from '../basics/known-options.ts';
 import { jsonText } from '../job/payload.ts';
 import { isStorable } from '../basics/text.ts';
 
+/** The options of `job.once()`. */
 export interface OnceOptions {
-  /** How long the result is kept, and the work isn't repeated; 1 ms to 100 years. */
+  /** How long the result is kept, during which the work isn't repeated; 1 ms to 100 years. */
   readonly ttl: Duration;
   /**
-   * How long others wait for an attempt that is still running the work; 1 ms to 100 years. After that the work may run
-   * twice at the same time, so make this longer than the work can take. It doesn't matter after a crash: others take
-   * over as soon as the attempt has been recovered.
+   * How long other attempts wait for the one that is running the work; 1 ms to 100 years. After that the work may run
+   * twice concurrently, so make this longer than the work can take. After a crash, another attempt takes over as soon
+   * as the crashed one is recovered.
    * @default '1d'
    */
   readonly claimTtl?: Duration;

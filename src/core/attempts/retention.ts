@@ -4,8 +4,8 @@ import { checkKnown } from '../basics/known-options.ts';
 import { finishedStates, type FinishedState } from '../job/states.ts';
 
 /**
- * How long finished jobs are kept, by state; `false`: forever. When a job has been deleted, its request isn't
- * recognised any more: the same request then creates a new job.
+ * How long finished jobs are kept, by state: at least one minute, or `false` for forever. A deleted job no longer
+ * deduplicates its id, so the same request then creates a new job.
  */
 export interface Retention {
   /** @default '30d' */
@@ -14,9 +14,9 @@ export interface Retention {
   readonly cancelled?: Duration | false;
   /** Dead letters. @default false */
   readonly failed?: Duration | false;
-  /** Dead letters, too: their last attempt may have done part of its work. @default false */
+  /** Interrupted jobs, whose last attempt may have done part of its work. @default false */
   readonly interrupted?: Duration | false;
-  /** What operators did, see `admin.audit()`. @default '365d' */
+  /** Entries of the audit trail; see `admin.audit()`. @default '365d' */
   readonly audit?: Duration | false;
 }
 
@@ -48,7 +48,7 @@ export function resolveRetention(retention: Retention | false = {}): ResolvedRet
 function keptMs(duration: Duration, option: string): number {
   const ms = durationMs(duration, option);
   if (ms < shortestMs) {
-    throw new InvalidOptionError(option, 'be at least a minute, or `false` to keep them forever', duration);
+    throw new InvalidOptionError(option, 'be at least one minute, or `false` for no limit', duration);
   }
 
   return ms;

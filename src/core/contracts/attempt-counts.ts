@@ -1,9 +1,9 @@
 import type { AttemptNumbers, Quantiles } from './statistics-queries.ts';
 
-/** How many durations were in each bucket, by its number. Bucket 0 has those below a millisecond; each further one is √2 times as wide. */
+/** A duration histogram: counts by bucket index. Bucket 0 is below 1 ms; each further bucket is √2 times as wide. */
 export type Buckets = Record<number, number>;
 
-/** What was counted of attempts. */
+/** Attempt counters and duration histograms. */
 export interface AttemptCounts {
   started: number;
   succeeded: number;

@@ -2,7 +2,7 @@ import type { AttemptRef, Settlement } from './attempt.ts';
 import type { AttemptState, JobState } from '../job/states.ts';
 import type { AttemptStatus, NotEnded } from './job-store.ts';
 
-/** What a store has of an attempt and its job, by which it answers what the attempt can't write any more. */
+/** The stored state of an attempt and its job, from which a store determines why a write didn't apply. */
 export interface AttemptFate {
   /** Null: there is no such attempt, or it has another token. */
   readonly attempt: {
@@ -14,17 +14,17 @@ export interface AttemptFate {
   /** Null: there is no such job. */
   readonly job: {
     readonly state: JobState;
-    /** The token of the attempt that runs it. */
+    /** The fencing token of the running attempt. */
     readonly token: string | null;
     readonly attemptCount: number;
     readonly failureReason: string | null;
     readonly isCancelRequested: boolean;
-    /** Whether it has no starts left. */
+    /** Whether it has no attempts left. */
     readonly isSpent?: boolean;
   } | null;
 }
 
-/** The answer of `status` and `progress`. */
+/** Computes the attempt status that `status` and `progress` return. */
 export function attemptStatus(ref: AttemptRef, fate: AttemptFate): AttemptStatus {
   if (!isOwner(ref, fate) || fate.attempt?.state !== 'running') {
     return 'ended';
@@ -34,8 +34,8 @@ export function attemptStatus(ref: AttemptRef, fate: AttemptFate): AttemptStatus
 }
 
 /**
- * Why an attempt couldn't be ended: it doesn't own the job any more; or it does, and its record was deleted, or an open transaction
- * holds the job.
+ * Returns why an attempt couldn't be ended: it no longer owns the job, its row was deleted, or an open transaction has
+ * locked the job.
  */
 export function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded {
   if (!isOwner(ref, fate)) {
@@ -45,7 +45,10 @@ export function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded {
   return fate.attempt === null ? 'attempt_missing' : fate.attempt.state === 'running' ? 'locked' : 'lost';
 }
 
-/** The state that the same settlement reached earlier; null: the attempt ended in another way, or not at all. */
+/**
+ * Returns the job state that an identical earlier settlement produced; null if the attempt ended differently or not at
+ * all.
+ */
 export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null {
   if (fate.attempt === null || isOwner(settlement, fate)) {
     return null;

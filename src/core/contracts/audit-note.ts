@@ -3,7 +3,7 @@ import { dateOf, type Micros } from '../basics/time.ts';
 import type { AuditAction, AuditEntry, BulkCall, DoneBy } from './audit-queries.ts';
 import type { Resurrection } from './job-store.ts';
 
-/** What was done to one target. */
+/** The part of an audit entry that describes an action on one target. */
 export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer' | 'details'>;
 
 /** What calls are given for a change, whatever it is. */
@@ -13,7 +13,7 @@ interface How extends DoneBy, Pick<Resurrection, 'repair'> {
   readonly onlyIf?: unknown;
 }
 
-/** A note of a change. @param how what was asked for: all but the payload is in `details` */
+/** Builds the audit note of a change. @param how the call's options; all but the payload go into `details` */
 export function noteOf(
   action: AuditAction,
   { scope, id }: { readonly scope: string | null; readonly id: string },
@@ -31,7 +31,7 @@ export function noteOf(
   return { action, scope, target: id, answer, details };
 }
 
-/** The entry of a note. */
+/** Builds an audit entry from a note. */
 export function entryOf(actor: string, callId: string | null, note: AuditNote, at: Micros): AuditEntry {
   return Object.freeze({ id: timedId(at), at: dateOf(at), actor, ...note, callId });
 }

@@ -1,6 +1,6 @@
 import type { Micros } from '../basics/time.ts';
 
-/** What an operator did: the first six to a job, the others to a queue, a recurring job or a message. */
+/** The operator actions in the audit trail: on jobs, queues, recurring jobs and messages. */
 export const auditActions = [
   'cancel',
   'retry',
@@ -22,45 +22,48 @@ export const auditActions = [
 ] as const;
 export type AuditAction = (typeof auditActions)[number];
 
-/** Something that an operator did, with an `actor`. It never has a payload. */
+/** An operator action that was called with an `actor`. It never contains a payload. */
 export interface AuditEntry {
-  /** In the order of time. */
+  /** Ids sort chronologically. */
   readonly id: string;
   readonly at: Date;
   readonly actor: string;
   readonly action: AuditAction;
-  /** Null: it was done to a queue or a message, or by a bulk call in all scopes. */
+  /** Null for an action on a queue or a message, or a bulk call across all scopes. */
   readonly scope: string | null;
-  /** The id of the job, recurring job or message, or the name of the queue. Null: a bulk call; its jobs have entries of their own. */
+  /**
+   * The id of the job, recurring job or message, or the queue name. Null for a bulk call, whose jobs have their own
+   * entries.
+   */
   readonly target: string | null;
-  /** What became of the target, such as `queued`. Null: a bulk call. */
+  /** The result for the target, such as `queued`. Null for a bulk call. */
   readonly answer: string | null;
-  /** The entry of the bulk call that did this; null: it was done by itself. */
+  /** The entry id of the bulk call that made this change; null for a single call. */
   readonly callId: string | null;
-  /** What else was asked for: the filter of a bulk call, the reason of a cancel, the limit of a queue. */
+  /** The other arguments, such as the filter of a bulk call, a cancel reason or a concurrency limit. */
   readonly details: Readonly<Record<string, unknown>>;
 }
 
-/** Selects entries. All conditions must hold; a list matches any of its values. */
+/** Selects audit entries. All conditions must hold; an array matches any of its values. */
 export interface AuditFilter {
   readonly actors?: readonly string[];
   readonly actions?: readonly AuditAction[];
-  /** Without it, all scopes, and what belongs to none. */
+  /** Omit it to select all scopes, and entries without a scope. */
   readonly scope?: string;
   /** Ids of jobs, recurring jobs and messages, and names of queues. */
   readonly targets?: readonly string[];
-  /** What this bulk call did. */
+  /** Selects the changes of this bulk call. */
   readonly callId?: string;
-  /** Done at this instant or later. */
+  /** Recorded at or after this time. */
   readonly from?: Date;
-  /** Done before this instant. */
+  /** Recorded before this time. */
   readonly before?: Date;
 }
 
-/** Who does something. */
+/** Who performs a change. */
 export interface DoneBy {
   readonly actor?: string | undefined;
-  /** What `noteCall` has answered, if it is a part of a bulk call. */
+  /** The return value of `noteCall`, if the change is part of a bulk call. */
   readonly callId?: string | undefined;
 }
 
@@ -74,22 +77,24 @@ export interface BulkCall {
 }
 
 /**
- * The audit trail. Calls that change something are given an `actor`, and note it in the same transaction. Each of these is optional:
- * a store without them notes nothing.
+ * The audit trail. A call that changes something records its `actor` in the same transaction. All methods are optional:
+ * a store without them has no audit trail.
  */
 export interface AuditQueries {
-  /** Notes a bulk call, before it changes anything. Answers the `callId` of its changes; null: it wasn't noted. */
+  /**
+   * Records a bulk call before it changes anything. Returns the `callId` of its changes, or null if it wasn't recorded.
+   */
   noteCall?(call: BulkCall): Promise<string | null>;
-  /** The last one first. Looks at a bounded number of entries, whatever the filter says. @param after the id of an entry */
+  /** Lists entries, newest first. Scans a bounded number of entries for any filter. `page.after` is an entry id. */
   audit?(filter: AuditFilter, page: { readonly after: string | null; readonly limit: number }): Promise<AuditAnswer>;
-  /** Deletes entries that are older than this, at most `limit`. Answers how many there were. */
+  /** Deletes at most `limit` entries older than `before`, and returns how many it deleted. */
   pruneAudit?(before: Micros, limit: number): Promise<number>;
 }
 
 export interface AuditAnswer {
   readonly entries: readonly AuditEntry[];
-  /** The `after` of the next page. Null: there are no more. */
+  /** The `after` of the next page; null on the last page. */
   readonly next: string | null;
-  /** How far it looked, if that ended it before the page was full. */
+  /** The time that the scan reached, if it stopped before the page was full. */
   readonly searchedTo: Micros | null;
 }

@@ -11,8 +11,8 @@ export interface Conditional {
 }
 
 /**
- * What a store may do to many jobs at once, in few statements. Each of these is optional: where it is missing, the jobs are
- * changed one after the other. All answer by position, and each job is changed or not by itself.
+ * Operations on many jobs in few statements. All are optional: without one, the jobs are changed one at a time. Results
+ * are returned in the order of the keys, and each job is changed independently.
  */
 export interface BulkChanges {
   /** Like `cancel`. */
@@ -21,31 +21,32 @@ export interface BulkChanges {
     how: { readonly reason?: string } & DoneBy & Conditional,
   ): Promise<CancelAnswer[]>;
 
-  /** Like `retry`, due now. The order of the keys doesn't matter: a job may come back because its parent does. */
+  /** Like `retry`, due now. The order of the keys doesn't matter: a job may be requeued because its parent is. */
   retryAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /** Like `resurrect`, in the same way. */
   resurrectAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /**
-   * Like `retry` or `resurrect`, and in the same transaction brings back all jobs below this one that a parent's end has
-   * cancelled (`cancelled_by_parent`), with the same budget. Those stay cancelled that wait for another job that ended
-   * in vain, also for one that a person has cancelled. If the job itself is active or has succeeded, only they come back.
-   * Without it, `children: true` is refused. With `onlyIf`, the children come back only if the job does.
+   * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget`, all descendants that
+   * were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on another job that
+   * ended without succeeding, including one that was cancelled directly. If the job itself is active or has succeeded,
+   * only the descendants are requeued. With `onlyIf`, they are requeued only if the job is. Without this method,
+   * `children: true` throws.
    */
   returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }
 
-/** `rest`: as `retry`; `fresh`: as `resurrect`, whose other options are for the job itself. */
+/** `rest`: like `retry`. `fresh`: like `resurrect`, whose other options apply only to the job itself. */
 export type FamilyReturn =
   ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy) | ({ readonly budget: 'fresh' } & Resurrection);
 
 export interface FamilyAnswer {
-  /** As `retry` or `resurrect` answers. */
+  /** The result of `retry` or `resurrect` for the job itself. */
   readonly answer: RetryAnswer;
-  /** The others that came back. */
+  /** The descendants that were requeued. */
   readonly children: ReadonlyArray<JobKey & { readonly state: 'queued' | 'awaiting' }>;
 }
 
-/** What a job is now; null: it can't come back, and `retry` or `resurrect` says why. */
+/** The job's new state; null if it can't be requeued, in which case `retry` or `resurrect` returns the reason. */
 export type ReturnAnswer = 'queued' | 'awaiting' | null;

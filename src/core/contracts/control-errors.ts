@@ -1,7 +1,7 @@
 import { describeKey, JobsError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 
-/** The repaired payload was made by another definition or version than the job's own. The job is unchanged. */
+/** The repaired payload was created by a different definition or version than the job's. The job is unchanged. */
 export class RepairMismatchError extends JobsError {
   readonly code = 'REPAIR_MISMATCH';
   readonly key: JobKey;
@@ -24,7 +24,7 @@ interface DefinitionName {
   readonly version: string;
 }
 
-/** The database didn't carry out an update that should have worked. The usual reason is a trigger or rule of yours. */
+/** The database skipped an update that should have applied, usually because of a trigger or rule. */
 export class UpdateRefusedError extends JobsError {
   readonly code = 'UPDATE_REFUSED';
   readonly key: JobKey;
@@ -38,7 +38,7 @@ export class UpdateRefusedError extends JobsError {
   }
 }
 
-/** A read for operators took longer than three seconds, so the database has ended it. Narrow the filter. */
+/** An operator query exceeded its statement timeout of three seconds. Narrow the filter. */
 export class QueryTooSlowError extends JobsError {
   readonly code = 'QUERY_TOO_SLOW';
   readonly operation: string;

@@ -6,7 +6,7 @@ export interface DueLane {
   readonly name: string;
   readonly version: string;
   readonly priority: number;
-  /** How many there are. */
+  /** The number of jobs. */
   readonly count: number;
 }
 

@@ -1,40 +1,42 @@
 import type { JobStore } from './job-store.ts';
 
-/** An EntityManager that nobody may need: making one costs more than running many a handler. */
+/** A lazily forked EntityManager: a fork costs more than many handlers do. */
 export interface LazyEm<Em> {
-  /** Made with the first look. */
+  /** Forked on first access. */
   readonly em: Em;
   readonly isMade: boolean;
 }
 
-/** What handlers run in. The executor itself never touches an EntityManager, only hands on what this gives. */
+/**
+ * The environment in which handlers run. The executor never uses an EntityManager itself; it only passes this one on.
+ */
 export interface ExecutorEnvironment<Em> {
   /**
-   * Says whether an executor may start here.
+   * Checks that an executor may start.
    *
-   * @throws AmbientTransactionError inside a transaction, whose dead context the loops would inherit
-   * @throws SchemaMissingError when the tables are missing
-   * @returns how many connections the host's pool has; null when that is not known
+   * @throws AmbientTransactionError inside a transaction, whose context the loops would inherit after it has ended
+   * @throws SchemaMissingError if the tables are missing
+   * @returns the size of the application's connection pool; null if unknown
    */
   check(): Promise<{ readonly connections: number | null }>;
 
-  /** Whether nothing can be written any more, and calls that wait for the database may never be answered. @default false */
+  /** Whether the database is closed: nothing can be written, and pending calls may never settle. @default false */
   readonly isClosed?: boolean;
 
   /**
-   * Calls the listener when the host wants to close what handlers and store work on, and waits for it before that.
+   * Calls and awaits the listener before the application closes the database.
    *
    * @returns a function that removes the listener
    */
   beforeClose?(listener: () => Promise<void>): () => void;
 
-  /** @throws AmbientTransactionError when the code that runs now stands in a transaction of the host's */
+  /** @throws AmbientTransactionError if the calling code runs inside a transaction of the application */
   refuseTransaction(em: Em, operation: string, advice: string): void;
 
-  /** Whether a flush of it would write something. @default false */
+  /** Whether flushing `em` would write anything. @default false */
   hasUnflushed?(em: Em): boolean;
 
-  /** Whether a transaction that was begun on it is open; `run` rolls that back. @default false */
+  /** Whether a transaction begun on `em` is still open; `run` rolls it back. @default false */
   hasOpenTransaction?(em: Em): boolean;
 
   /**
@@ -45,15 +47,16 @@ export interface ExecutorEnvironment<Em> {
    */
   run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T>;
 
-  /** The same for an EntityManager that is made when somebody asks for it. @default `run` is called */
+  /** Like `run`, but forks the EntityManager on first access. @default `run` is called */
   runLazily?<T>(work: (lazy: LazyEm<Em>) => Promise<T>, abandoned?: AbortSignal): Promise<T>;
 
   /**
-   * One READ COMMITTED transaction: runs `work`, flushes what it left in its EntityManager, then runs `settle` with a store
-   * that writes in this transaction, and commits. Rolls everything back when one of them rejects.
+   * Runs one READ COMMITTED transaction: calls `work`, flushes its EntityManager, calls `settle` with a store that
+   * writes in this transaction, and commits. Rolls back if any step rejects.
    *
-   * @param cut fires when nothing of it will be committed: a database that can, cancels the statement that `work` waits for and refuses
-   *   others. `settle` then rejects by itself, so that whoever can't interrupt needn't look at it
+   * @param cut aborted when the transaction will not commit. If the database supports it, the running statement of
+   *   `work` is cancelled and later ones are rejected. `settle` rejects in that case anyway, so an environment that
+   *   can't interrupt may ignore the signal
    */
   transactional<T>(
     em: Em,

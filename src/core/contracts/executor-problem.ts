@@ -2,7 +2,7 @@
 export interface ExecutorProblem {
   /** Stable, such as `claim_failed` or `pruning_suspended`. Later versions may add codes. */
   readonly code: string;
-  /** For people; may change between versions. */
+  /** Human-readable; may change between versions. */
   readonly message: string;
 }
 

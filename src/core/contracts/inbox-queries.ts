@@ -2,7 +2,7 @@ import type { Message } from '../messages/message.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { MessagePosition } from './message-position.ts';
 
-/** A received message that has failed for good, as people read it. Its content isn't stored. */
+/** A received message that failed permanently. Its content isn't stored. */
 export interface DeadLetteredMessage extends Omit<Message, 'content'> {
   readonly consumer: string;
   readonly failureCount: number;
@@ -18,8 +18,8 @@ export interface InboxFilter {
 }
 
 /**
- * What became of a replay. `resent`: this database has the message, too, and its relay sends it again. `waits_for_delivery`: have your broker
- * deliver it again. `not_dead_lettered`: nothing was changed.
+ * The result of a replay. `resent`: the message is also in this database's outbox, and the relay sends it again.
+ * `waits_for_delivery`: redeliver it from your broker. `not_dead_lettered`: nothing was changed.
  */
 export type ReplayAnswer = 'resent' | 'waits_for_delivery' | 'not_dead_lettered' | 'not_found';
 

@@ -9,59 +9,65 @@ import type { Micros } from '../basics/time.ts';
 import type { StatisticsQueries } from './statistics-queries.ts';
 import type { OperatorQueries, SearchedText } from './operator-queries.ts';
 
-/** Reads for people. They take no locks and load no payloads. An executor doesn't need them. */
+/** Queries for operators. They take no locks and load no payloads. An executor doesn't need them. */
 export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, StatisticsQueries {
-  /** All attempts of a job, the first one first; none if the job is unknown. */
+  /** Returns all attempts of a job, oldest first; empty if the job is unknown. */
   attempts(key: JobKey): Promise<AttemptSnapshot[]>;
-  /** Newest first; ties by key. @param after the last job of the previous page */
+  /** Lists jobs, newest first, with ties broken by key. `page.after` is the last job of the previous page. */
   list(filter: JobFilter, page: { readonly after: ListPosition | null; readonly limit: number }): Promise<ListedJob[]>;
   /** The number of matching jobs for each queue, definition and state that has any. */
   counts(filter: JobFilter): Promise<JobCount[]>;
   /** The number of matching jobs for each failure reason that has any. Jobs without a reason aren't counted. */
   countsByReason(filter: JobFilter): Promise<ReasonCount[]>;
   /**
-   * For each queue with due jobs, how many there are and how long the first has been due.
+   * Returns, for each queue with due jobs, their number and how long the oldest has been due.
    *
-   * @param late fires when nobody waits for the answer any more. A store that sends several statements sends no more then, and rejects
+   * @param late aborted when the caller has stopped waiting. A store that sends several statements then stops and
+   *   rejects
    */
   backlog(late?: AbortSignal): Promise<Backlog[]>;
-  /** How many children of a job were cancelled because of a parent, and still are. Optional: without it, nobody is told. */
+  /**
+   * Counts the children of a job that are cancelled because of a parent. Without it, `children_left_cancelled` isn't
+   * emitted.
+   */
   cancelledChildren?(key: JobKey): Promise<number>;
-  /** For each of a few hundred jobs, whether others wait or waited for it. Optional: it spares asking `cancelledChildren` of each. */
+  /**
+   * Returns, for up to a few hundred jobs, whether each has children. It saves a `cancelledChildren` call for each job.
+   */
   areParents?(keys: readonly JobKey[]): Promise<boolean[]>;
-  /** Executors, the one that started last first. Stopped and lapsed ones only if asked for. */
+  /** Lists executors, most recently started first. Includes stopped and lapsed ones unless `onlyActive` is true. */
   executors(options: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]>;
 }
 
-/** What lists of jobs are read by. */
+/** The queries that list jobs. */
 export type ListedQueries = Pick<JobQueries, 'list' | 'search' | 'searchBriefly'>;
 
-/** Selects jobs. All conditions must hold; a list matches any of its values. */
+/** Selects jobs. All conditions must hold; an array matches any of its values. */
 export interface JobFilter {
-  /** Without it, all scopes. */
+  /** Omit it to select all scopes. */
   readonly scope?: string;
   readonly states?: readonly JobState[];
   readonly queues?: readonly string[];
   readonly names?: readonly string[];
   readonly reasons?: readonly FailureReason[];
   readonly recurringId?: string;
-  /** Created at this instant or later. */
+  /** Created at or after this time. */
   readonly createdFrom?: Date;
-  /** Created before this instant. */
+  /** Created before this time. */
   readonly createdBefore?: Date;
-  /** Ended at this instant or later. */
+  /** Finished at or after this time. */
   readonly finishedFrom?: Date;
-  /** Ended before this instant. */
+  /** Finished before this time. */
   readonly finishedBefore?: Date;
   /** Up to 1,000 ids. */
   readonly ids?: readonly string[];
-  /** How the id begins. */
+  /** A prefix of the id. */
   readonly idPrefix?: string;
-  /** Labels that the job has, all of them, with these very values. */
+  /** Matches jobs whose metadata contains all of these keys with exactly these values. */
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Text that the job has somewhere, letter by letter; no character has a special meaning. Up to 1,000 characters. */
+  /** A case-sensitive substring to search for, without wildcards. Up to 1,000 characters. */
   readonly text?: string;
-  /** Where to look for `text`. @default everywhere, also in payloads */
+  /** The fields in which to search for `text`. @default all, including the payload */
   readonly textIn?: readonly SearchedText[];
 }
 
@@ -77,11 +83,13 @@ export interface ListPosition {
   readonly id: string;
 }
 
+/** A job with its position in a list. */
 export interface ListedJob {
   readonly job: JobSnapshot;
   readonly position: ListPosition;
 }
 
+/** The number of jobs with one queue, definition and state. */
 export interface JobCount {
   readonly queue: string;
   readonly name: string;
@@ -90,31 +98,34 @@ export interface JobCount {
   readonly count: number;
 }
 
+/** The number of jobs with one failure reason. */
 export interface ReasonCount {
   readonly reason: FailureReason;
   readonly count: number;
 }
 
+/** The due jobs of one queue. */
 export interface Backlog {
   readonly queue: string;
   readonly due: number;
   /** Whether there are more due jobs than were counted. @default false */
   readonly isMore?: boolean;
-  /** How long the first of them has been due, in microseconds. */
+  /** How long the oldest of them has been due, in microseconds. */
   readonly lag: Micros;
 }
 
+/** A snapshot of a registered executor. */
 export interface ExecutorSnapshot {
   readonly id: string;
   readonly name: string;
   readonly host: string;
   readonly state: 'active' | 'lapsed' | 'stopped';
-  /** Null: without a lease. */
+  /** When its lease expires; null without a lease. */
   readonly leaseUntil: Date | null;
   readonly startedAt: Date;
-  /** Null: it didn't say. */
+  /** The definitions that it handles; null if it didn't register them. */
   readonly definitions: ReadonlyArray<{ readonly name: string; readonly version: string }> | null;
-  /** Null: all of them. */
+  /** The queues from which it takes jobs; null for all. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number | null;
   /** How many jobs it is running. */

@@ -3,22 +3,23 @@ import type { JobState } from '../job/states.ts';
 import type { JobFilter } from './job-queries.ts';
 
 /**
- * How much there is, and what a job waits for, without reading all jobs. Each member is optional: an executor does without them, and
+ * Bounded queries for queue depth and for why a job is waiting. All methods are optional: without them an executor
  * reads every queued job instead.
  */
 export interface LaneQueries {
   /**
-   * The lanes that have queued jobs, by queue, name and version.
+   * Lists the lanes that have queued jobs, by queue, name and version.
    *
-   * @param isAsked those for which it is false may be left out, and needn't be counted. @default all
+   * @param isAsked lanes for which it returns false may be omitted, and needn't be counted.
+   * @default all
    * @param late as for `backlog`
    */
   lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
   /** Counts, up to a number, the running jobs whose executor has lapsed, stopped or been deleted. */
   countOrphans?(upTo: number): Promise<number>;
-  /** Counts matching jobs up to a number. Looks at a bounded number of jobs, whatever the filter says. */
+  /** Counts matching jobs up to `upTo`. Scans a bounded number of jobs for any filter. */
   countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
-  /** Due jobs that claims take before this queued one, in those lanes for which `isCounted` is true; none if it isn't queued. */
+  /** Counts the due jobs ahead of this one, in the lanes for which `isCounted` is true; 0 if it isn't queued. */
   countBefore?(
     key: JobKey,
     isCounted: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
@@ -33,15 +34,15 @@ export interface Lane {
   readonly queue: string;
   readonly name: string;
   readonly version: string;
-  /** Jobs that are due now. */
+  /** The number of due jobs. */
   readonly due: number;
-  /** Whether there are more of them than were counted. */
+  /** Whether there are more due jobs than were counted. */
   readonly hasMoreDue: boolean;
-  /** Jobs that are due later: scheduled ones, and those that wait for a retry. */
+  /** The number of jobs that are due later: delayed jobs, and those that wait for a retry. */
   readonly scheduled: number;
-  /** Whether there are more of them than were counted. */
+  /** Whether there are more scheduled jobs than were counted. */
   readonly hasMoreScheduled: boolean;
-  /** When the first of them all was due, or will be. */
+  /** The earliest due time of all its jobs. */
   readonly firstDueAt: Date;
 }
 
@@ -51,11 +52,12 @@ export interface LaneList {
   readonly isMore: boolean;
 }
 
+/** A count that may have stopped early. */
 export interface BoundedCount {
   readonly count: number;
   /**
-   * Whether there are more, or may be more: few of the jobs that were looked at match, and there are too many to look at all. False:
-   * `count` is exact.
+   * Whether there are, or may be, more: the limit was reached, or there are too many jobs to scan. If false, `count` is
+   * exact.
    */
   readonly isMore: boolean;
 }
@@ -63,6 +65,6 @@ export interface BoundedCount {
 /** A job that another one waits for, in the same scope. */
 export interface AwaitedParent {
   readonly id: string;
-  /** Null: it has been deleted. */
+  /** Null if the parent was deleted. */
   readonly state: JobState | null;
 }

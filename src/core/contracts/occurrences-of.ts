@@ -4,8 +4,8 @@ import type { Submission } from '../job/submission.ts';
 import { dateOf, type Micros } from '../basics/time.ts';
 
 /**
- * Makes the submissions for occurrences, or for a run by hand (null). With `skip` only one job is active: there is none
- * while an earlier one is (`isActive`), and of several occurrences the first one gets a job.
+ * Creates the submissions for the given occurrences, where null is a manual run. With overlap `skip`, only one job may
+ * be active: it returns none while an earlier job is (`isActive`), and otherwise only one for the first occurrence.
  */
 export function occurrencesOf(
   { template, overlap }: Pick<RecurringJob, 'template' | 'overlap'>,

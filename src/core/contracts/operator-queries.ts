@@ -5,40 +5,40 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobFilter } from './job-queries.ts';
 
 /**
- * Reads for operators whose cost hardly depends on the number of stored jobs. Each of these is optional: where one is missing, the calls
- * of people that need it are refused.
+ * Queries for operators whose cost barely depends on the number of stored jobs. All methods are optional: a call that
+ * needs a missing one throws `InvalidOptionError`.
  */
 export interface OperatorQueries {
-  /** Jobs that match the filter, in an order, from a place on. No statement looks at more than a bounded number of jobs. */
+  /** Lists matching jobs in the given order, from a cursor. Each statement scans a bounded number of jobs. */
   search?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
-  /** The same with little of each job, for calls that look at a thousand and show none. Where it is missing, `search` is asked. */
+  /** Like `search`, with fewer fields, for calls that aggregate many jobs. Without it, `search` is used. */
   searchBriefly?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
-  /** The jobs with an id, in whatever scopes they are, the newest first. */
+  /** Returns the jobs with this id in any scope, newest first. */
   find?(id: string): Promise<JobSnapshot[]>;
   /** A job with its payload; null if there is none. */
   details?(key: JobKey): Promise<JobDetails | null>;
-  /** The job, its parents and children, theirs and so on; nothing if it is unknown. */
+  /** Returns the job's dependency graph; empty if the job is unknown. */
   family?(key: JobKey, limit: number): Promise<JobFamily>;
 }
 
 /**
- * The orders of a list. `created`: the newest first. `ended`: finished jobs, the one that ended last first. `due`: queued
- * jobs, the one that may start first first.
+ * The orders of a job list. `created`: newest first. `ended`: finished jobs, most recently finished first. `due`:
+ * queued jobs, earliest due time first.
  */
 export const jobOrders = ['created', 'ended', 'due'] as const;
 export type JobOrder = (typeof jobOrders)[number];
 
 export interface SearchRequest {
   readonly order: JobOrder;
-  /** Null: from the beginning. */
+  /** Null to start from the beginning. */
   readonly after: SearchPosition | null;
-  /** The most jobs to answer. */
+  /** The maximum number of jobs to return. */
   readonly limit: number;
-  /** About how many jobs to look at where no index has just those that match. Null: what one statement looks at. */
+  /** Roughly how many jobs to scan when no index covers the filter; null for as many as one statement scans. */
   readonly examine: number | null;
 }
 
-/** What went wrong with a job. `lastErrorMessage` may be cut after 300 characters. */
+/** The fields that describe a job's failure. `lastErrorMessage` may be truncated to 300 characters. */
 export type BriefJob = Pick<
   JobSnapshot,
   'scope' | 'id' | 'name' | 'version' | 'state' | 'failureReason' | 'lastErrorMessage' | 'finishedAt'
@@ -46,22 +46,22 @@ export type BriefJob = Pick<
 
 export interface SearchAnswer<Job = JobSnapshot> {
   readonly jobs: readonly Job[];
-  /** Where the next search goes on. Null: there are no more. */
+  /** Where the next search continues; null on the last page. */
   readonly next: SearchPosition | null;
-  /** How far it looked, if that ended it before it had found enough. Null: it found them, or there are no more. */
+  /** The time that the scan reached, if it stopped before the page was full and more jobs remain; otherwise null. */
   readonly searchedTo: Micros | null;
 }
 
-/** A place in an order: that of a job, or one between two. */
+/** A position in a sort order: at a job, or between two. */
 export interface SearchPosition {
-  /** When a job was created or ended, or is due: what the order goes by. */
+  /** The sort value: the job's creation, finish or due time. */
   readonly at: Micros;
   readonly createdAt: Micros;
-  /** With `id`, the key of the job, or something before or after all keys. */
+  /** With `id`, the key of the job, or a value that sorts before or after all keys. */
   readonly scopeHash: string;
   readonly id: string;
 }
 
-/** Where a text may be looked for. `error` is the last one; `payload` is the JSON text that the job runs with. */
+/** The fields that `text` can search. `error` is the last error; `payload` is the JSON that the job runs with. */
 export const searchedTexts = ['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const;
 export type SearchedText = (typeof searchedTexts)[number];

@@ -3,24 +3,22 @@ import type { OutboxState, StopCode } from '../messages/outbox-states.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { MessagePosition } from './message-position.ts';
 
-/** An outgoing message as people read it, without its content. */
+/** A snapshot of an outgoing message, without its content. */
 export interface OutboxMessageSnapshot extends Omit<Message, 'content'> {
   readonly destination: string | null;
   readonly key: string | null;
   readonly state: OutboxState;
   /** Why it is in `review`; otherwise null. */
   readonly stopCode: StopCode | null;
-  /**
-   * Whether the receiver may have it although it isn't `sent`: sending has begun, and nobody knows how that ended.
-   */
+  /** Whether the receiver may have the message although it isn't `sent`, because a send had an unknown outcome. */
   readonly mayHaveArrived: boolean;
   readonly sendCount: number;
   readonly failureCount: number;
   readonly lastError: string | null;
-  /** When it is sent next, or again; null: it won't be. */
+  /** When it is next sent; null if it won't be. */
   readonly nextSendAt: Date | null;
   readonly sendBefore: Date | null;
-  /** What the receiver answered. */
+  /** The receipt that the transport returned. */
   readonly receipt: string | null;
   readonly correlationId: string | null;
   /** Who resent or discarded it last. */
@@ -39,16 +37,17 @@ export interface OutboxFilter {
   readonly names?: readonly string[];
   readonly destinations?: readonly string[];
   readonly keys?: readonly string[];
-  /** Added at this instant or later. */
+  /** Added at or after this time. */
   readonly createdFrom?: Date;
-  /** Added before this instant. */
+  /** Added before this time. */
   readonly createdBefore?: Date;
 }
 
+/** The number of unsent messages, and their lag. */
 export interface OutboxCounts {
   /** Waiting to be sent, or being sent. */
   readonly pending: number;
-  /** Waiting for a person. */
+  /** Waiting for an operator. */
   readonly review: number;
   /** How long the first due message has waited, in ms. */
   readonly lagMs: number;

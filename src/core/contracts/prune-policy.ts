@@ -1,16 +1,19 @@
 import type { FinishedState } from '../job/states.ts';
 import type { Micros } from '../basics/time.ts';
 
-/** What is old enough to be deleted. */
+/** The cutoff times for pruning. */
 export interface PrunePolicy {
-  /** For each state, deletes jobs that finished before this instant; null: none. */
+  /** For each state, deletes jobs that finished before this time; null deletes none. */
   readonly finishedBefore: Readonly<Record<FinishedState, Micros | null>>;
-  /** Deletes stopped and lapsed executors whose lease ended before this; without a lease, that started before this. */
+  /**
+   * Deletes stopped and lapsed executors whose lease expired before this time or, without a lease, that started before
+   * it.
+   */
   readonly executorsBefore: Micros;
   readonly limit: number;
 }
 
-/** How many were deleted. */
+/** How many jobs and executors were deleted. */
 export interface PruneAnswer {
   readonly jobs: number;
   readonly executors: number;

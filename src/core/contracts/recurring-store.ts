@@ -6,10 +6,10 @@ import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/time.ts';
 
-/** What an occurrence does while an earlier job is still active: it adds its job anyway, or is skipped. */
+/** Whether an occurrence enqueues its job (`queue`) or is skipped (`skip`) while an earlier job is still active. */
 export type Overlap = 'queue' | 'skip';
 
-/** The job that each occurrence makes: a submission without what belongs to one job alone. */
+/** The job that each occurrence creates: a submission without the fields that belong to a single job. */
 export type JobTemplate = Pick<
   Submission,
   | 'scope'
@@ -33,94 +33,96 @@ export interface RecurringJob extends JobKey {
   readonly template: JobTemplate;
   readonly missed: Missed;
   readonly overlap: Overlap;
-  /** Microseconds; null: it comes no more, or its expression can't be read any more. */
+  /** In microseconds; null if there is no further occurrence, or the expression can no longer be parsed. */
   readonly nextFireAt: Micros | null;
   readonly lastFireAt: Micros | null;
   readonly isPaused: boolean;
-  /** The state of the job that it made last; null: it has made none, or that one is gone. */
+  /** The state of the last job that it created; null if there is none, or that job was deleted. */
   readonly lastState: JobState | null;
-  /** The id of that job. Optional: a store may leave it out. */
+  /** The id of that job. A store may omit it. */
   readonly lastJobId?: string | null;
-  /** A field of the template whose stored text can't be read, as somebody has edited it: it makes no jobs. */
+  /** The name of a template field that a manual edit made unreadable. The recurring job then creates no jobs. */
   readonly unreadable?: string;
 }
 
-/** What an upsert says; the next occurrence is taken only when cron or time zone changed, or none is stored. */
+/** The values of an upsert. `nextFireAt` is used only if `cron` or `timeZone` changed, or none is stored. */
 export type RecurringUpsert = Omit<RecurringJob, 'lastFireAt' | 'isPaused' | 'lastState' | 'lastJobId' | 'unreadable'>;
 
-/** Moves a recurring job from one occurrence to the next, and makes its jobs. */
+/** Advances a recurring job to its next occurrence, and creates its jobs. */
 export interface Firing {
   readonly key: JobKey;
-  /** The stored next occurrence, by which one of all callers wins. */
+  /** The stored next occurrence, compared on write so that only one concurrent caller wins. */
   readonly expected: Micros;
   readonly next: Micros | null;
-  /** The occurrences that get a job, the earliest first; none: they are passed over. */
+  /** The occurrences that get a job, earliest first; empty to skip them. */
   readonly occurrences: readonly Micros[];
 }
 
 export interface FireAnswer {
-  /** Whether this call moved the recurring job on. */
+  /** Whether this call advanced the recurring job. */
   readonly won: boolean;
-  /** How many jobs it made. */
+  /** How many jobs it created. */
   readonly created: number;
 }
 
-/** With which occurrence a paused recurring job goes on, and what that was found by. */
+/** The occurrence with which a paused recurring job resumes, and the schedule from which it was computed. */
 export interface Resumption extends Pick<RecurringJob, 'cron' | 'timeZone'> {
-  /** Null: it keeps the stored one. */
+  /** Null to keep the stored occurrence. */
   readonly next: Micros | null;
 }
 
-/** An expression whose recurring jobs wait for too long, as a clock that is ahead has moved them on. */
+/** A schedule whose recurring jobs were advanced too far by a clock that was ahead. */
 export interface PutBack extends Pick<RecurringJob, 'cron' | 'timeZone'> {
-  /** Those whose next occurrence is later than this one. */
+  /** Selects the recurring jobs whose next occurrence is later than this. */
   readonly after: Micros;
-  /** Their next occurrence from now on. */
+  /** Their corrected next occurrence. */
   readonly next: Micros;
 }
 
-/** The part of a store that keeps recurring jobs. It computes no occurrence: those are handed in. */
+/** The part of a store that holds recurring jobs. It never computes occurrences; the caller passes them in. */
 export interface RecurringStore {
-  /** One atomic statement: inserts, or overwrites what the host says and keeps what was fired, and whether it is paused. */
+  /** Atomically inserts a recurring job, or updates its configuration and keeps its firing history and paused state. */
   upsertRecurring(job: RecurringUpsert): Promise<void>;
-  /** All of a scope, in one atom: upserts these and removes the others of the scope. Answers the ids of the removed. */
+  /** Atomically upserts these recurring jobs and removes all others of the scope. Returns the removed ids. */
   replaceRecurring(scope: string, jobs: readonly RecurringUpsert[]): Promise<string[]>;
   getRecurring(key: JobKey): Promise<RecurringJob | null>;
-  /** Ordered by the next occurrence, then the id; what has none comes last. */
+  /** Ordered by next occurrence, then id; those without a next occurrence come last. */
   listRecurring(scope: string): Promise<RecurringJob[]>;
   /**
-   * Those of all scopes, in an order that stays the same, from the one behind `after` on. Optional: without it, operators read one
-   * scope after the other.
+   * Lists the recurring jobs of all scopes in a stable order, starting after `after`. Without it, operators must read
+   * one scope at a time.
    */
   pageOfRecurring?(after: JobKey | null, limit: number): Promise<RecurringJob[]>;
-  /** Touches no job that was made already. False: unknown. */
+  /** Leaves the jobs that it already created. Returns false if the key is unknown. */
   removeRecurring(key: JobKey, by?: DoneBy): Promise<boolean>;
-  /** A paused one doesn't fire. False: unknown. */
+  /** A paused recurring job doesn't fire. Returns false if the key is unknown. */
   pauseRecurring(key: JobKey, by?: DoneBy): Promise<boolean>;
   /**
-   * Ends a pause; what isn't paused keeps its next occurrence. False, and nothing was changed: unknown, or cron or time zone are
-   * no longer those by which `next` was found.
+   * Ends a pause; a recurring job that isn't paused keeps its next occurrence. Returns false and changes nothing if the
+   * key is unknown, or the stored `cron` or `timeZone` differs from those of `resumption`.
    */
   resumeRecurring(key: JobKey, resumption: Resumption, by?: DoneBy): Promise<boolean>;
-  /** What is due, the most overdue first, and when the next one will be. */
+  /** Returns the due recurring jobs, most overdue first, and when the next one is due. */
   dueRecurring(limit: number): Promise<{ readonly due: RecurringJob[]; readonly nextFireAt: Micros | null }>;
   /**
-   * Compares the stored next occurrence with the expected one, moves it, and inserts the jobs, all in one atom: of any number
-   * of callers one wins. With overlap `skip`, an active job of it leaves the new ones out.
+   * Atomically compares the stored next occurrence with `expected`, advances it and inserts the jobs, so only one
+   * concurrent caller wins. With overlap `skip`, no job is inserted while an earlier one is active.
    */
   fire(firing: Firing): Promise<FireAnswer>;
   /**
-   * The same for several recurring jobs in one atom, answered by position: each is won or lost by itself, and if the call rejects,
-   * nothing of it was stored. Optional; where it is missing, executors call `fire` for one after the other.
+   * Like `fire`, for several recurring jobs in one transaction, with results in the same order. Each is won or lost
+   * independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each.
    */
   fireAll?(firings: readonly Firing[]): Promise<FireAnswer[]>;
   /**
-   * The cron expressions and time zones of all that aren't paused, each with the latest `nextFireAt` of them. Optional, as is
-   * `putBack`; without them, what a clock has moved on that was ahead waits for as long.
+   * Returns each cron expression and time zone of the unpaused recurring jobs, with its latest `nextFireAt`. Without
+   * this and `putBack`, occurrences that a fast clock advanced too far aren't corrected.
    */
   farthest?(): Promise<Array<Pick<RecurringJob, 'cron' | 'timeZone'> & { readonly nextFireAt: Micros }>>;
-  /** Of what isn't paused, and wasn't created later than now. Answers how many there were. */
+  /** Corrects unpaused recurring jobs whose creation time isn't in the future. Returns how many it changed. */
   putBack?(schedule: PutBack): Promise<number>;
-  /** Makes one job of it now, or with overlap `skip` answers the active one; the schedule is not touched. Null: unknown. */
+  /**
+   * Creates one job now, or with overlap `skip` returns the active one. Keeps the schedule. Null if the key is unknown.
+   */
   runRecurringNow(key: JobKey, by?: DoneBy): Promise<JobSnapshot | null>;
 }

@@ -2,7 +2,7 @@ import { RepairMismatchError } from './control-errors.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { Resurrection } from './job-store.ts';
 
-/** @throws RepairMismatchError if the repaired payload was made by another definition or version than the job's own */
+/** @throws RepairMismatchError if the repaired payload belongs to a different definition or version than the job */
 export function refuseForeignRepair(
   job: Pick<JobSnapshot, 'scope' | 'id' | 'name' | 'version'>,
   repair: Resurrection['repair'],

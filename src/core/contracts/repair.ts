@@ -4,16 +4,17 @@ import type { DoneBy } from './audit-queries.ts';
 
 export interface Repairs {
   /**
-   * Changes a queued or awaiting job where it stands; state, due time, attempts and unique key stay. Optional: no executor calls it.
+   * Changes a queued or awaiting job in place, keeping its state, due time, attempts and unique key. Optional:
+   * executors never call it.
    *
-   * @throws RepairMismatchError
+   * @throws RepairMismatchError if the payload belongs to another definition or version
    */
   repair?(key: JobKey, how: Repair): Promise<RepairAnswer>;
 }
 
-/** What a person changes of a job, whether it is brought back or waits. */
+/** An operator's changes to a waiting or resurrected job. */
 export interface Repair extends DoneBy {
-  /** The payload to run instead of the submitted one, made by the job's own definition. */
+  /** The payload to run instead of the submitted one, created by the job's own definition. */
   readonly repair?: Pick<Submission, 'name' | 'version' | 'payload'>;
   readonly priority?: number;
   readonly queue?: string;

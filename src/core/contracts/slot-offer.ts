@@ -7,12 +7,12 @@ export type SlotOffer = (job: Pick<DueLane, 'queue' | 'name' | 'version'>) => Of
 /** @deprecated Executors offer no slots: every job starts with a claim. */
 export interface OfferedSlot {
   readonly executorId: string;
-  /** For the attempt, so that the executor knows it whatever becomes of the store's answer. */
+  /** The attempt's fencing token, known to the executor even if the store's response is lost. */
   readonly token: string;
   /** The job was stored, and runs under this token. */
   begin(attempt: Attempt): void;
-  /** It doesn't run. */
+  /** The job wasn't started. */
   free(): void;
-  /** The answer was lost, so it may run. */
+  /** The response was lost, so the job may have been started. */
   doubt(): void;
 }

@@ -2,8 +2,9 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { DueLane } from './due-lane.ts';
 
 /**
- * `due`: jobs may be due; with `lanes`, these new ones and no others. `recurring`: recurring jobs were changed.
- * `cancel`: a running job was cancelled. `room`: a job of a capped queue has ended. `missed`: hints may have been lost.
+ * A notification from a store. `due`: jobs may be due; with `lanes`, only these new ones. `recurring`: recurring jobs
+ * were changed. `cancel`: a running job was cancelled. `room`: a job of a queue with a concurrency limit has ended.
+ * `missed`: notifications may have been lost.
  */
 export type StoreHint =
   | { readonly kind: 'due'; readonly lanes?: readonly DueLane[] }

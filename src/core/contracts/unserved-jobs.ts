@@ -1,14 +1,14 @@
 import type { ExecutorSnapshot, JobQueries } from './job-queries.ts';
 import type { Lane } from './lane-queries.ts';
 
-/** Queued jobs that no active executor serves, because of their definition or queue. */
+/** Queued jobs that no active executor handles, because of their definition or queue. */
 export interface UnknownJobs {
   readonly queue: string;
   readonly name: string;
   readonly version: string;
-  /** At least so many if `isMore` is true. */
+  /** The number of jobs; a lower bound if `isMore` is true. */
   readonly queued: number;
-  /** True if counting ended early, because there are thousands of them. Otherwise it is missing, and `queued` is exact. */
+  /** True if counting stopped early because there are thousands of jobs. Otherwise absent, and `queued` is exact. */
   readonly isMore?: boolean;
 }
 

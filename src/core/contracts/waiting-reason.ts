@@ -9,7 +9,7 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import { microsOf, type Micros } from '../basics/time.ts';
 
-/** Why a job doesn't run, with the facts. If several things hold it back, it is the first one in this order. */
+/** Why a job isn't running, with details. If several reasons apply, the first in this order is reported. */
 export type WaitingReason =
   | { readonly reason: 'not_found' }
   /** It is running or has finished. */
@@ -21,11 +21,11 @@ export type WaitingReason =
     }
   /** It waits for these jobs, which haven't succeeded. */
   | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }
-  /** It is scheduled, or was snoozed. */
+  /** It is delayed, or was snoozed. */
   | { readonly reason: 'due_later'; readonly dueAt: Date }
-  /** Its last attempt has failed, and it is tried again then. */
+  /** Its last attempt failed, and it is retried at `dueAt`. */
   | { readonly reason: 'waits_for_retry'; readonly dueAt: Date; readonly failureReason: FailureReason }
-  /** Who changed the queue last, and when: usually it was paused then. */
+  /** Its queue is paused. `changedBy` and `changedAt` describe the queue's last change, usually the pause. */
   | {
       readonly reason: 'queue_paused';
       readonly queue: string;
@@ -33,37 +33,37 @@ export type WaitingReason =
       readonly changedAt: Date;
     }
   | NotServed
-  /** Its queue runs as many jobs as it may. */
+  /** Its queue has reached its concurrency limit. */
   | {
       readonly reason: 'cap_reached';
       readonly queue: string;
       readonly maxRunning: number;
       readonly running: number;
     }
-  /** So many due jobs are started before it, or more. Jobs of other queues with a cap aren't counted. */
+  /** At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted. */
   | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
-  /** All executors that serve it run as many jobs as they can, and it is the next one or all of them are stalled. */
+  /** No executor that handles it has a free slot, and either it is next or all of them are stalled. */
   | ({ readonly reason: 'executors_busy'; readonly executors: number; readonly running: number } & Hindrances)
-  /** It is the next one, and an executor has a free slot. */
+  /** It is next, and an executor has a free slot. */
   | ({ readonly reason: 'about_to_start' } & Hindrances);
 
 /** What may keep a due job from starting in its turn. Each field is absent unless it applies. */
 export interface Hindrances {
-  /** What the executors that serve it report about their slots and claims, once for each code. */
+  /** The slot and claim problems that its executors report, one for each code. */
   readonly problems?: readonly ExecutorProblem[];
   /** Its process died during its previous attempt, and it takes turns with other such jobs. */
   readonly isCrashSuspect?: true;
 }
 
-/** No active executor takes the job. */
+/** No active executor handles the job. */
 export interface NotServed {
   readonly reason: 'not_served';
   /**
-   * What is missing. `executor`: none is active. `definition`: none has a handler for this name and version. `queue`: none takes
-   * jobs of this queue. `both`: some have the handler and others take the queue, but none does both.
+   * What is missing. `executor`: none is active. `definition`: none has a handler for this name and version. `queue`:
+   * none takes jobs from this queue. `both`: some have the handler and others take the queue, but none does both.
    */
   readonly missing: 'executor' | 'definition' | 'queue' | 'both';
-  /** Executors that served it until their lease ended. Their processes have probably died. */
+  /** Executors that handled such jobs until their lease expired. Their processes have probably died. */
   readonly lapsed: ReadonlyArray<Pick<ExecutorSnapshot, 'id' | 'name' | 'host'>>;
 }
 

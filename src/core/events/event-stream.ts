@@ -11,8 +11,8 @@ interface Subscription {
 }
 
 /**
- * Sends every event to its listeners, and to the logger those that an operator should read. For an executor on a store
- * of your own; with `Jobs` and `MemoryJobs`, use their `events`.
+ * Delivers every event to its listeners, and logs those that operators should see. Use it for an executor on a custom
+ * store; with `Jobs` and `MemoryJobs`, use their `events`.
  */
 export class EventStream implements JobsEvents {
   readonly #logger: Logger;
@@ -22,19 +22,17 @@ export class EventStream implements JobsEvents {
     this.#logger = guardedLogger(logger);
   }
 
+  /** Whether there is at least one listener. */
   get isHeard(): boolean {
     return this.#subscriptions.size > 0;
   }
 
-  /**
-   * Whether anybody wants to hear of a job in this state: listeners of every one, the logger of those that need a
-   * person.
-   */
+  /** Whether an event about a job in this state would reach a listener or the log. */
   hears(state: JobState): boolean {
     return this.isHeard || state === 'failed' || state === 'interrupted';
   }
 
-  /** The same stream, but one that can only be listened to. */
+  /** A view of this stream that can only subscribe. */
   get readable(): JobsEvents {
     return Object.freeze({ subscribe: (listener: JobsListener) => this.subscribe(listener) });
   }
@@ -50,7 +48,7 @@ export class EventStream implements JobsEvents {
     return () => void this.#subscriptions.delete(subscription);
   }
 
-  /** Never throws. */
+  /** Logs the event and calls the listeners. Never throws. */
   emit(event: JobsEvent): void {
     logEvent(this.#logger, event);
     if (this.isHeard) {
@@ -75,7 +73,7 @@ export class EventStream implements JobsEvents {
       subscription.hasFailed = true;
       this.#logger.error(
         { event: 'event_listener_failed', error },
-        'a listener of `jobs.events` failed; it will still be called, and further failures are not logged',
+        'a listener of `jobs.events` failed; it stays subscribed, and further failures are not logged',
       );
     }
   }

@@ -14,7 +14,7 @@ export interface EventJob extends JobKey {
 
 /** The attempt that an event is about; never its token. */
 export interface EventAttempt extends EventJob {
-  /** Which start of the job it is; the first is 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
 }
 
@@ -27,45 +27,45 @@ export interface EventMessage {
 }
 
 /**
- * The events of this process and their fields, which are stable. What other processes do isn't reported here. Durations
+ * The events of this process and their fields, which are stable. Events of other processes aren't reported. Durations
  * are in milliseconds.
  */
 export interface EventFields {
-  /** A new job was committed. Not sent for a job that was stored before. */
+  /** A new job was committed. Not emitted for a job that already existed. */
   readonly job_staged: EventJob & {
     /** `awaiting`: it waits for its parents. */
     readonly state: JobState;
   };
-  /** Somebody cancelled a job. `cancelled`: it won't start. `requested`: it is running, and its handler is told. */
+  /** A job was cancelled. `cancelled`: it won't start. `requested`: it is running, and its signal will be aborted. */
   readonly cancel_requested: JobKey & {
     readonly answer: 'cancelled' | 'requested';
     readonly reason: string | null;
     readonly actor: string | null;
   };
-  /** A finished job was queued again, with the starts it has left. `awaiting`: it waits for its parents again. */
+  /** A finished job was requeued with its remaining attempts. `awaiting`: it waits for its parents again. */
   readonly job_retried: JobKey & { readonly state: 'queued' | 'awaiting'; readonly actor: string | null };
-  /** A finished job was queued again, with a fresh budget. `repaired`: with another payload. */
+  /** A finished job was requeued with a fresh set of attempts. `repaired`: with a new payload. */
   readonly job_resurrected: JobKey & {
     readonly state: 'queued' | 'awaiting';
     readonly repaired: boolean;
     readonly actor: string | null;
   };
   /**
-   * A job was retried, resurrected or marked as succeeded without its children: so many of them were cancelled because of
-   * a parent, and stay so. `retry(id, { children: true })` brings them back.
+   * A job was retried, resurrected or marked as succeeded without its children. `children` counts those that were
+   * cancelled because of a parent and stay cancelled. `retry(id, { children: true })` requeues them.
    */
   readonly children_left_cancelled: JobKey & { readonly children: number };
-  /** A person said that a failed or interrupted job was done after all, so it has succeeded. */
+  /** An operator marked a failed or interrupted job as succeeded. */
   readonly job_marked_succeeded: JobKey & { readonly resultRef: string | null; readonly actor: string | null };
   /** A job no longer waits for its parents: it was `queued`, or `cancelled` because of one of them. */
   readonly job_resolved: EventJob & { readonly state: 'queued' | 'cancelled' };
-  /** A job was claimed, and its handler begins. */
+  /** A job was claimed, and its handler is starting. */
   readonly attempt_started: EventAttempt & {
     readonly executorId: string;
     /** From the due time to the start. */
     readonly waitMs: number;
   };
-  /** Progress was stored. Not sent for the last progress, which is stored with the outcome. */
+  /** Progress was stored. Not emitted for the final progress, which is stored with the outcome. */
   readonly attempt_progressed: EventAttempt & {
     /** 0 to 100. */
     readonly progress: number;
@@ -75,26 +75,26 @@ export interface EventFields {
   readonly attempt_settled: EventAttempt & {
     /** How it ended. */
     readonly outcome: SettlementOutcome;
-    /** The state of its job now: `cancelled` if a cancel came first, whatever the outcome. */
+    /** The job's new state: `cancelled` if a cancellation came first, whatever the outcome. */
     readonly state: JobState;
     readonly failureReason: FailureReason | null;
-    /** The error text, as it is stored. */
+    /** The error as it is stored. */
     readonly error: string | null;
-    /** When the next start is due, if there is one. */
+    /** When the next attempt is due, if there is one. */
     readonly nextRunAt: Date | null;
-    /** The trace context that its job was added with. */
+    /** The trace context with which the job was enqueued. */
     readonly trace?: TraceContext | null;
     readonly waitMs: number;
-    /** From its start to its end, without the writing of its outcome. */
+    /** From the start of the attempt to its end, excluding the write of its outcome. */
     readonly runMs: number;
   };
   /** An attempt no longer owns its job, so its outcome isn't written. */
   readonly attempt_lost: EventAttempt;
   /** The row of an attempt has been deleted, so nothing was written. Its job stays running. */
   readonly attempt_missing: EventAttempt;
-  /** A claim was undone before its handler began; the start doesn't count. */
+  /** A claim was undone before its handler started; the attempt doesn't count. */
   readonly attempt_released: EventAttempt;
-  /** An attempt was ended because its process had died, or a stop cut it short. */
+  /** An attempt was ended because its process died or a shutdown interrupted it. */
   readonly attempt_recovered: EventAttempt & {
     readonly state: 'queued' | 'interrupted' | 'cancelled';
     readonly failureReason: FailureReason;
@@ -107,38 +107,38 @@ export interface EventFields {
   readonly messages_sent: {
     readonly destination: string | null;
     readonly count: number;
-    /** From the adding of the oldest one. */
+    /** How long the oldest of them waited since it was added. */
     readonly longestWaitMs: number;
   };
-  /** An outgoing message couldn't be sent, and will be sent again. */
+  /** An outgoing message couldn't be sent, and will be retried. */
   readonly message_failed: EventMessage & {
     readonly failures: number;
     readonly nextSendAt: Date;
     readonly error: string;
   };
-  /** An outgoing message isn't sent any more, and waits for a person. */
+  /** An outgoing message was moved to `review`, where it waits for an operator. */
   readonly message_stopped: EventMessage & { readonly stopCode: StopCode; readonly error: string | null };
-  /** An operator has a received message handled again that had failed for good. */
+  /** An operator replayed a received message that had failed permanently. */
   readonly message_replayed: {
     readonly messageId: string;
     readonly consumer: string;
     readonly actor: string | null;
     readonly answer: 'resent' | 'waits_for_delivery';
   };
-  /** An operator had `resent` messages sent again. */
+  /** An operator resent `resent` messages. */
   readonly messages_resent: { readonly actor: string | null; readonly resent: number };
-  /** An operator gave up `discarded` messages. */
+  /** An operator discarded `discarded` messages. */
   readonly messages_discarded: { readonly actor: string | null; readonly discarded: number };
   /** A recurring job fired. `skipped`: how many occurrences were skipped because an earlier job is active. */
   readonly recurring_fired: JobKey & { readonly created: number; readonly skipped: number };
   /**
-   * This process can't read a recurring job: its cron expression, its time zone, or what somebody has edited in its row.
-   * It leaves it to others. Sent once for each expression.
+   * This process can't parse a recurring job's cron expression, time zone or manually edited row, and leaves the job to
+   * other executors. Emitted once for each expression.
    */
   readonly schedule_broken: JobKey & { readonly error: unknown };
   /**
-   * `recovered`: how many attempts of dead processes. `connections`: how many it may use; null if there is no pool. `concurrency`: how
-   * many handlers it runs at once.
+   * An executor started. `recovered`: how many attempts of dead processes it recovered. `connections`: how many it may
+   * use; null without a pool. `concurrency`: how many handlers it runs at once.
    */
   readonly executor_started: {
     readonly executorId: string;
@@ -147,19 +147,22 @@ export interface EventFields {
     readonly connections: number | null;
     readonly concurrency?: number;
   };
-  /** `recovered`: attempts that the stop cut short. `unsettled`: outcomes that could not be written. */
+  /**
+   * An executor stopped. `recovered`: attempts that the shutdown interrupted. `unsettled`: outcomes that couldn't be
+   * written.
+   */
   readonly executor_stopped: { readonly executorId: string; readonly recovered: number; readonly unsettled: number };
-  /** This executor has lost its lease, or its row was deleted. Its handlers were told to stop, and it registers again. */
+  /** This executor lost its lease, or its row was deleted. Its handlers were aborted, and it registers again. */
   readonly lease_lost: { readonly executorId: string };
   /** This process declared these executors dead. */
   readonly executors_lapsed: { readonly lapsed: readonly string[] };
-  /** A repeated task of an executor began to fail. It is tried again, and reported once. */
+  /** A background loop started to fail. It is retried, and reported once. */
   readonly loop_failed: { readonly loop: ExecutorLoop; readonly error: unknown };
-  /** The task works again. */
+  /** The loop has recovered. */
   readonly loop_recovered: { readonly loop: ExecutorLoop };
 }
 
-/** The repeated tasks of an executor, and newer ones: `'unserved'`, `'prune_history'`, `'statistics'`, and `'relay'` of a relay. */
+/** The name of a background loop. Also `'unserved'`, `'prune_history'`, `'statistics'`, and a relay's `'relay'`. */
 export type ExecutorLoop =
   | 'claim'
   | 'renew'
@@ -172,6 +175,7 @@ export type ExecutorLoop =
   | 'fire'
   | (string & {});
 
+/** The name of an event. */
 export type EventName = keyof EventFields;
 /** An event. Its other fields depend on `event`. */
 export type JobsEvent<Name extends EventName = EventName> = {
@@ -186,6 +190,6 @@ export type JobsListener = (event: JobsEvent) => void | Promise<void>;
 
 /** The events of this process, for logs, metrics, traces and tests. */
 export interface JobsEvents {
-  /** @returns a function that removes the listener */
+  /** Adds a listener. @returns a function that removes the listener */
   subscribe(listener: JobsListener): () => void;
 }

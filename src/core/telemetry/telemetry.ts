@@ -7,12 +7,12 @@ import type { Message } from '../messages/message.ts';
 import type { OutgoingMessage } from '../messages/transport.ts';
 
 /**
- * Makes spans and metrics of what a `Jobs` does, such as `openTelemetry()` of `mikro-orm-jobs/opentelemetry`. Called once for each
- * `Jobs`. What it returns must not throw: a job or a call would fail with it.
+ * Creates the spans and metrics of a `Jobs`, as `openTelemetry()` of `mikro-orm-jobs/opentelemetry` does. Called once
+ * for each `Jobs`. The returned hooks must not throw: their errors would fail the job or the call.
  */
 export type Telemetry = (jobs: MeasuredJobs) => JobsTelemetry;
 
-/** What can be read of a `Jobs` for metrics. Each read asks the database, and may reject. */
+/** The values of a `Jobs` that metrics can read. Each asynchronous read queries the database, and may reject. */
 export interface MeasuredJobs {
   /** Whether a relay of this process is started. */
   isRelaying(): boolean;
@@ -25,26 +25,26 @@ export interface MeasuredJobs {
 /** A message that a unit of work is about to handle. */
 export interface ReceivedMessage {
   readonly message: Message;
-  /** Under which name the inbox keeps its receipt. */
+  /** The consumer name under which the inbox records the message. */
   readonly consumer: string;
   /** The trace context that came with it. */
   readonly trace: TraceContext | null;
 }
 
-/** The places where a `Jobs` can be measured. Each `next` is called once, and its result or error handed on. */
+/** The instrumentation hooks of a `Jobs`. Each hook must call `next` once, and pass on its result or error. */
 export interface JobsTelemetry {
-  /** Around `stage()` and `submit()`. */
+  /** Wraps `stage()` and `submit()`. */
   send<T>(operation: 'stage' | 'submit', submissions: readonly Submission[], next: () => Promise<T>): Promise<T>;
-  /** The current trace context, for jobs and outgoing messages that bring none. */
+  /** Returns the current trace context, for jobs and outgoing messages that have none. */
   trace(): TraceContext | undefined;
-  /** Around every handler and its middleware. */
+  /** Wraps every handler and its middleware. */
   readonly handle: JobMiddleware<unknown>;
-  /** Around each call of a relay's transport. */
+  /** Wraps each call of a relay's transport. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
-  /** Around each message that a unit of work consumes. Its result says what became of it. */
+  /** Wraps each message that a unit of work consumes. The result's `outcome` says how it was handled. */
   receive<T extends { readonly outcome: string }>(received: ReceivedMessage, next: () => Promise<T>): Promise<T>;
-  /** Called with every event, as a listener of `jobs.events` is. */
+  /** Called with every event, like a listener of `jobs.events`. */
   listen(event: JobsEvent): void;
-  /** Runs the loops of an executor or a relay, whose own statements belong to no trace. */
+  /** Runs the loops of an executor or a relay outside any trace. */
   detached<T>(work: () => T): T;
 }
