@@ -78,11 +78,11 @@ describe('progress', () => {
   });
 
   test.each([NaN, '50', undefined, null, {}])('refuses the value %p', value => {
-    expect(() => new AttemptProgress().report(value as number)).toThrow('expected `percent` to be a number');
+    expect(() => new AttemptProgress().report(value as number)).toThrow('`percent` must be a number');
   });
 
   test('refuses a message that is no text', () => {
-    expect(() => new AttemptProgress().report(1, 7 as never)).toThrow('expected `message` to be text');
+    expect(() => new AttemptProgress().report(1, 7 as never)).toThrow('`message` must be text');
   });
 
   test('is to be sent until it was, and again when it has changed', () => {

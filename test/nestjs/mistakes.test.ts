@@ -36,13 +36,13 @@ test('nor where something isn’t handled that has to be', async () => {
 test('nor where one module after the other imports the jobs', async () => {
   const twice = shop.compile({ imports: [JobsModule.forRoot({ executor: false })], providers: [Billing] });
 
-  await expect(twice).rejects.toThrow('`JobsModule.forRoot()` to be imported once for each ORM');
+  await expect(twice).rejects.toThrow('`JobsModule.forRoot()` must be imported once for each ORM');
 });
 
 test('who asks for handlers without the module is told so', async () => {
   const module = await Test.createTestingModule({ providers: [Billing] }).compile();
 
-  expect(() => handlersOf(module)).toThrow('`JobsModule.forRoot()` to be imported in this application');
+  expect(() => handlersOf(module)).toThrow('`JobsModule.forRoot()` must be imported in this application');
   expect(() => handlersOf(module, 'audit')).toThrow('with this `contextName`');
 });
 

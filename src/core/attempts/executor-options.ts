@@ -10,62 +10,65 @@ import type { StoreCapabilities } from '../contracts/job-store.ts';
 export interface ExecutorOptions {
   /**
    * How many handlers run at once, 1 to 10,000. Each may use a connection; the executor itself uses two more.
-   * @default 10, or what the pool allows: two less than its maximum
+   * @default 10, or the pool's maximum minus two if that is less
    */
   readonly concurrency?: number;
-  /** The queues that it serves. @default all */
+  /** The queues from which it takes jobs. @default all */
   readonly queues?: readonly string[];
   /**
-   * How often it looks for due jobs when nothing has told it of new ones; at least 10 ms. Jobs committed in this
-   * process, and scheduled jobs that it knows of, don't wait for this.
-   * @default '5s', or '1s' if the store can't tell it of commits
+   * How often it polls for due jobs in the absence of notifications; at least 10 ms. Jobs committed in this process,
+   * and delayed jobs that it knows of, don't wait for a poll.
+   * @default '5s', or '1s' if the store has no commit notifications
    */
   readonly pollInterval?: Duration;
   /** How often it writes changed progress, in one statement for all running handlers; at least 10 ms. @default '1s' */
   readonly progressInterval?: Duration;
   /**
-   * How often it renews its lease and checks whether its jobs were cancelled. A cancel from another process that it
-   * isn't notified of takes up to this long to reach the handler. At least `progressInterval`.
+   * How often it renews its lease and checks for cancelled jobs. Without a notification, a cancellation from another
+   * process takes up to this long to reach the handler. At least `progressInterval`.
    * @default '15s'
    */
   readonly renewEvery?: Duration;
   /**
-   * How often it does the work that is shared by all executors, such as recovering the jobs of dead ones.
+   * How often it runs the maintenance that all executors share, such as recovering the jobs of dead executors.
    * @default '30s'
    */
   readonly maintenanceInterval?: Duration;
   /**
-   * How long finished jobs are kept; `false`: forever. Each executor deletes jobs for all of them, so if their settings
-   * differ, the shortest applies.
+   * How long finished jobs are kept; `false` keeps them forever. Every executor prunes all jobs, so the shortest
+   * retention among the executors applies.
    * @default 30 days for succeeded and cancelled jobs, forever for failed and interrupted ones
    */
   readonly retention?: Retention | false;
-  /** Whether it counts its attempts for `admin.statistics()`, and stores the numbers once a minute. @default true */
+  /** Whether it records attempt statistics for `admin.statistics()`, stored once a minute. @default true */
   readonly statistics?: boolean;
-  /** How long `stop()` waits for handlers before it aborts their signals. @default '30s' */
+  /**
+   * The graceful shutdown period: how long `stop()` waits for handlers before it aborts their signals.
+   * @default '30s'
+   */
   readonly drainTimeout?: Duration;
   /**
-   * How long a handler may still run after its signal was aborted by `stop()` or by its `timeout`. Then it is abandoned:
-   * its job is recovered or fails with `timeout`, and a late result is refused. After a cancel the executor keeps waiting,
-   * and reports the handler after this time.
+   * How long a handler may keep running after `stop()` or its `timeout` aborted its signal. It is then abandoned: its
+   * job is recovered or fails with `timeout`, and a late result is discarded. After a cancellation the executor keeps
+   * waiting, and reports the handler after this time.
    * @default '5s'
    */
   readonly abortGrace?: Duration;
-  /** A name for people. 1 to 255 characters. @default the host's name */
+  /** A display name, 1 to 255 characters. @default the hostname */
   readonly name?: string;
   /**
    * The longest database outage that running jobs survive. If the process dies, another executor recovers its jobs within
-   * `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. Must be longer than `renewEvery` and `clockSkew` together, with a tenth of itself to spare, and on
-   * SQLite longer than your longest transaction.
+   * `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. 90% of the lease must exceed `renewEvery` plus
+   * `clockSkew`, and on SQLite it must be longer than your longest transaction.
    *
-   * `false`: no lease. Only one process at a time may then run executors on the database. After a crash, the next start
-   * recovers its jobs at once.
+   * `false` disables it. Only one process at a time may then run executors on the database. After a crash, the next start
+   * recovers its jobs immediately.
    * @default '60s'
    */
   readonly lease?: Duration | false;
   /**
-   * How far the clocks of the executors' machines may differ. An executor gives up its own lease that much before the
-   * end.
+   * The maximum difference between the clocks of the executors' machines. An executor gives up its own lease this much
+   * before it expires.
    * @default '5s'
    */
   readonly clockSkew?: Duration;
@@ -142,7 +145,7 @@ function checkedBoolean(option: string, value: unknown): boolean {
 
 function checkedQueues(queues: readonly string[]): readonly string[] {
   if (!Array.isArray(queues) || queues.length === 0) {
-    throw new InvalidOptionError('queues', 'name at least one queue, or be left out for all of them', queues);
+    throw new InvalidOptionError('queues', 'name at least one queue, or be omitted for all queues', queues);
   }
 
   return Object.freeze([...new Set(queues.map((queue: string) => checkedText('queues', queue)))]);
@@ -161,7 +164,7 @@ function intervalMs(option: string, interval: Duration): number {
 /** A tenth of the lease is left for the renewal itself, which may have to be tried again. */
 function checkLease({ leaseMs, renewEveryMs, clockSkewMs }: ResolvedExecutorOptions): void {
   if (leaseMs !== null && leaseMs * 0.9 <= renewEveryMs + clockSkewMs) {
-    const rule = `exceed \`renewEvery\` (${renewEveryMs} ms) and \`clockSkew\` (${clockSkewMs} ms) with a tenth of itself to spare`;
+    const rule = `exceed \`renewEvery\` (${renewEveryMs} ms) plus \`clockSkew\` (${clockSkewMs} ms) by more than 10% of the lease`;
     throw new InvalidOptionError('lease', rule, leaseMs);
   }
 }

@@ -5,9 +5,9 @@ import type { AttemptCounts } from './attempt-counts.ts';
 export interface AttemptNumbers {
   readonly started: number;
   readonly succeeded: number;
-  /** Attempts that were the last one of a job that has failed. */
+  /** Attempts that made their job fail permanently. */
   readonly failed: number;
-  /** Attempts after which their job is tried again. */
+  /** Attempts that were followed by a retry. */
   readonly retried: number;
   /** From the due time to the start. */
   readonly waitMs: Quantiles;
@@ -15,52 +15,52 @@ export interface AttemptNumbers {
   readonly runMs: Quantiles;
 }
 
-/** So long took half of them, 95 and 99 of 100, to within a fifth. Null: there were none. */
+/** The 50th, 95th and 99th percentile in milliseconds, accurate to 20%; null if there were no attempts. */
 export interface Quantiles {
   readonly p50: number | null;
   readonly p95: number | null;
   readonly p99: number | null;
 }
 
-/** The numbers of one definition in one queue. */
+/** The statistics of one definition in one queue. */
 export interface DefinitionNumbers extends AttemptNumbers {
-  /** Null, as are `name` and `version`: all others, where there were more than 100. */
+  /** Null, like `name` and `version`, in the entry that sums all definitions beyond the first 100. */
   readonly queue: string | null;
   readonly name: string | null;
   readonly version: string | null;
 }
 
-/** The numbers of five minutes. */
+/** The statistics of a five-minute period. */
 export interface PeriodNumbers extends AttemptNumbers {
   readonly since: Date;
 }
 
-/** What executors have done in some time, also with jobs that have been deleted since. */
+/** The attempt statistics of a time range, including jobs that have since been deleted. */
 export interface Statistics {
   readonly total: AttemptNumbers;
-  /** Those with the most starts first. */
+  /** Most attempts first. */
   readonly definitions: readonly DefinitionNumbers[];
-  /** The first one first, also those in which nothing ran. */
+  /** Oldest first, including periods in which nothing ran. */
   readonly periods: readonly PeriodNumbers[];
 }
 
-/** What an executor has counted in some minutes. */
+/** One executor's counters for one period. */
 export interface PeriodCounts {
-  /** The beginning of these minutes. */
+  /** The start of the period. */
   readonly since: Micros;
   readonly executorId: string;
   readonly definitions: readonly DefinitionCounts[];
 }
 
-/** What was counted of one definition in one queue; with nulls, of all that there was no room for. */
+/** The counters of one definition in one queue; with nulls, the sum of the definitions beyond the limit. */
 export type DefinitionCounts = AttemptCounts & Pick<DefinitionNumbers, 'queue' | 'name' | 'version'>;
 
-/** The numbers of executors. Each of these is optional: a store without them keeps none. */
+/** Storage for executor statistics. All methods are optional: a store without them keeps no statistics. */
 export interface StatisticsQueries {
-  /** Stores what was counted, in place of what the executor had stored for the same minutes. */
+  /** Stores the counters, replacing those of the same executor and period. */
   writeStatistics?(counts: PeriodCounts): Promise<void>;
-  /** What was counted from an instant on and before another one, in no promised order. */
+  /** Returns the counters from `from` (inclusive) to `before` (exclusive), in no guaranteed order. */
   statistics?(from: Micros, before: Micros): Promise<PeriodCounts[]>;
-  /** Deletes what was counted before an instant. A store that obeys `limit` answers how many periods it has deleted. */
+  /** Deletes the counters of periods before this time. A store that applies `limit` returns how many it deleted. */
   pruneStatistics?(before: Micros, limit?: number): Promise<number | void>;
 }
