@@ -274,7 +274,7 @@ forEachDriver(driver => {
     });
 
     test.each([
-      ['payload', '{"amount":-5,"card":"x"}', 'The payload must fit the schema of its definition (amount: '],
+      ['payload', '{"amount":-5,"card":"x"}', 'The payload must match the schema of its definition (amount: '],
       ['priority', '1.5', 'The priority must be'],
       ['queue', 'q'.repeat(256), 'The queue must'],
     ])('a wrong %s is told at its field', async (name, value, said) => {
