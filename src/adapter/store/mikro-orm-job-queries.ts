@@ -3,7 +3,6 @@ import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AuditAnswer, BulkCall } from '../../core/contracts/audit-queries.ts';
 import {
-  searchConditions,
   type ExecutorSnapshot,
   type JobCount,
   type JobFilter,
@@ -26,7 +25,7 @@ import type { SearchStatements } from '../sql/finding/search-statements.ts';
 import { readTogether, type Row, type Session } from '../sql/session.ts';
 import { parentsAmong } from '../sql/shared/is-parent.ts';
 import { countCancelledChildren } from '../sql/shared/return-children.ts';
-import { countJobs, countJobsByReason, listJobs, readExecutors } from '../sql/shared/list-jobs.ts';
+import { countJobs, countJobsByReason, readExecutors } from '../sql/shared/list-jobs.ts';
 import { readAttempts, readJob } from '../sql/shared/read-jobs.ts';
 import type { Statement } from '../sql/statement.ts';
 import { AuditTrail, type AuditParts } from './audit/audit-trail.ts';
@@ -44,7 +43,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   readonly #statistics: StoredStatistics;
   readonly #statements: SearchStatements;
   readonly #matching: (filter: JobFilter) => Statement;
-  readonly #isListedInParts: (filter: JobFilter) => boolean;
 
   constructor(parts: AuditParts & Pick<StoreParts, 'clock' | 'searching'>) {
     const { searching = parts.session } = parts;
@@ -56,7 +54,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#session = parts.session;
     this.#statements = search;
     this.#matching = filter => matching(filter, search.positionOf);
-    this.#isListedInParts = filter => search.hasPlainLists || searchConditions.some(field => field in filter);
   }
 
   async get(key: JobKey): Promise<JobSnapshot | null> {
@@ -75,14 +72,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     filter: JobFilter,
     { after, limit }: { readonly after: ListPosition | null; readonly limit: number },
   ): Promise<ListedJob[]> {
-    if (this.#isListedInParts(filter)) {
-      return readTogether(this.#searching, within =>
-        new JobSearch(within, this.#statements).list(filter, after, limit),
-      );
-    }
-    const { read, tables } = this.#session;
-
-    return (await read(listJobs(tables, this.#matching(filter), after, limit))).map(toListedJob);
+    return readTogether(this.#searching, within => new JobSearch(within, this.#statements).list(filter, after, limit));
   }
 
   async search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {
@@ -173,11 +163,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
 
     return { ...found, jobs: rows.map(({ row }) => toJob(row)) };
   }
-}
-
-function toListedJob(row: Row): ListedJob {
-  const job = toSnapshot(row);
-  return { job, position: { createdAt: Number(row.created_at), scope: job.scope, id: job.id } };
 }
 
 function toCount(row: Row): JobCount {

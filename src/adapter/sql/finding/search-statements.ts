@@ -20,8 +20,6 @@ export interface SearchStatements {
   readonly countedAtOnce: number;
   /** The most jobs of a set that is read whole. They lie anywhere in the table. */
   readonly few: number;
-  /** Whether plain lists are read in such parts, too. */
-  readonly hasPlainLists: boolean;
   /** The function for the place of a text in another one; 0: it isn't there. */
   readonly positionOf: Raw;
   /** A range of ids that has all with a prefix, and few others; null: their collation has no such range. */

@@ -22,7 +22,6 @@ export const postgresqlSearch: SearchStatements = {
   examinedAtOnce: 10_000,
   countedAtOnce: 100_000,
   few: 5000,
-  hasPlainLists: true,
   positionOf: new Raw('strpos'),
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastSign());

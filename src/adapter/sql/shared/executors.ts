@@ -2,6 +2,7 @@ import type { ExecutorRegistration } from '../../../core/contracts/job-store.ts'
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
+import { hasNoExecutor } from './running-jobs.ts';
 
 export function insertExecutor(t: Tables, executor: ExecutorRegistration, now: Micros): Statement {
   const { id, name, host, leaseUntil, metadata } = executor;
@@ -92,7 +93,7 @@ export function anyLapsed(t: Tables, now: Micros): Statement {
       or (
         select j.executor_id from ${t.job} j
         where j.state = 'running'
-          and not exists (select 1 from ${t.executor} e where e.id = j.executor_id and e.state = 'active')
+          and ${hasNoExecutor(t, sql`e.state = 'active'`)}
         order by j.queue, j.executor_id limit 1
       ) is not null
   `;

@@ -77,7 +77,8 @@ export function releaseKey(t: Tables, { keyHash, token }: KeyRequest): Statement
 }
 
 /**
- * The condition stands twice: a claim may be taken between being found and being deleted. Begins with a `with`: MikroORM 6 answers
+ * The condition stands twice: a claim may be taken between being found and being deleted; `is true` keeps the plan on the keys.
+ * Begins with a `with`: MikroORM 6 answers
  * no rows of SQLite for a statement that begins with `delete`.
  */
 export function pruneKeys(t: Tables, limit: number, now: Micros): Statement {
@@ -92,7 +93,7 @@ export function pruneKeys(t: Tables, limit: number, now: Micros): Statement {
       select key_hash from (select key_hash from results union all select key_hash from claims) as either limit ${limit}
     )
     delete from ${t.idempotency}
-    where (result_expires_at <= ${now} or claim_expires_at <= ${now}) and key_hash in (select key_hash from expired)
+    where (result_expires_at <= ${now} or claim_expires_at <= ${now}) is true and key_hash in (select key_hash from expired)
     returning key_hash
   `;
 }

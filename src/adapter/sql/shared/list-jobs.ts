@@ -1,25 +1,6 @@
-import type { ListPosition } from '../../../core/contracts/job-queries.ts';
-import { scopeHash } from '../../../core/job/scope.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import { snapshotColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
-
-/** The newest first, a page after a key and not after a number of rows; served by `durable_job_listing`. */
-export function listJobs(t: Tables, matching: Statement, after: ListPosition | null, limit: number): Statement {
-  const position =
-    after === null
-      ? sql``
-      : sql`and (created_at, scope_hash, id) < (${after.createdAt}, ${scopeHash(after.scope)}, ${after.id})`;
-
-  return sql`
-    select ${snapshotColumns()}
-    from ${t.job}
-    where 1 = 1 ${matching} ${position}
-    order by created_at desc, scope_hash desc, id desc
-    limit ${limit}
-  `;
-}
 
 export function countJobs(t: Tables, matching: Statement): Statement {
   return sql`

@@ -12,16 +12,13 @@ const columns = new Raw(
  */
 export function runningJobs(t: Tables, { executorId, unleased = false, limit }: RunningFilter): Statement {
   const everything = sql`1 = 1`;
-  const hasNoLease = sql`not exists (
-    select 1 from ${t.executor} e where e.id = j.executor_id and e.lease_until is not null
-  )`;
 
   return sql`
     select ${columns}
     from ${t.job} j
     where j.state = 'running'
       and ${executorId === undefined ? everything : sql`j.executor_id = ${executorId}`}
-      and ${unleased ? hasNoLease : everything}
+      and ${unleased ? hasNoExecutor(t, sql`e.lease_until is not null`) : everything}
     order by j.queue, j.executor_id
     limit ${limit}
   `;
@@ -33,8 +30,16 @@ export function orphanedJobs(t: Tables, limit: number): Statement {
     select ${columns}
     from ${t.job} j
     where j.state = 'running'
-      and not exists (select 1 from ${t.executor} e where e.id = j.executor_id and e.state = 'active')
+      and ${hasNoExecutor(t, sql`e.state = 'active'`)}
     order by j.queue, j.executor_id
     limit ${limit}
   `;
+}
+
+/**
+ * Whether the job `j` is held by no executor `e` that meets the condition. `not in` reads the executors once; as an anti join with stale
+ * statistics, they are scanned for each running job.
+ */
+export function hasNoExecutor(t: Tables, condition: Statement): Statement {
+  return sql`coalesce(j.executor_id, '') not in (select e.id from ${t.executor} e where ${condition})`;
 }

@@ -14,7 +14,6 @@ export const sqliteSearch: SearchStatements = {
   examinedAtOnce: 1000,
   countedAtOnce: 10_000,
   few: 2000,
-  hasPlainLists: true,
   positionOf: new Raw('instr'),
   // Ids are compared as bytes, and have no sign after `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
