@@ -6,6 +6,7 @@ const rest = [
   'test/processes/', // kills processes, and waits for leases to end
   'test/outages/',
   'test/matrix/sample.test.ts',
+  'test/plans/',
   'test/poolers/',
   'test/brokers/',
   'test/examples/',

@@ -1,0 +1,126 @@
+import { describe, expect, test } from '@jest/globals';
+import { Jobs } from '../../src/jobs.ts';
+import { Log } from '../executor/support/log.ts';
+import { sendMail } from '../support/builders.ts';
+import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+import { allowedRows } from './allowances.ts';
+import type { Database, Reading } from './database.ts';
+import { addBacklog, addHistory, addJobs, addOthersJobs } from './rows.ts';
+import { workload } from './workload.ts';
+
+const [small, large] = [1000, 10_000];
+const timeoutMs = 300_000;
+
+type Step = (orm: TestOrm, size: number, database: Database) => Promise<unknown>;
+const analyze: Step = (orm, _, database) => database.analyze(orm);
+
+const statistics: Record<string, readonly Step[]> = {
+  'never analyzed': [addHistory, addBacklog],
+  'analyzed while empty': [analyze, addHistory, addBacklog],
+  'analyzed with history and nothing queued': [addHistory, analyze, addBacklog],
+  'freshly analyzed': [addHistory, addBacklog, analyze],
+};
+
+const databases = await Promise.all(
+  drivers.map(async driver => {
+    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
+    return { driver, database };
+  }),
+);
+
+describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+  test.each(Object.keys(statistics))(
+    '%s: no statement of the workload reads more beside ten times the backlog and history',
+    async state => {
+      const before = await costliestReadings(database, statistics[state]!, small);
+      const after = await costliestReadings(database, statistics[state]!, large);
+
+      const grown = [...after].flatMap(([key, { cost, rows = cost, plan }]) => {
+        const base = before.get(key)?.cost ?? 0;
+        const allowed = allowedRows(key, large);
+        const isBounded = cost <= 2 * base + database.slack || (allowed > 0 && rows <= allowed + database.slack);
+        return isBounded ? [] : [`${base} -> ${cost} in ${key} [${plan ?? ''}]`];
+      });
+      expect(grown).toEqual([]);
+      expect(after.size).toBeGreaterThan(100);
+    },
+    timeoutMs,
+  );
+
+  if (driver === 'postgresql') {
+    test.each(['never', 'before the backlog', 'freshly'])(
+      'analyzed %s: start() and 50 jobs read under 20,000 rows and index entries beside large backlogs and 2,000 running jobs',
+      async when => {
+        const orm = await database.create();
+        try {
+          await addJobs(orm, 'cancelled', 20_000, { state: `'cancelled'`, finished_at: Date.now() * 1000 });
+          if (when === 'before the backlog') await database.analyze(orm);
+          await addOthersJobs(orm, 20_000, 2000);
+          await addJobs(orm, 'due', 50, {});
+          if (when === 'freshly') await database.analyze(orm);
+          let [rows, done] = [0, 0];
+          await database.measure(orm, reading => void (rows += reading.rows!));
+          const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+          const handlers = [jobs.handler(sendMail, async () => void done++)];
+          // One maintenance turn and no renewal, however slow the machine is.
+          const executor = jobs.executor({ handlers, maintenanceInterval: '1h', lease: '1h', renewEvery: '20m' });
+
+          await executor.start();
+          await until(() => done === 50);
+          await executor.stop();
+
+          expect(rows).toBeGreaterThan(50);
+          expect(rows).toBeLessThan(20_000);
+        } finally {
+          await dropOrm(orm);
+        }
+      },
+      timeoutMs,
+    );
+  }
+});
+
+/** Runs the workload on new tables. @returns the costliest execution of each statement in each step */
+async function costliestReadings(
+  database: Database,
+  preparation: readonly Step[],
+  size: number,
+): Promise<Map<string, Reading>> {
+  const readings = new Map<string, Reading>();
+  const orm = await database.create();
+  let current = '';
+
+  try {
+    for (const prepare of preparation) await prepare(orm, size, database);
+    await database.measure(orm, reading => {
+      const key = `${current}: ${withoutValues(reading.statement)}`;
+      if (reading.cost >= (readings.get(key)?.cost ?? 0)) readings.set(key, reading);
+    });
+
+    const log = new Log();
+    const jobs = new Jobs({ orm, logger: log, notifications: false });
+    for (const [name, step] of Object.entries(workload)) {
+      current = name;
+      await step({ orm, jobs, log });
+    }
+  } finally {
+    await dropOrm(orm);
+  }
+
+  return readings;
+}
+
+/** One text for all executions of a statement, whatever their values and batch sizes. */
+function withoutValues(statement: string): string {
+  return statement
+    .replace(
+      /'(?!(?:queued|running|awaiting|pending|sending)')(?:[^']|'')*'|'(\w+)'|\$?\b\d+\b/g,
+      (_, state?: string) => state ?? '?',
+    )
+    .replace(/["`]/g, '')
+    .replace(/\s+/g, ' ')
+    .replace(/\?(, \?)+/g, '?')
+    .replace(/\(\?\)(, \(\?\))+/g, '(?)')
+    .trim();
+}
