@@ -7,12 +7,12 @@ import { summed } from './job-counts.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
 
-/** Who does it; stored as `changedBy`. Up to 255 characters. */
+/** Names who performs an action, for the audit trail and `changedBy`. `actor` has up to 255 characters. */
 export interface ActorOption {
   readonly actor?: string;
 }
 
-/** The unfinished jobs of a queue. All 0: it may be misspelt. */
+/** The number of unfinished jobs in a queue. If all are 0, check the queue name for a typo. */
 export interface QueueLoad {
   readonly awaiting: number;
   readonly queued: number;
@@ -20,8 +20,9 @@ export interface QueueLoad {
 }
 
 /**
- * Pauses and caps queues for all executors together, and for the jobs of all scopes. Applies to claims that begin
- * afterwards. The answers say what the queue has; they are `void` as well, so that a function may return them as nothing.
+ * Pauses queues and sets their concurrency limits, across all executors and scopes. A change applies to claims that
+ * begin afterwards. `pause`, `resume` and `limit` return the queue's job counts, in a type that is also assignable to
+ * `void`.
  */
 export interface QueueControl {
   /**
@@ -29,10 +30,11 @@ export interface QueueControl {
    * handlers can begin shortly after this resolves.
    */
   pause(name: string, options?: ActorOption): Promise<QueueLoad & void>;
+  /** Resumes a paused queue. */
   resume(name: string, options?: ActorOption): Promise<QueueLoad & void>;
-  /** Limits how many of its jobs run at once, over all executors; null removes the limit. */
+  /** Sets the queue's concurrency limit across all executors; null removes it. */
   limit(name: string, maxRunning: number | null, options?: ActorOption): Promise<QueueLoad & void>;
-  /** Lists the queues that were ever paused or capped. */
+  /** Lists the queues that have ever been paused or given a concurrency limit. */
   list(): Promise<QueueSettings[]>;
 }
 
@@ -91,7 +93,7 @@ function checkedLimit(maxRunning: number | null): number | null {
   if (maxRunning === 0) {
     throw new InvalidOptionError(
       'maxRunning',
-      'be positive, or null for no limit; to let none run, pause the queue',
+      'be positive, or null for no limit (to run no jobs, pause the queue)',
       0,
     );
   }

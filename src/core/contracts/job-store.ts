@@ -18,25 +18,25 @@ import type { Micros } from '../basics/time.ts';
 export type { ExecutorRegistration, Recovered, RecoverLapsedAnswer } from './executor-leases.ts';
 
 /**
- * What an executor needs from a database. A store makes no decisions: when to retry, what counts as an error and how
- * long is too long are decided before it is called. Every call is atomic for each job that it touches, unless its
- * docstring promises more. All instants come from the store's `Clock`, never from the database.
+ * The storage contract of an executor. A store makes no decisions: retries, error classification and timeouts are
+ * decided before it is called. Every call is atomic for each job that it touches, unless its documentation promises
+ * more. All timestamps come from the store's `Clock`, never from the database.
  *
- * A lost race is an answer, in the position of the item. A caller's mistake is thrown.
+ * A lost race is reported in the return value, at the item's position. Invalid input throws.
  */
 export interface JobStore extends BulkChanges, Repairs {
   readonly capabilities: StoreCapabilities;
 
   /**
-   * Stores new jobs, all or nothing. The same request under a taken identity returns the stored job; a taken unique key
-   * returns the active job that has it. A job with parents is answered as it is after looking at them.
+   * Stores new jobs atomically. The same request under an existing scope and id returns the stored job; a unique key in
+   * use returns the active job that holds it. A job with parents is returned in the state that its parents determine.
    *
    * @throws ParentNotFoundError if a parent is neither stored nor in the batch; nothing of the batch is stored
    * @throws JobIdentityConflictError if a different request has the identity; nothing of the batch is stored
    */
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
 
-  /** Registers an executor as active. Only active executors can start jobs. @throws if its id is taken */
+  /** Registers an executor as active. Only active executors can start jobs. @throws if its id is already in use */
   register(executor: ExecutorRegistration): Promise<void>;
 
   /**
@@ -46,16 +46,16 @@ export interface JobStore extends BulkChanges, Repairs {
   updateExecutor?(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void>;
 
   /**
-   * Extends the lease of an active executor, even if it has ended, and answers its running attempts. `lapsed`: it was
-   * declared dead or has no lease, and holds nothing any more. With `keepsLater`, a stored end that is later stays, so that
+   * Extends the lease of an active executor, even if it has expired, and returns its running attempts. `lapsed`: it was
+   * declared dead or has no lease, and no longer owns any job. With `keepsLater`, a later stored expiry is kept, so that
    * a renewal delayed by the network can't shorten the lease; a store may ignore that.
    */
   renew(executorId: string, leaseUntil: Micros, options?: { readonly keepsLater: boolean }): Promise<RenewAnswer>;
 
   /**
-   * Declares executors dead whose lease has ended, each by exactly one caller. Then recovers attempts of executors that
-   * are dead, stopped or unknown, at most `limit`, as their jobs declare, with the reason `lease_lapsed`. With `horizon`, a
-   * store may also answer `nextLapseAt`.
+   * Declares executors with an expired lease dead, each by exactly one caller. Then recovers at most `limit` attempts of
+   * dead, stopped or unknown executors, according to each job's `onInterrupt`, with the reason `lease_lapsed`. With
+   * `horizon`, a store may also return `nextLapseAt`.
    */
   recoverLapsed(limit: number, horizon?: Micros): Promise<RecoverLapsedAnswer>;
 
@@ -66,46 +66,46 @@ export interface JobStore extends BulkChanges, Repairs {
   retireUnleased(alive: readonly string[]): Promise<void>;
 
   /**
-   * Starts due jobs of the given definitions, at most `limit`. Each atomically gets a new token, a counted start,
-   * progress 0 and a running attempt, and no two callers get the same job. The order is by highest priority, then
-   * longest due, then oldest; nothing is promised between concurrent callers. If there are fewer than `limit`, others
-   * may still be due, because another caller has locked them. With limit 0 it starts nothing and only reads
-   * `nextDueAt`.
+   * Starts at most `limit` due jobs of the given definitions. Each atomically gets a new fencing token, an incremented
+   * attempt count, progress 0 and a running attempt, and no two callers get the same job. The order is highest
+   * priority, then longest due, then oldest, with no guarantee between concurrent callers. Fewer than `limit` results
+   * don't mean that nothing else is due: another caller may hold locks. With limit 0 it only reads `nextDueAt`.
    */
   claim(request: ClaimRequest): Promise<ClaimAnswer>;
 
   /**
-   * Starts one job if it is queued, due and has starts left, and its queue is neither paused nor at its cap. Otherwise
-   * answers null and changes nothing.
+   * Starts one job if it is queued, due and has attempts left, and its queue is neither paused nor at its concurrency
+   * limit. Otherwise returns null and changes nothing.
    */
   tryStart(key: JobKey, executorId: string): Promise<Attempt | null>;
 
   /**
-   * Writes progress on job and attempt if the attempt owns its job, no cancel was requested, and the value isn't below
-   * the stored one. Answers the attempt's status, and whether the value was written.
+   * Writes progress to the job and the attempt if the attempt owns its job, no cancellation was requested, and the
+   * value isn't below the stored one. Returns the attempt's status, and whether the value was written.
    */
   progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]>;
 
-  /** Reads whether attempts may go on, without loading payloads. A stale token is `ended`. */
+  /** Returns whether attempts may continue, without loading payloads. A stale token yields `ended`. */
   status(attempts: readonly AttemptRef[]): Promise<AttemptStatus[]>;
 
   /**
-   * Writes the outcomes of attempts. Job and attempt change together, and only if the token is current. If a cancel was
-   * committed first, the job is cancelled without a result. Sending the same settlement again is answered `settled`, so
-   * a lost answer can be asked for again. Each settlement is judged separately; if an attempt is listed twice, the
+   * Writes the outcomes of attempts. Job and attempt change together, and only if the token is current. If a
+   * cancellation was committed first, the job is cancelled without a result. Repeating a settlement returns `settled`,
+   * so the call can be retried after a lost response. Settlements are independent; if an attempt is listed twice, the
    * first counts.
    */
   settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]>;
 
   /**
-   * Undoes claims whose handlers never began: the start doesn't count, the attempt's row is deleted, and the job is
-   * queued as before; or cancelled, if that was requested meanwhile.
+   * Undoes claims whose handlers never started: the attempt doesn't count, its row is deleted, and the job is queued as
+   * before, or cancelled if that was requested meanwhile.
    */
   release(attempts: readonly AttemptRef[]): Promise<ReleaseAnswer[]>;
 
   /**
-   * Ends attempts whose owner is gone or gives up, as interrupted. In the same atomic step the job is cancelled if that
-   * was requested, queued and due now if it may run again and has starts left, and interrupted otherwise.
+   * Ends, as interrupted, attempts whose executor is gone or gives them up. In the same atomic step the job is
+   * cancelled if that was requested, queued and due now if it may run again and has attempts left, and interrupted
+   * otherwise.
    */
   recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]>;
 
@@ -113,68 +113,68 @@ export interface JobStore extends BulkChanges, Repairs {
   running(filter: RunningFilter): Promise<RunningAttempt[]>;
 
   /**
-   * Cancels a job. One that hasn't started is cancelled at once; a running one gets a mark, which its executor sees and
-   * its settlement obeys. Cancelling again changes nothing and gets the same answer.
+   * Cancels a job: immediately if it isn't running, otherwise by storing a cancel request that its executor sees and
+   * its settlement respects. Cancelling again changes nothing and returns the same result.
    */
   cancel(key: JobKey, options: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer>;
 
   /**
-   * Moves awaiting jobs whose parents have finished: to queued if all have succeeded; to cancelled, with everything
-   * that awaits them, if one has failed, was cancelled or is gone. An interrupted parent keeps its children waiting. It
-   * may be called at any time. Without `keys` it looks at all awaiting jobs and moves at most `limit`, not counting
-   * those below them.
+   * Resolves awaiting jobs whose parents have finished: to queued if all succeeded; to cancelled, with their awaiting
+   * descendants, if one failed, was cancelled or was deleted. An interrupted parent keeps its children waiting. It is
+   * safe to call at any time. Without `keys` it examines all awaiting jobs and changes at most `limit`, not counting
+   * descendants.
    */
   resolve(which: { readonly keys?: readonly JobKey[]; readonly limit: number }): Promise<ResolveAnswer>;
 
   /**
-   * Queues a failed, cancelled or interrupted job again if it has starts left, due at `at` or now. Clears progress,
-   * error, mark and result, and keeps the attempts. If it has parents that are still active, it waits for them.
+   * Requeues a failed, cancelled or interrupted job if it has attempts left, due at `at` or now. Clears progress,
+   * error, cancel request and result, and keeps the attempts. If it has active parents, it waits for them.
    */
   retry(key: JobKey, options: { readonly at?: Micros } & DoneBy & Conditional): Promise<RetryAnswer>;
 
   /**
-   * Like `retry`, due now and with a fresh budget: as many starts as were submitted, no failures counted, no retry
-   * lifetime. If several callers do this at once, it happens once. A repaired payload is run from then on, until the
-   * next repair; the job's identity still has the submitted payload and queue.
+   * Like `retry`, due now, but grants `maxAttempts` new attempts, resets the failure count and removes the retry
+   * lifetime. Of several concurrent calls, one takes effect. A repaired payload is used until the next repair; the
+   * job's identity keeps the submitted payload and queue.
    *
-   * @throws RepairMismatchError if the repair is of another definition than the job; nothing was changed
+   * @throws RepairMismatchError if the repair belongs to another definition; nothing was changed
    */
   resurrect(key: JobKey, how: Resurrection & Conditional): Promise<ResurrectAnswer>;
 
   /**
-   * Makes a failed or interrupted job succeed, because a person knows that its work was done. It finishes now, with the
-   * given result or none, and its failure reason is cleared. Its last error and its attempts stay. Jobs that wait for it
-   * move on. Answers `marked` to the one call that did this, and `succeeded` if the job had succeeded before.
+   * Marks a failed or interrupted job as succeeded. It finishes now, with the given result or none, and its failure
+   * reason is cleared. Its last error and attempts are kept, and its awaiting children are resolved. Returns `marked`
+   * to the one call that made the change, and `succeeded` if the job had already succeeded.
    */
   markSucceeded(
     key: JobKey,
     how: { readonly resultRef: string | null } & DoneBy & Conditional,
   ): Promise<'marked' | MarkSucceededAnswer>;
 
-  /** Makes a queued job due now, also one that waits for a retry. Uses up nothing. */
+  /** Makes a queued job due now, including one that waits for a retry. Uses up no attempt. */
   runNow(key: JobKey, options?: DoneBy & Conditional): Promise<RunNowAnswer>;
 
-  /** The job, or null. */
+  /** Returns the job, or null if there is none. */
   get(key: JobKey): Promise<JobSnapshot | null>;
 
   /**
-   * Deletes finished jobs that have been kept long enough, at most `limit`, with everything that belongs to them; of each
-   * state first those that finished first. Also deletes executors that have been gone long enough, at most `limit`. Never
-   * deletes unfinished jobs, parents of awaiting jobs, or jobs that somebody retries or holds at that moment.
+   * Deletes at most `limit` finished jobs past their retention, with all their rows, oldest first within each state,
+   * and at most `limit` executors past theirs. Never deletes unfinished jobs, parents of awaiting jobs, or jobs that
+   * are being retried or are locked.
    */
   prune(policy: PrunePolicy): Promise<PruneAnswer>;
 
   /**
-   * Deletes those of the given jobs that are in one of the states, however old, by the same rules.
+   * Deletes those of the given jobs that are in one of the states, regardless of age, by the rules of `prune`.
    *
-   * @returns how many it has deleted
+   * @returns how many it deleted
    */
   purge(keys: readonly JobKey[], states: readonly FinishedState[], by?: DoneBy & Conditional): Promise<number>;
 
   /**
-   * Calls the listener when something was committed that an executor should know at once. Hints may get lost.
+   * Calls the listener after a commit that executors should react to immediately. Notifications may be lost.
    *
-   * @returns a function that ends this; it resolves when no connection or timer is left
+   * @returns a function that unsubscribes; it resolves when no connection or timer is left
    */
   subscribe(listener: (hint: StoreHint) => void): () => Promise<void>;
 
@@ -185,9 +185,9 @@ export interface JobStore extends BulkChanges, Repairs {
   offerSlots?(offer: SlotOffer): () => void;
 }
 
-/** What a store can do. Never changes. */
+/** The features that a store supports. They never change. */
 export interface StoreCapabilities {
-  /** Whose commits an executor is told of: `local`: those of this process; `everywhere`: those of all. */
+  /** Which commits notify an executor. `local`: those of this process. `everywhere`: those of all processes. */
   readonly wakeUp: 'none' | 'local' | 'everywhere';
 }
 
@@ -205,8 +205,8 @@ export interface ClaimRequest {
   readonly queues: readonly string[] | null;
   readonly limit: number;
   /**
-   * Where the due jobs are, according to a hint. The store may look only there, and `nextDueAt` and `isHeldBack` of the
-   * answer aren't used then; or it may ignore this.
+   * The lanes with due jobs, according to a notification. The store may ignore this, or claim only from these lanes, in
+   * which case `nextDueAt` and `isHeldBack` of the result aren't used.
    */
   readonly lanes?: readonly DueLane[];
   /** Jobs under a higher suspicion are skipped. They still count for `nextDueAt`. @default no job is skipped */
@@ -216,17 +216,17 @@ export interface ClaimRequest {
 export interface ClaimAnswer {
   readonly attempts: Attempt[];
   /**
-   * When to ask again. If nothing was started, it is exactly when the next matching job is due; otherwise it may be
+   * When to claim again. If nothing was started, it is exactly when the next matching job is due; otherwise it may be
    * earlier. It is in the past if another caller has locked a due job, and null if none is queued.
    */
   readonly nextDueAt: Micros | null;
-  /** Whether a cap held back a due job, so that it is worth asking again when a job has ended. */
+  /** Whether a concurrency limit blocked a due job, so that the executor should claim again when a job ends. */
   readonly isHeldBack: boolean;
 }
 
 export interface ProgressReport extends AttemptRef, Progress {}
 
-/** `active`: go on. `cancel_requested`: end soon. `ended`: stop, the token is stale. */
+/** `active`: continue. `cancel_requested`: stop soon. `ended`: stop, because the token is stale. */
 export type AttemptStatus = 'active' | 'cancel_requested' | 'ended';
 
 export interface ProgressAnswer {
@@ -235,9 +235,9 @@ export interface ProgressAnswer {
 }
 
 /**
- * Why nothing was written. `lost`: the token is stale. `attempt_missing`: the attempt's row has been deleted. `locked`: an
- * open transaction of somebody else holds the job, for example one that cancels it; ask again. A store that would wait
- * instead makes the other attempts of the call wait as well.
+ * Why nothing was written. `lost`: the token is stale. `attempt_missing`: the attempt's row was deleted. `locked`:
+ * another open transaction has locked the job, for example to cancel it; retry the call. A store that waits for the
+ * lock instead also delays the other attempts of the call.
  */
 export type NotEnded = 'lost' | 'attempt_missing' | 'locked';
 
@@ -247,7 +247,7 @@ export type SettleAnswer = { readonly answer: 'settled'; readonly state: JobStat
 export type ReleaseAnswer = 'released' | 'cancelled' | NotEnded;
 
 export interface Recovery {
-  /** `declared`: as each job's `onInterrupt` says. */
+  /** `declared`: according to each job's `onInterrupt`. */
   readonly requeue: 'declared' | 'always' | 'never';
   readonly reason: FailureReason;
 }
@@ -263,20 +263,22 @@ export interface RunningFilter {
   readonly limit: number;
 }
 
-/** `cancelled`: it won't start, or had been cancelled. `requested`: it runs, and was told. `finished`: too late. */
+/**
+ * `cancelled`: it won't start, or was already cancelled. `requested`: it is running. `finished`: too late to cancel.
+ */
 export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
-/** `awaiting`: it waits for its parents again. `parents_not_succeeded`: one has failed, was cancelled or is gone. */
+/** `awaiting`: it waits for its parents again. `parents_not_succeeded`: one failed, was cancelled or was deleted. */
 export type RetryAnswer =
   'queued' | 'awaiting' | 'no_starts_left' | 'not_finished' | 'succeeded' | 'parents_not_succeeded' | 'not_found';
-/** The same, but with a fresh budget there are always starts left. */
+/** Like `RetryAnswer`, except that a resurrected job always has attempts left. */
 export type ResurrectAnswer = Exclude<RetryAnswer, 'no_starts_left'>;
 
-/** `succeeded`: it has succeeded, now or before. `cancelled`: it stays so. */
+/** `succeeded`: it has succeeded, now or earlier. `cancelled`: it stays cancelled. */
 export type MarkSucceededAnswer = 'succeeded' | 'cancelled' | 'not_finished' | 'not_found';
 
 export type Resurrection = Repair;
 
-/** How many jobs were moved. */
+/** How many awaiting jobs were queued, and how many were cancelled. */
 export interface ResolveAnswer {
   readonly queued: number;
   readonly cancelled: number;
