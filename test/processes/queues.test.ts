@@ -133,6 +133,25 @@ forEachDriver(driver => {
       expect((await first().jobs.store.claim(request(10))).attempts).toHaveLength(3);
     });
 
+    if (driver === 'postgresql') {
+      test('is locked in a transaction that the server ends if its process freezes', async () => {
+        const em = first().orm.em.fork();
+        await submit(1);
+        await em.execute(`
+          create table seen (setting text);
+          create function see() returns trigger language plpgsql as $$ begin
+            insert into seen values (current_setting('idle_in_transaction_session_timeout'));
+            return null;
+          end $$;
+          create trigger see after update on durable_job for each row execute function see()`);
+        stops.push(async () => void (await em.execute('drop function see cascade; drop table seen')));
+
+        await first().jobs.store.claim(request(1));
+
+        expect(await em.execute('select distinct setting from seen')).toEqual([{ setting: '15s' }]);
+      });
+    }
+
     test('counts what runs under every executor, also under one that died', async () => {
       await first().jobs.store.register({ id: 'dead', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
       await submit(5);

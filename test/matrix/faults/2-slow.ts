@@ -34,7 +34,7 @@ export const faults: Fault[] = [
       await cell.pass(2 * lease);
       await expectAlarm(cell, 0);
       worker.resume(cell.now);
-      await expectLogged(cell, /event loop/, lease);
+      await expectLogged(cell, /event_loop_blocked/, lease);
     },
   },
 ];

@@ -26,7 +26,7 @@ export const role: Role = {
   flaws: {
     throws: /the handler is broken/,
     hangs: /timeout/,
-    'hangs without a timeout': /slots/,
+    'hangs without a timeout': /slots_stalled/,
     kills: /lease_lapsed/,
     'kills, not repeatable': /lease_lapsed/,
     oversized: /too large/,

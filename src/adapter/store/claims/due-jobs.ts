@@ -24,6 +24,7 @@ import { heldAttempt } from '../held-attempts.ts';
 import type { StoreParts } from '../store-parts.ts';
 import type { Continuations } from '../continuations.ts';
 import { unblockLanes } from './unblock-lanes.ts';
+import { withSharedLocks } from '../with-shared-locks.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
@@ -82,7 +83,7 @@ export class DueJobs {
       return null;
     }
 
-    const started = await this.#session.atomically(run => {
+    const started = await withSharedLocks(this.#session, this.#dialect, run => {
       return this.#startBelowCap(sessionWithin(this.#session, run), job, capped.name as string);
     });
     return started === undefined ? null : this.#hold(started, job, true);
@@ -205,7 +206,7 @@ export class DueJobs {
     const capped = new Set(lanes.filter(({ isCapped }) => isCapped).map(({ queue }) => queue));
     const rows =
       capped.size > 0
-        ? await this.#session.atomically(run =>
+        ? await withSharedLocks(this.#session, this.#dialect, run =>
             this.#claimBelowCaps(sessionWithin(this.#session, run), request, lanes, now),
           )
         : await this.#claimLanes(request, lanes, now, { from });
