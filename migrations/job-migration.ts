@@ -5,7 +5,7 @@ import { waitForWriteLock } from './wait-for-write-lock.ts';
 
 export type Dialect = 'postgresql' | 'sqlite';
 
-/** A migration with statements of its own for each database. `schema` is set where the host's tables have one. */
+/** A migration with separate statements for each database. `schema` is set if the application's tables are in one. */
 export abstract class JobMigration extends Migration {
   constructor(...args: ConstructorParameters<typeof Migration>) {
     super(...args);

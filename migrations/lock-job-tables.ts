@@ -7,8 +7,8 @@ const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_mes
  * Returns a PostgreSQL statement that locks the library's tables for an upgrade beside a running application. Make it the first
  * statement of a generated migration that alters them: `this.addSql(lockJobTables())`. The shipped migrations do this themselves.
  *
- * A try blocks other sessions for at most 0.8 s. After a failed try, the statement waits without blocking anybody until the
- * transactions in its way have ended. It fails with SQLSTATE 55P03 after 10 minutes, or as soon as it would have to wait while
+ * Each lock attempt blocks other sessions for at most 0.8 s. After a failed one, it waits without blocking until the
+ * conflicting transactions have ended. It fails with SQLSTATE 55P03 after 10 minutes, or as soon as it would have to wait while
  * an earlier statement of its transaction blocks another session.
  *
  * @param schema the schema of the tables. By default the `search_path` decides.
@@ -16,7 +16,7 @@ const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_mes
  */
 export function lockJobTables(schema?: string): string {
   if (schema !== undefined && (typeof schema !== 'string' || schema === '')) {
-    throw new InvalidOptionError('schema', 'be the name of a schema, or be left out', schema);
+    throw new InvalidOptionError('schema', 'be a schema name, or be omitted', schema);
   }
 
   return lockTables(alteredTables, schema);

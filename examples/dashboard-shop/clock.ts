@@ -1,11 +1,11 @@
 import type { Clock } from '../../src/index.ts';
 
-/** Begins in the past, and is made to catch up, so that a young shop has a history. */
+/** Starts in the past and is fast-forwarded, so that a new shop already has a history. */
 export class ShopClock implements Clock {
   readonly #openedAt = performance.now();
   #atOpening: number;
 
-  /** @param behindMs how long before `today` it begins */
+  /** @param behindMs how long before `today` the clock starts */
   constructor(today: Date, behindMs: number) {
     this.#atOpening = today.getTime() - behindMs;
   }

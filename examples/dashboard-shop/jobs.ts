@@ -19,7 +19,7 @@ export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.pr
 
 export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, syncStock, printInvoice]; // prettier-ignore
 
-/** Nobody prints invoices. */
+/** `printInvoice` deliberately has no handler. */
 export function handlersOf(jobs: Jobs) {
   return [
     jobs.handler(chargeCard, ({ payload: { orderId }, attempt }) => charge(Number(orderId), attempt)),
@@ -36,7 +36,7 @@ export function handlersOf(jobs: Jobs) {
   ];
 }
 
-/** Some orders can't be charged: retries are no use for one reason, and too early for the other. Run again, they succeed. */
+/** Some charges fail: one kind permanently, the other with a delayed retry. They succeed when they run again. */
 async function charge(order: number, attempt: number): Promise<void> {
   await wait(5 + (order % 8));
   if (order % 11 === 0 && attempt === 1) {

@@ -23,7 +23,7 @@ const dashboard = createDashboard({
 const server = http.createServer((request, response) => {
   const path = request.url?.split('?')[0];
   if (path === '/jobs') {
-    // Your application asks its login here. This one listens on this machine only.
+    // Authenticate the user here in a real application. This demo only listens on localhost.
     void dashboard.node(request, response, { actor: 'you', may: 'act', scopes: 'all' });
     return;
   }

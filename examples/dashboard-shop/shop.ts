@@ -6,16 +6,16 @@ import { jobEntities, Jobs, PermanentError, type Transport } from '../../src/ind
 import { ShopClock } from './clock.ts';
 import { buildReport, chargeCard, exportOrders, handlersOf, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
 
-/** So many orders came in each five minutes of the last three hours. */
+/** The number of orders in each five-minute period of the last three hours. */
 const earlierOrders = [2, 2, 3, 3, 4, 5, 5, 6, 5, 4, 4, 3, 3, 4, 5, 6, 7, 7, 6, 5, 5, 4, 4, 5, 6, 6, 5, 4, 4, 3, 3, 4, 5, 6, 5, 4]; // prettier-ignore
 const fiveMinutes = 300_000;
 const silent = { info: () => {}, warn: () => {}, error: () => {} };
 
 /**
- * A shop in memory that has been open for three hours. Its jobs succeed, fail, wait and recur.
+ * Creates an in-memory shop with three hours of history: succeeded, failed, waiting and recurring jobs.
  *
- * @param today what time it is now
- * @param periods how often five minutes have passed since it was opened
+ * @param today the current time
+ * @param periods the number of five-minute periods since the shop opened
  */
 export async function openShop(today = new Date(), periods = earlierOrders.length) {
   const clock = new ShopClock(today, periods * fiveMinutes);
@@ -40,7 +40,7 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
     await jobs.submit([charge, receipt]);
   };
 
-  // What has happened so far
+  // Generate the history.
   const earlier = jobs.executor({ handlers: handlersOf(jobs), lease: false, drainTimeout: '1ms', abortGrace: '1ms' });
   await earlier.start();
   for (const count of earlierOrders.slice(0, periods)) {
@@ -50,7 +50,7 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
   }
   await jobs.submit(syncStock.create({ warehouse: 'north' }, { id: 'stock-north' }));
   await wait(50);
-  await earlier.stop(); // in the middle of a job that can't be repeated without a look
+  await earlier.stop(); // interrupts a job that isn't safe to requeue automatically
 
   const executor = jobs.executor({ handlers: handlersOf(jobs), concurrency: 4, name: 'worker-1', drainTimeout: '1s' });
   await executor.start();
@@ -69,7 +69,7 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
   };
 }
 
-/** Seen twice, as one job may begin while another one ends. */
+/** Checks twice, because one job may start just as another one ends. */
 async function idle(jobs: Jobs): Promise<void> {
   for (let seen = 0; seen < 2; seen++) {
     const { count } = await jobs.admin.count({ states: ['queued', 'awaiting', 'running'] });
@@ -80,7 +80,7 @@ async function idle(jobs: Jobs): Promise<void> {
   }
 }
 
-/** They wait for a time, for a queue that is paused or at its cap, for another job, or for somebody who runs them. */
+/** Adds jobs that wait for a delay, a paused queue, a concurrency limit, another job or a missing handler. */
 async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   await jobs.queues.pause('reports', { actor: 'ben@example.org' });
   await jobs.queues.limit('exports', 1, { actor: 'ann@example.org' });
@@ -110,7 +110,7 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   });
 }
 
-/** One message that the receiver refuses, and one that couldn't be handled here. */
+/** Adds one outbox message that the receiver rejects, and one incoming message whose handler fails. */
 async function addMessages(jobs: Jobs, orm: MikroORM): Promise<void> {
   const toPartner: Transport = {
     publish: messages =>

@@ -3,14 +3,14 @@ import { createInterface } from 'node:readline';
 import type { Consumed, Message, Transport } from '../../src/index.ts';
 import { log } from './log.ts';
 
-/** Stands for a broker: delivers a file's messages one after the other, and again what was put back, until none is left. */
+/** A fake broker: delivers the messages of a file in order, and redelivers requeued ones until none is left. */
 export async function deliverAll(file: string, handle: (message: Message) => Promise<Consumed>): Promise<void> {
   let putBack = await deliver(messagesIn(file), handle);
 
   while (putBack.length > 0) putBack = await deliver(putBack, handle);
 }
 
-/** Where the shop's own messages go: to the screen. With a broker, this is the function that hands them over. */
+/** A transport that prints the shop's outbox messages. A real one publishes them to a broker. */
 export const printed: Transport = {
   publish: async messages => messages.forEach(({ id, name }) => log(`${id} ${name} → sent`)),
 };
@@ -30,7 +30,7 @@ async function deliver(
   return putBack;
 }
 
-/** One message a line. */
+/** Reads one message per line. */
 async function* messagesIn(file: string): AsyncGenerator<Message> {
   const input = file === '-' ? process.stdin : createReadStream(file);
 

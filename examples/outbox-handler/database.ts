@@ -19,7 +19,7 @@ const options = {
   },
 };
 
-/** A file in the folder, which is made if need be. */
+/** Opens a SQLite file in `folder`, and creates the folder if necessary. */
 export async function openSqlite(folder: string): Promise<MikroORM> {
   fs.mkdirSync(folder, { recursive: true });
   const orm = await SqliteORM.init({ ...options, dbName: path.join(folder, 'shop.db') });
@@ -33,12 +33,12 @@ export async function openMemory(): Promise<MikroORM> {
   return SqliteORM.init({ ...options, dbName: ':memory:' });
 }
 
-/** The database that the address names. */
+/** Connects to the PostgreSQL database at `clientUrl`. */
 export async function openPostgres(clientUrl: string): Promise<MikroORM> {
   return PostgresORM.init({ ...options, clientUrl });
 }
 
-/** Makes the tables that are missing. `fresh`: drops them before. */
+/** Creates the missing tables. With `fresh`, drops all tables first. */
 export async function prepare(orm: MikroORM, { fresh }: { readonly fresh: boolean }): Promise<void> {
   if (fresh) await orm.migrator.down({ to: 0 });
   await orm.migrator.up();

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 
-// The shop's own rows. Their keys are random where nothing else would notice a row that was written twice.
+// The shop's entities. Keys are random where a duplicate write would otherwise go unnoticed.
 
 export type PayBy = 'card' | 'invoice';
 

@@ -70,7 +70,7 @@ function deliver(id: string, name: string, content: object) {
   return handle(jobs, { id, name, version: '1', content: JSON.stringify(content) });
 }
 
-/** Runs `work` in a transaction, of which nothing remains. */
+/** Runs `work` in a transaction that is always rolled back. */
 async function rolledBack(work: (em: EntityManager) => Promise<void>): Promise<void> {
   const em = orm.em.fork();
   await em.begin();

@@ -4,7 +4,7 @@ import { defineJob, PermanentError, type Jobs } from '../../src/index.ts';
 import { Payment } from './entities.ts';
 import { log } from './log.ts';
 
-// What all of them have: a killed process may run them again unasked, and a failure is retried soon.
+// Options for all jobs: they are requeued automatically after a crash, and failures are retried quickly.
 const careful = { onInterrupt: 'requeue', retry: { base: '200ms', jitter: 0 } } as const;
 const ofOrder = z.object({ order: z.string() });
 
@@ -26,7 +26,7 @@ export function handlersOf(jobs: Jobs) {
       await elsewhere(`the bank charges ${order}`, job.signal);
       if (card === 'expired') throw new PermanentError(`the card of ${order} has expired`);
 
-      // The payment, the next job and the end of this one: one commit, or none.
+      // The payment, the follow-up job and this job's completion commit atomically.
       await job.transactional(async em => {
         em.persist(new Payment(order, 'card', cents));
         await jobs.stage(em, mailReceipt.create({ order }, { id: `${order}:receipt` }));
@@ -34,7 +34,7 @@ export function handlersOf(jobs: Jobs) {
       });
     }),
 
-    // A mail can't be part of a transaction: a kill right after it means a second mail. That beats none at all.
+    // An email can't be part of a transaction, so a crash right after sending causes a duplicate (at-least-once).
     jobs.handler(mailReceipt, async job => {
       await elsewhere(`the mail server takes the receipt of ${job.payload.order}`, job.signal);
       if (job.attempt === 1) throw new Error('the mail server is busy');
@@ -49,14 +49,14 @@ export function handlersOf(jobs: Jobs) {
       await elsewhere(`the mail server takes the reminder of ${job.payload.order}`, job.signal);
     }),
 
-    // To cancel is a transaction of its own, so it can't be in the message's. As a job it can't be forgotten.
+    // `cancel()` runs in its own transaction, not the message's. Staging it as a job makes sure that it happens.
     jobs.handler(stopReminding, async job => {
       await jobs.cancel(`${job.payload.order}:reminder`, { reason: 'the invoice is paid' });
     }),
   ];
 }
 
-/** Stands for a call to another system. */
+/** Simulates a call to an external system. */
 async function elsewhere(what: string, signal: AbortSignal): Promise<void> {
   log(`  ${what} …`);
   await wait(50, undefined, { signal });

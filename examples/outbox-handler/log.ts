@@ -1,11 +1,11 @@
 import type { Logger } from '../../src/index.ts';
 
-/** What happens goes to standard error; the report alone goes to standard output. */
+/** Logs to standard error. Only the report goes to standard output. */
 export function log(line: string): void {
   console.error(line);
 }
 
-/** The library's own words. */
+/** The logger that the library writes to. */
 export const logger: Logger = {
   info: ({ event, recovered }) => log(recovered ? `[${event}; recovered: ${recovered as number}]` : `[${event}]`),
   warn: (fields, message) => console.error(`[warning] ${message}`, fields),

@@ -41,13 +41,13 @@ async function runOn(orm: MikroORM): Promise<void> {
   const jobs = new Jobs({
     orm,
     logger,
-    // Short, so that nobody waits for an example: after a kill, a message is held for as long as its lease.
+    // Short times keep the example fast: after a crash, a message stays locked until its lease expires.
     unitOfWork: { lease: '2s', busyCheckEvery: '100ms', retry: { base: '200ms', jitter: 0 } },
   });
-  // One process at a time: what a killed one left running is recovered at once, not after its lease.
+  // Only one process runs at a time, so the jobs of a killed one are recovered immediately, without a lease.
   const executor = jobs.executor({ handlers: handlersOf(jobs), concurrency: 4, lease: false });
 
-  // Sends what the messages' transactions have left in the outbox. A short timeout, for the same reason.
+  // Publishes the messages that were committed to the outbox. The timeout is short to keep the example fast.
   const relay = jobs.relay({ transport: printed, timeout: '250ms' });
 
   await executor.start();
@@ -61,10 +61,10 @@ async function runOn(orm: MikroORM): Promise<void> {
   await orm.close();
 }
 
-/** Waits until no job is left that is due within the next minute, and no message that isn't sent; not for ever. */
+/** Waits, for a limited time, until no job is due within the next minute and every message is sent. */
 async function isSettled(orm: MikroORM, jobs: Jobs): Promise<boolean> {
   for (let tries = 0; tries < 600; tries++) {
-    const soon = (Date.now() + 60_000) * 1000; // instants are stored in microseconds
+    const soon = (Date.now() + 60_000) * 1000; // timestamps are stored in microseconds
     const left = await orm.em.fork().count(Job, { state: { $in: activeStates }, nextRunAt: { $lt: soon } });
     if (left === 0 && (await jobs.outbox.counts()).pending === 0) return true;
     await wait(100);
@@ -73,7 +73,7 @@ async function isSettled(orm: MikroORM, jobs: Jobs): Promise<boolean> {
   return false;
 }
 
-/** Loaded only where it is needed: an application doesn't have it. */
+/** Imported lazily: this helper is only for the example. */
 async function ownPostgres() {
   log('starting PostgreSQL …');
   const { startOwnPostgres } = await import('./own-postgres.ts');

@@ -13,8 +13,8 @@ const orderPlaced = z.object({
 const invoicePaid = z.object({ order: z.string(), cents: z.int() });
 
 /**
- * Handles one delivery. Whatever `work` writes, sends and stages is committed together with the message's row in the inbox,
- * so a message that comes twice is handled once. The answer says what to tell the broker.
+ * Handles one delivery. Everything that the callback writes, sends and stages commits together with the message's inbox
+ * row, so a duplicate message is handled only once. The return value says what to reply to the broker.
  */
 export function handle(jobs: Jobs, message: Message): Promise<Consumed> {
   return jobs.unitOfWork.consume(message, 'shop', async unit => {
@@ -41,7 +41,7 @@ async function placeOrder(unit: Unit<EntityManager>, message: Message): Promise<
 
 async function bookInvoice(unit: Unit<EntityManager>, message: Message): Promise<void> {
   const { order, cents } = contentOf(message, invoicePaid);
-  // Messages may overtake each other: this one is then tried again a little later.
+  // Messages can arrive out of order. Throwing retries this one a little later.
   if (!(await unit.em.findOne(Order, { id: order }))) throw new Error(`${order} is not here yet`);
 
   unit.em.persist(new Payment(order, 'invoice', cents));
@@ -62,7 +62,7 @@ function jobsForInvoice(order: string): Submission[] {
   return [remindToPay.create({ order }, { id: `${order}:reminder`, notBefore: inTwoWeeks })];
 }
 
-/** A message that is wrong today is wrong tomorrow: it goes to the dead letters at once. */
+/** Retrying can't fix an invalid message, so it is dead-lettered immediately. */
 function contentOf<T>(message: Message, schema: z.ZodType<T>): T {
   const { data, error } = schema.safeParse(JSON.parse(message.content));
   if (error) throw new PermanentError(`the ${error.issues[0]!.path.join('.')} of ${message.id} can't be right`);

@@ -1,6 +1,6 @@
 import { Migration } from '@mikro-orm/migrations';
 
-/** The shop's tables; those of the library come with it. Plain SQL that SQLite and PostgreSQL both take. */
+/** Creates the shop's tables, in SQL that works on SQLite and PostgreSQL. The library ships its own migrations. */
 export class CreateShop extends Migration {
   override up(): void {
     this.addSql(

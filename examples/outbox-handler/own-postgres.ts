@@ -11,8 +11,8 @@ export interface Server {
 }
 
 /**
- * A PostgreSQL of our own, for those who have none at hand; its data stays in the folder. A process of its own keeps it, and ends
- * it when this one is gone: `kill -9` leaves no server behind.
+ * Starts a local PostgreSQL server with its data in `folder`. A separate process supervises it and stops it when this
+ * one exits, so `kill -9` leaves no server behind.
  */
 export async function startOwnPostgres(folder: string): Promise<Server> {
   const keeper = fork(import.meta.filename, [folder], {
@@ -52,7 +52,7 @@ async function keep(folder: string): Promise<void> {
   process.exit();
 }
 
-/** In a folder with another name first: only a complete one has the right name, whenever this is killed. */
+/** Initializes under a temporary name and then renames, so that a kill never leaves an incomplete data folder. */
 function initialise(folder: string): void {
   if (fs.existsSync(folder)) return;
 
@@ -62,7 +62,7 @@ function initialise(folder: string): void {
   else fs.renameSync(draft, folder);
 }
 
-/** The keeper of a run that was killed may still be at work. */
+/** The supervisor of a killed run may still be shutting down its server. */
 async function predecessorGone(folder: string): Promise<void> {
   for (let tries = 0; tries < 100 && fs.existsSync(path.join(folder, 'postmaster.pid')); tries++) await wait(100);
 }

@@ -5,7 +5,7 @@ import { Order, Payment, ReceiptLine } from './entities.ts';
 type Cell = string | number | null;
 type Row = Readonly<Record<string, Cell>>;
 
-/** What is in the database, for a person: no times and no random ids, so that two runs can be compared. */
+/** Formats the database's contents without timestamps or random ids, so that two runs can be compared. */
 export async function report(em: EntityManager): Promise<string> {
   const tables = [
     await table(em, 'Orders', Order, row => ({
@@ -53,7 +53,7 @@ async function table<T extends object>(
   const rows = (await em.fork().findAll(entity)).map(found => toRow(found as T));
   const head = Object.keys(rows[0] ?? {});
   const lines = rows.map(row => head.map(column => `${row[column] ?? '-'}`));
-  // Here and not by the database: each sorts in a way of its own.
+  // Sort here, because the databases use different collations.
   lines.sort((a, b) => (a.join('\0') < b.join('\0') ? -1 : 1));
 
   return [`${title} (${rows.length})`, ...aligned([head, ...lines])].join('\n');

@@ -3,22 +3,23 @@ import { PermanentError, RetryAfterError } from '../../src/index.ts';
 
 const taskSchema = z.object({ id: z.string().min(1), key: z.string(), result: z.string().nullable() });
 
-/** What the platform says of a task. No result: it isn't finished. */
+/** A task as the platform reports it. It has no result until it is finished. */
 export type Task = z.infer<typeof taskSchema>;
 
 /**
- * The remote platform. Each call returns a task, or throws what its handler should: a `PermanentError` if a person has to
- * look, a `RetryAfterError` if the platform is busy, and any other error if nobody knows what became of the request.
+ * A client for the remote platform. Each call returns a task, or throws the error that the handler should throw:
+ * `PermanentError` if an operator must intervene, `RetryAfterError` if the platform is busy, and any other error if the
+ * outcome of the request is unknown.
  */
 export class TaskClient {
   readonly #server: URL;
 
-  /** @throws TypeError for what is no address */
+  /** @throws TypeError for an invalid URL */
   constructor(server: string) {
     this.#server = new URL(server);
   }
 
-  /** May be repeated: the platform has one task for each key. */
+  /** Idempotent: the platform creates one task per key. */
   async submit(key: string, request: string, signal?: AbortSignal): Promise<Task> {
     const headers = { 'idempotency-key': key, 'content-type': 'application/json' };
     const task = await this.#call('/tasks', signal, { method: 'POST', headers, body: request });
@@ -39,7 +40,7 @@ export class TaskClient {
     const timeLimit = AbortSignal.timeout(10_000);
     const response = await fetch(new URL(path, this.#server), {
       ...request,
-      redirect: 'manual', // the request is meant for this platform only
+      redirect: 'manual', // never send the request to another host
       signal: signal ? AbortSignal.any([signal, timeLimit]) : timeLimit,
     });
     if (!response.ok) throw errorFor(response);

@@ -19,13 +19,13 @@ const options = {
 };
 
 export interface Place {
-  /** The folder of a SQLite file. */
+  /** The folder of the SQLite file. */
   readonly data: string;
-  /** The address of a PostgreSQL database, instead of the file. */
+  /** A PostgreSQL connection URL, to use instead of SQLite. */
   readonly postgres?: string | undefined;
 }
 
-/** `create`: makes the file and the tables, either all of them, or those that are missing. */
+/** `create` creates the file and the tables: all of them, or only the missing ones. */
 export async function openDatabase(place: Place, { create }: { create?: 'all' | 'missing' } = {}): Promise<MikroORM> {
   const { data, postgres } = place;
   const orm =
@@ -48,7 +48,7 @@ async function hasTables(orm: MikroORM): Promise<boolean> {
     .count(Report)
     .then(
       () => true,
-      () => false, // also without a connection, which the migrations then miss
+      () => false, // also on a connection error, which the migrations then report
     );
 }
 
@@ -58,7 +58,7 @@ async function openFile(folder: string, create: boolean): Promise<MikroORM> {
 
   fs.mkdirSync(folder, { recursive: true });
   const orm = await SqliteORM.init({ ...options, dbName });
-  if (create) await orm.em.execute('pragma journal_mode = wal'); // stays with the file
+  if (create) await orm.em.execute('pragma journal_mode = wal'); // persists in the database file
 
   return orm;
 }

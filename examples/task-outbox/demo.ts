@@ -7,7 +7,7 @@ import { Report } from './report.ts';
 import { startServer } from './server.ts';
 import { statusOf } from './status.ts';
 
-/** One operation from its beginning to its end, on a server of its own that is busy at first and then loses an answer. */
+/** Runs one operation end to end, against a local server that is busy at first and then loses a response. */
 export async function demo(place: Place): Promise<void> {
   const operation = randomUUID().replaceAll('-', '');
   console.log(operation);
@@ -25,8 +25,8 @@ export async function demo(place: Place): Promise<void> {
 
   await sender.start();
   const { resultRef: taskId } = await jobs.wait(operation, { timeout: '1m' });
-  await platform.cancel(taskId!); // nobody waits for this report
-  await jobs.runNow(`${operation}:watch`); // a callback of the platform could do this, too
+  await platform.cancel(taskId!); // this report is no longer needed
+  await jobs.runNow(`${operation}:watch`); // a webhook from the platform could do this, too
   await jobs.wait(`${operation}:watch`, { timeout: '1m' });
   console.log(await statusOf(jobs, orm.em, operation));
 

@@ -4,17 +4,17 @@ import { defineJob, SnoozeError, type Executor, type Jobs } from '../../src/inde
 import type { TaskClient } from './client.ts';
 import { Report } from './report.ts';
 
-/** Its id is the operation. The stored payload is the request, which is sent byte for byte each time. */
+/** The job id is the operation id. The stored payload is the request body, which every attempt sends byte for byte. */
 export const submitTask = defineJob({
   name: 'task.submit',
   schema: z.object({
     operation: z.string().regex(/^[0-9a-f]{32}$/, 'expected 32 lower-case hex digits'),
     source: z.string().regex(/^(?=.*\S)[^\p{Cc}\p{Cs}]{1,512}$/su, 'expected 1 to 512 characters, not only spaces'),
-    timeoutMs: z.int().min(1).optional(), // the platform counts it from when it has the task, however late that is
+    timeoutMs: z.int().min(1).optional(), // counted from when the platform receives the task
   }),
-  onInterrupt: 'requeue', // the key makes a repeat safe
+  onInterrupt: 'requeue', // the idempotency key makes a retry safe
   maxAttempts: 100,
-  retry: { base: '1s', cap: '1m', lifetime: '1d' }, // shorter than the platform remembers keys
+  retry: { base: '1s', cap: '1m', lifetime: '1d' }, // shorter than the platform's key retention
 });
 
 /** Waits for the task's result. */
@@ -26,7 +26,7 @@ export const watchTask = defineJob<{ taskId: string }>()({
 
 const taskTimeoutMs = 60_000;
 
-/** Stores the report and the job that submits its task, in one commit. False: they were stored before. */
+/** Stores the report and the job that submits its task in one transaction. Returns false if they already exist. */
 export async function enqueue(jobs: Jobs, em: EntityManager, report: Report, queue = 'default'): Promise<boolean> {
   const { id, source } = report;
   const submission = submitTask.create({ operation: id, source, timeoutMs: taskTimeoutMs }, { id, queue });
@@ -38,13 +38,13 @@ export async function enqueue(jobs: Jobs, em: EntityManager, report: Report, que
   });
 }
 
-/** Sends what is in the queue. Any number of processes may do so. */
+/** Creates the executor that submits the queue's tasks. Any number of processes can run one. */
 export function senderOf(jobs: Jobs, platform: TaskClient, queue = 'default'): Executor<EntityManager> {
   return jobs.executor({
     handlers: handlersOf(jobs, platform),
     queues: [queue],
     pollInterval: '500ms',
-    // Short, so that nobody waits for an example: after a kill, a job is held for as long as its lease.
+    // Short times keep the example fast: after a crash, a job stays locked until its lease expires.
     ...{ lease: '5s', renewEvery: '1s', clockSkew: '1s', maintenanceInterval: '1s' },
   });
 }
@@ -54,7 +54,7 @@ function handlersOf(jobs: Jobs, platform: TaskClient) {
     jobs.handler(submitTask, async job => {
       const task = await platform.submit(`outbox-task-${job.id}`, job.payloadText, job.signal);
 
-      // The platform's receipt, the job that waits for the result, and the end of this job: one commit, or none.
+      // The task id, the job that polls for the result and this job's completion commit atomically.
       await job.transactional(async em => {
         (await em.findOneOrFail(Report, { id: job.id })).taskId = task.id;
         await jobs.stage(em, watchTask.create({ taskId: task.id }, { id: `${job.id}:watch`, queue: job.queue }));
@@ -64,7 +64,7 @@ function handlersOf(jobs: Jobs, platform: TaskClient) {
 
     jobs.handler(watchTask, async job => {
       const task = await platform.get(job.payload.taskId, job.signal);
-      // Meanwhile this job holds no worker. Each look leaves an attempt behind, so looks become rarer.
+      // A snoozed job frees its worker slot. Each poll stores an attempt, so the interval grows.
       if (task.result === null) throw new SnoozeError(Math.min(job.attempt * 1000, 600_000));
 
       await job.transactional(async em => {

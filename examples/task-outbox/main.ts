@@ -60,7 +60,7 @@ async function run(): Promise<void> {
   }
 }
 
-/** Until it gets a signal. */
+/** Runs until the process receives a signal. */
 async function send(place: Place, server: string | undefined): Promise<void> {
   if (server === undefined) throw new Error('send needs --server <address>, which the server has printed');
   const platform = new TaskClient(server);

@@ -1,14 +1,14 @@
 import { defineEntity, p } from '@mikro-orm/core';
 import { Migration } from '@mikro-orm/migrations';
 
-/** The business row: somebody wants a report about a source, and the platform makes it. */
+/** The business entity: a requested report about a source, which the platform generates. */
 export class Report {
-  /** The operation: 32 lower-case hex digits, which whoever asks for the report has chosen and stored. */
+  /** The operation id: 32 lower-case hex digits, chosen and stored by the requester. */
   id: string;
   source: string;
-  /** The platform's task. Null: not confirmed, but the platform may have one. */
+  /** The platform's task id. Null until it is confirmed, although the task may already exist. */
   taskId: string | null = null;
-  /** Null: not confirmed. */
+  /** Null until the result is confirmed. */
   result: string | null = null;
 
   constructor(id: string, source: string) {

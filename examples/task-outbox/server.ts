@@ -11,13 +11,13 @@ import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
 
 export interface ServerOptions {
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly port?: number;
-  /** Share of the submissions, from 0 to 1, whose task is stored, but whose answer never arrives. */
+  /** The fraction of submissions, 0 to 1, whose task is stored but whose response is lost. */
   readonly loseAnswers?: number;
-  /** Share of the submissions that are refused with 429. */
+  /** The fraction of submissions that are rejected with 429. */
   readonly busy?: number;
-  /** Refuses all submissions with 403. */
+  /** Rejects all submissions with 403. */
   readonly forbid?: boolean;
 }
 
@@ -32,7 +32,7 @@ type Answer = readonly [status: number, task?: StoredTask];
 
 const workMs = 5000;
 
-/** Returns its address, and how to stop it. */
+/** Starts the fake platform. Returns its URL and a function that stops it. */
 export async function startServer({ port = 0, loseAnswers = 0, busy = 0, forbid = false }: ServerOptions = {}) {
   const tasks = new Map<string, StoredTask>();
   const [isLost, isBusy] = [evenly(loseAnswers), evenly(busy)];
@@ -78,7 +78,7 @@ export async function startServer({ port = 0, loseAnswers = 0, busy = 0, forbid 
 
     switch ([request.method, place, id && ':id', action].filter(Boolean).join(' ')) {
       case 'POST tasks':
-        return void receive(request, response).catch(() => request.socket.destroy()); // the client is gone
+        return void receive(request, response).catch(() => request.socket.destroy()); // the client disconnected
       case 'GET tasks :id':
         return reply(response, find(id));
       case 'POST tasks :id cancel':
@@ -103,7 +103,7 @@ function reply(response: ServerResponse, [status, task]: Answer): void {
   response.writeHead(status, status === 429 ? { 'retry-after': '1' } : {}).end(JSON.stringify(task ?? null));
 }
 
-/** A function that is true for this share of its calls, evenly spread, and for the first one. */
+/** Returns a function that is true for this fraction of its calls, evenly spread, starting with the first. */
 function evenly(share: number): () => boolean {
   if (!(share >= 0 && share <= 1)) throw new Error(`expected a share from 0 to 1, got ${share}`);
   let calls = 0;

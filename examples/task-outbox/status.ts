@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Jobs } from '../../src/index.ts';
 import { Report } from './report.ts';
 
-/** What is known of an operation. Only reads. */
+/** Describes the status of an operation. Read-only. */
 export async function statusOf(jobs: Jobs, em: EntityManager, operation: string): Promise<string> {
   const report = await em.fork().findOne(Report, { id: operation });
   if (!report) throw new Error(`there is no operation ${operation} here`);

@@ -8,25 +8,25 @@ import type { Micros } from '../core/basics/time.ts';
 
 // Defaults for what facts hand to a store, so that a fact states only what matters to it.
 
-/** The definition of most jobs in facts. */
+/** The job definition that most facts use. */
 export const sendMail = defineJob<unknown>()({ name: 'mail.send' });
-/** Another one, of version 2. */
+/** A second job definition, with version 2. */
 export const buildReport = defineJob<unknown>()({ name: 'report.build', version: '2' });
 
-/** The executor that every fact finds registered; it has no lease. */
+/** The id of the executor that is registered for every fact. It has no lease. */
 export const theExecutor = 'executor-1';
 
-/** What a fact may say of a submission. */
+/** Overrides for `aSubmission()`. */
 export type SubmissionGiven = SubmissionOptions & {
   readonly definition?: AnyDefinition;
   readonly payload?: unknown;
-  /** The payload's text, instead of `payload`. */
+  /** The payload as a JSON string, instead of `payload`. */
   readonly json?: string;
   readonly id?: string;
   readonly notBefore?: Date;
 };
 
-/** One `mail.send` of the queue `default`, with an id of its own, unless something else is said. */
+/** Builds a submission. By default it is a `mail.send` job in the queue `default`, with a unique id. */
 export function aSubmission(given: SubmissionGiven = {}): Submission {
   const { definition = sendMail, payload = {}, json, id = freshId('job'), ...options } = given;
 
@@ -35,22 +35,22 @@ export function aSubmission(given: SubmissionGiven = {}): Submission {
     : definition.createFromJson(json, { id, ...options });
 }
 
-/** So many of them, each with an id of its own. */
+/** Builds `count` submissions, each with a unique id. */
 export function someSubmissions(count: number, given: Omit<SubmissionGiven, 'id'> = {}): Submission[] {
   return Array.from({ length: count }, () => aSubmission(given));
 }
 
-/** By `executor-1`, for ten `mail.send` of every queue, unless something else is said. */
+/** Builds a claim request. By default `executor-1` claims ten `mail.send` jobs from any queue. */
 export function aClaim(request: Partial<ClaimRequest> = {}): ClaimRequest {
   return { executorId: theExecutor, definitions: [sendMail], queues: null, limit: 10, ...request };
 }
 
-/** Without a lease and with an id of its own, unless something else is said. */
+/** Builds an executor registration. By default it has a unique id and no lease. */
 export function anExecutor(registration: Partial<ExecutorRegistration> = {}): ExecutorRegistration {
   return { id: freshId('executor'), name: 'billing', host: 'alpha', leaseUntil: null, metadata: {}, ...registration };
 }
 
-/** Progress of an attempt as it is reported. */
+/** Builds a progress report for an attempt. */
 export function aReport(attempt: AttemptRef, value: number, message: string | null = null): ProgressReport {
   return { ...refOf(attempt), value, message };
 }
@@ -59,7 +59,7 @@ interface SettlementGiven {
   readonly progress?: Progress | null;
 }
 
-/** Succeeded with the result `mail/1`, unless something else is said. */
+/** Builds a `succeeded` settlement. The default result reference is `mail/1`. */
 export function succeeded(
   attempt: AttemptRef,
   { progress = null, resultRef = 'mail/1' }: SettlementGiven & { readonly resultRef?: string | null } = {},
@@ -69,33 +69,33 @@ export function succeeded(
 
 type EndGiven = SettlementGiven & Partial<Pick<Settlement & { outcome: 'failed' }, 'failureReason' | 'error'>>;
 
-/** Failed for good, with the reason `permanent_error` unless something else is said. */
+/** Builds a `failed` settlement (a permanent failure). The default reason is `permanent_error`. */
 export function failed(attempt: AttemptRef, given: EndGiven = {}): Settlement {
   const { progress = null, failureReason = 'permanent_error', error = 'no such mailbox' } = given;
   return { ...refOf(attempt), progress, outcome: 'failed', failureReason, error };
 }
 
-/** Cut short by its own executor, reason `shutdown`, unless something else is said. */
+/** Builds an `interrupted` settlement, as the attempt's own executor writes it. The default reason is `shutdown`. */
 export function interrupted(attempt: AttemptRef, given: EndGiven = {}): Settlement {
   const { progress = null, failureReason = 'shutdown', error = null } = given;
   return { ...refOf(attempt), progress, outcome: 'interrupted', failureReason, error };
 }
 
-/** Failed, and to be started again at an instant. */
+/** Builds a `rescheduled` settlement: the attempt failed, and the job is retried at `nextRunAt`. */
 export function rescheduled(attempt: AttemptRef, nextRunAt: Micros, given: EndGiven = {}): Settlement {
   const { progress = null, failureReason = 'handler_error', error = 'mailbox busy' } = given;
   return { ...refOf(attempt), progress, outcome: 'rescheduled', nextRunAt, failureReason, error };
 }
 
-/** Put off to an instant, by the handler's wish. */
+/** Builds a `snoozed` settlement: the handler postponed the job until `nextRunAt`. */
 export function snoozed(attempt: AttemptRef, nextRunAt: Micros, { progress = null }: SettlementGiven = {}): Settlement {
   return { ...refOf(attempt), progress, outcome: 'snoozed', nextRunAt };
 }
 
-/** What a fact may say of a recurring job; `job` is its template. */
+/** Overrides for `aRecurringJob()`. `job` is its job template. */
 export type RecurringGiven = Partial<Omit<RecurringUpsert, 'template'>> & { readonly job?: SubmissionGiven };
 
-/** A `mail.send` every hour, next at an instant that must be said. */
+/** Builds a recurring job that is next due at `nextFireAt`. By default it is an hourly `mail.send`. */
 export function aRecurringJob(nextFireAt: Micros | null, given: RecurringGiven = {}): RecurringUpsert {
   const { job, scope = '', ...rest } = given;
 
@@ -112,17 +112,17 @@ export function aRecurringJob(nextFireAt: Micros | null, given: RecurringGiven =
   };
 }
 
-/** The fire of one occurrence of an hourly job. */
+/** Builds the firing of one occurrence of an hourly recurring job. */
 export function aFiring(job: JobKey, occurrence: Micros): Firing {
   return { key: keyOf(job), expected: occurrence, next: occurrence + 3_600_000_000, occurrences: [occurrence] };
 }
 
-/** Scope and id alone, of whatever has them. */
+/** Picks `scope` and `id` from an object. */
 export function keyOf({ scope, id }: JobKey): JobKey {
   return { scope, id };
 }
 
-/** What addresses an attempt, alone. */
+/** Picks the fields that identify an attempt. */
 export function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef {
   return { scope, id, attempt, token };
 }

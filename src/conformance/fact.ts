@@ -5,12 +5,12 @@ import { anExecutor, theExecutor } from './builders.ts';
 import type { Ability, Handle, Harness, Subject } from './harness.ts';
 import type { ManualClock } from './manual-clock.ts';
 
-/** One sentence that is true of every store that deserves the name, and how to find out whether it is. */
+/** A conformance test: a statement that is true of every correct store, and the code that checks it. */
 export interface Fact {
   readonly title: string;
-  /** What a harness must be able to do, for this fact to be examined. */
+  /** The abilities that a harness needs to run this fact. */
   readonly needs: readonly Ability[];
-  /** Resolves when the fact holds on a fresh subject of the harness; rejects with an `AssertionError` when it doesn't. */
+  /** Runs the fact on a new subject of the harness. Rejects with an `AssertionError` if it fails. */
   readonly run: (harness: Harness) => Promise<void>;
 }
 
@@ -20,11 +20,11 @@ export interface FactGroup {
   readonly facts: readonly Fact[];
 }
 
-/** What a fact works with. The executor `executor-1` is registered, without a lease. */
+/** The context that a fact receives. The executor `executor-1` is already registered, without a lease. */
 export interface FactContext extends Handle {
   readonly clock: ManualClock;
   open(clock?: Clock): Promise<Handle>;
-  /** So many handles on the storage: opened ones where the harness has several, else the one that there is. */
+  /** Returns `count` handles on the storage: separate ones with `severalHandles`, otherwise the same one repeated. */
   handles(count: number): Promise<Handle[]>;
   deleteAttempt(attempt: AttemptRef): Promise<void>;
   deleteJob(key: JobKey): Promise<void>;
@@ -32,7 +32,7 @@ export interface FactContext extends Handle {
 
 type Examine = (on: FactContext) => Promise<void>;
 
-/** A fact as data: `fact('a token is handed out once', async ({ store }) => { … })`. */
+/** Defines a fact (conformance test): `fact('a token is handed out once', async ({ store }) => { … })`. */
 export function fact(title: string, examine: Examine): Fact;
 export function fact(title: string, requirements: { readonly needs: readonly Ability[] }, examine: Examine): Fact;
 export function fact(
@@ -57,7 +57,7 @@ export function fact(
   });
 }
 
-/** Facts about one subject; a list of facts stands for each of them. */
+/** Groups facts about one subject. Nested arrays are flattened. */
 export function group(subject: string, facts: ReadonlyArray<Fact | readonly Fact[]>): FactGroup {
   return Object.freeze({ subject, facts: Object.freeze(facts.flat()) });
 }

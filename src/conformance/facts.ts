@@ -57,7 +57,7 @@ import { uniqueKeys } from './facts/unique-keys.ts';
 import { waitingAgain } from './facts/waiting-again.ts';
 import { whenToAskAgain } from './facts/when-to-ask-again.ts';
 
-/** All facts by their subject, in the order of a job's life. */
+/** All facts (conformance tests), grouped by subject, in the order of a job's lifecycle. */
 export const factGroups: readonly FactGroup[] = Object.freeze([
   submitting,
   identity,

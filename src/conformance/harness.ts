@@ -8,26 +8,28 @@ import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { ManualClock } from './manual-clock.ts';
 
-/** How the kit reaches a store. Whoever writes a store writes one of these for it. */
+/** Connects the conformance kit to a store. Write one for each custom store. */
 export interface Harness {
   /** For reports, for example `'redis 8'`. */
   readonly name: string;
-  /** What its subjects can do beyond the contract. Facts that need more than this are left out, and reported as left out. */
+  /** The optional abilities of its subjects. Facts that need others are skipped, and reported as `left out`. */
   readonly abilities: readonly Ability[];
-  /** A store on an empty storage: no job, executor, queue setting or recurring job is in it. Called once for each fact. */
+  /** Creates a store on empty storage: no jobs, executors, queue settings or recurring jobs. Called once per fact. */
   create(): Promise<Subject>;
 }
 
 /**
- * `severalHandles`: `open()` gives another store on the same storage, with connections of its own. `deleteAttempt` and
- * `deleteJob`: `faults` can take away one row behind the store's back, as a person with a database client can. `wakeUp`: its
- * stores call listeners, as `capabilities.wakeUp` says, which is not `none`. A harness may name them all by this list, so it doesn't grow.
+ * The optional abilities of a harness. A harness may pass this whole array, so nothing is ever added to it.
+ *
+ * - `severalHandles`: `open()` returns another store on the same storage, with its own connections.
+ * - `deleteAttempt`, `deleteJob`: `faults` can delete a row directly, bypassing the store.
+ * - `wakeUp`: `capabilities.wakeUp` isn't `none`, and the stores notify listeners accordingly.
  */
 export const abilities = ['severalHandles', 'deleteAttempt', 'deleteJob', 'wakeUp'] as const;
-/** `keep`: after a success, its stores leave what the job says. */
+/** An entry of `abilities`, or `keep`: the stores honor a job's `keep` option when it succeeds. */
 export type Ability = (typeof abilities)[number] | 'keep';
 
-/** The four contracts of one store. */
+/** The four interfaces that a store implements. */
 export interface Handle {
   readonly store: JobStore & JobQueries;
   readonly queues: QueueStore;
@@ -35,20 +37,20 @@ export interface Handle {
   readonly idempotency: IdempotencyStore;
 }
 
-/** A store under examination. */
+/** The store under test. */
 export interface Subject extends Handle {
   /** The clock that the store reads. */
   readonly clock: ManualClock;
   /**
-   * Another store on the same storage, as another process has it. It is closed with the subject.
+   * Opens another store on the same storage, as a second process would. It is closed together with the subject.
    *
-   * @param clock what it reads the time from. @default the subject's clock
+   * @param clock the clock of the new store. @default the subject's clock
    */
   open?(clock?: Clock): Promise<Handle>;
   readonly faults?: {
     /** Deletes the record of one attempt and nothing else. */
     deleteAttempt?(attempt: AttemptRef): Promise<void>;
-    /** Deletes a job with its attempts. Other jobs may still name it as their parent. */
+    /** Deletes a job and its attempts. Other jobs may still reference it as their parent. */
     deleteJob?(key: JobKey): Promise<void>;
   };
   /** Closes what `create` and `open` opened. */

@@ -1,5 +1,5 @@
 /**
- * Facts that hold for every store of `mikro-orm-jobs`, and what examines a store of your own by them, in any test runner.
+ * The conformance kit: tests (facts) that every store of `mikro-orm-jobs` must pass, for any test runner.
  * See docs/stores/writing-a-store.md.
  */
 export { factGroups, facts } from './facts.ts';

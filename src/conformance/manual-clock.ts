@@ -1,7 +1,7 @@
 import type { Clock } from '../core/basics/clock.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 
-/** A clock that stands still until it is told to go on. Every store of a harness reads the time from one. */
+/** A fake clock that moves only when it is told to. Every store of a harness reads the time from one. */
 export class ManualClock implements Clock {
   #now: Micros;
 
@@ -14,17 +14,17 @@ export class ManualClock implements Clock {
     return this.#now;
   }
 
-  /** The same instant as a `Date`. */
+  /** Returns the current time as a `Date`. */
   date(): Date {
     return dateOf(this.#now);
   }
 
-  /** Goes on by so many milliseconds. */
+  /** Advances the clock by `ms` milliseconds. */
   advance(ms: number): void {
     this.#now += microsOfMs(ms);
   }
 
-  /** Goes to an instant, in microseconds. */
+  /** Sets the clock, in microseconds since the Unix epoch. */
   set(now: Micros): void {
     this.#now = now;
   }

@@ -6,26 +6,27 @@ import type { Fact } from './fact.ts';
 import { facts as allFacts } from './facts.ts';
 import type { Ability, Harness } from './harness.ts';
 
-/** A fact of the kit, made ready for one harness: hand `title` and `run` to the test function of any runner. */
+/** A fact bound to one harness. Pass `title` and `run` to the test function of any test runner. */
 export interface BoundFact {
   readonly title: string;
-  /** Null, or why this fact can't be examined with this harness. */
+  /** Why this fact must be skipped with this harness, or null if it can run. */
   readonly leftOut: string | null;
   readonly run: () => Promise<void>;
 }
 
 export interface FactsOptions {
   /**
-   * How long one fact may take: a store with a call that never resolves fails the fact, which is named, and doesn't stop the
-   * others. What it waits for is not ended, nor is its subject closed. Between 1 ms and 24 days. @default '30s'
+   * The timeout of one fact, from 1 ms to 24 days. If a store call never resolves, that fact fails and the others still
+   * run. The pending call isn't cancelled, and its subject isn't closed.
+   * @default '30s'
    */
   readonly timeLimit?: Duration;
 }
 
 /**
- * All facts for one harness, in order; those that it can't examine say so.
+ * Binds all facts to a harness, in order. Those that it can't run have `leftOut` set.
  *
- * @throws InvalidOptionError when the time limit is none
+ * @throws InvalidOptionError if `timeLimit` is invalid
  */
 export function factsOn(
   harness: Harness,
@@ -47,28 +48,29 @@ export function factsOn(
 
 export interface FactResult {
   readonly title: string;
-  /** `left out`: the harness lacks an ability that it needs; nothing is known of it. */
+  /** `left out`: the fact was skipped because the harness lacks an ability that it needs. */
   readonly outcome: 'holds' | 'fails' | 'left out';
-  /** What was thrown, or why it was left out. */
+  /** The error, or the reason for skipping. */
   readonly why: unknown;
 }
 
 export interface RunOptions extends FactsOptions {
-  /** Only facts whose title contains this text, or matches this pattern. */
+  /** Runs only the facts whose title contains this string or matches this pattern. */
   readonly only?: string | RegExp;
 }
 
 /**
- * Examines a store without a test runner: one fact after the other, each on a fresh subject. Never rejects for a fact.
+ * Tests a store without a test runner: runs the facts one at a time, each on a new subject. A failing fact doesn't
+ * reject the promise.
  *
- * @throws InvalidOptionError when no fact has a title such as `only` says, or the time limit is none
+ * @throws InvalidOptionError if `only` matches no title, or `timeLimit` is invalid
  */
 export async function runFacts(harness: Harness, { only = '', ...options }: RunOptions = {}): Promise<FactResult[]> {
   const chosen = factsOn(harness, allFacts, options).filter(({ title }) => {
     return typeof only === 'string' ? title.includes(only) : title.search(only) >= 0;
   });
   if (chosen.length === 0) {
-    throw new InvalidOptionError('only', 'be in the title of a fact', only);
+    throw new InvalidOptionError('only', 'match the title of a fact', only);
   }
 
   const results: FactResult[] = [];
@@ -80,7 +82,7 @@ export async function runFacts(harness: Harness, { only = '', ...options }: RunO
   return results;
 }
 
-/** The results as a text for people: what fails and why, what was left out and why, and the sum. */
+/** Formats the results as a readable report: failed and skipped facts with their reasons, and the totals. */
 export function report({ name }: Harness, results: readonly FactResult[]): string {
   const failed = results.filter(({ outcome }) => outcome === 'fails');
   const leftOut = results.filter(({ outcome }) => outcome === 'left out');
@@ -106,7 +108,7 @@ async function resultOf(title: string, run: () => Promise<void>): Promise<FactRe
 async function inTime(fact: Fact, harness: Harness, limitMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const isOver = new Promise<never>((_, reject) => {
-    const why = `"${fact.title}" has not ended in ${limitMs} ms: a call never resolves, or \`timeLimit\` is too short`;
+    const why = `"${fact.title}" timed out after ${limitMs} ms: a call never resolves, or \`timeLimit\` is too short`;
     timer = setTimeout(() => reject(new AssertionError({ message: why, stackStartFn: inTime })), limitMs);
   });
 

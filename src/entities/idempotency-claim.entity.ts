@@ -9,27 +9,27 @@ export const idempotencyStates = ['in_progress', 'completed'] as const;
 export type IdempotencyState = (typeof idempotencyStates)[number];
 
 /**
- * A key of `job.once()`: which attempt is working under it, or the result. Read-only. Instants are microseconds since
- * the Unix epoch, and absent values are null.
+ * An idempotency key of `job.once()`, with the attempt that holds it or the stored result. Read-only. Timestamps are
+ * microseconds since the Unix epoch, and absent values are null.
  */
 class DurableIdempotencyClaim {
   /** Lower-case hex SHA-256 of scope and key together, with their lengths. */
   keyHash!: string;
-  /** The scope of the jobs that share the key, for people; the hash is what identifies. */
+  /** The scope of the jobs that share the key, in readable form. Rows are identified by the hash. */
   scope!: string;
-  /** The key that the handler gave, for people. */
+  /** The key that the handler passed, in readable form. */
   key!: string;
-  /** Whether an attempt is working, or the result is stored. */
+  /** Whether the work is in progress or its result is stored. */
   state!: IdempotencyState;
-  /** The id of the job whose attempt is working, or has done the work. */
+  /** The id of the job whose attempt holds the key or completed the work. */
   ownerJobId!: string;
-  /** The token of that attempt. Only it can complete the claim. */
+  /** The fencing token of that attempt. Only that attempt can complete the claim. */
   ownerToken!: string;
   /** When another attempt may take over, even if this one still runs; null once there is a result. */
   claimExpiresAt!: number | null;
   /** When the result expires; null while the work is in progress. */
   resultExpiresAt!: number | null;
-  /** The result as JSON text; null if there is none. */
+  /** The result as a JSON string; null if there is none. */
   value!: string | null;
 }
 

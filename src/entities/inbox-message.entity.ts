@@ -9,7 +9,7 @@ export const inboxStates = ['processing', 'processed', 'failed', 'dead_lettered'
 export type InboxState = (typeof inboxStates)[number];
 
 /**
- * The receipt of a message for one consumer. Read-only. Instants are microseconds since the Unix epoch, and absent
+ * The receipt of a message for one consumer. Read-only. Timestamps are microseconds since the Unix epoch, and absent
  * values are null.
  */
 class DurableInboxMessage {
@@ -24,20 +24,20 @@ class DurableInboxMessage {
   name!: string;
   /** The version of the message. */
   version!: string;
-  /** Lower-case hex SHA-256 of the content. A different content under the same id is refused. */
+  /** Lower-case hex SHA-256 of the content. Different content under the same id throws `MessageContractError`. */
   contentHash!: string;
 
   /** The state of the message for this consumer. */
   state!: InboxState;
-  /** The token of the delivery that is being processed, a UUIDv4; otherwise null. */
+  /** The fencing token of the delivery that is being processed, a UUIDv4; otherwise null. */
   token!: string | null;
-  /** When the lease of that delivery ends, in microseconds since the Unix epoch. */
+  /** When the lease of that delivery expires, in microseconds since the Unix epoch. */
   leaseUntil!: number | null;
   /** Failures recorded so far. */
   failureCount!: number;
-  /** When a failed message may be tried again, in microseconds since the Unix epoch. */
+  /** When a failed message may be retried, in microseconds since the Unix epoch. */
   nextAttemptAt!: number | null;
-  /** Text of the last error, cut at 8 KiB. */
+  /** The last error, truncated to 8 KiB. */
   lastError!: string | null;
   /** When the message was first received, in microseconds since the Unix epoch. */
   receivedAt!: number;

@@ -5,7 +5,7 @@ import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
-/** One attempt of a job. Read-only. Instants are microseconds since the Unix epoch, and absent values are null. */
+/** One attempt of a job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
 class DurableJobAttempt {
   declare [PrimaryKeyProp]?: ['scopeHash', 'jobId', 'ordinal'];
 
@@ -13,22 +13,22 @@ class DurableJobAttempt {
   scopeHash!: string;
   /** Second part of the job's key. */
   jobId!: string;
-  /** The number of this start of the job, from 1. */
+  /** The attempt number, starting at 1. */
   ordinal!: number;
 
-  /** The attempt's token, a UUIDv4 that every write of this attempt carries. */
+  /** The fencing token, a UUIDv4 that every write of this attempt carries. */
   token!: string;
   /** The executor that started it. */
   executorId!: string;
-  /** Its state. `failed` also if the job is retried; `snoozed` isn't a failure. */
+  /** The state of the attempt. It is `failed` even if the job is retried; `snoozed` isn't a failure. */
   state!: AttemptState;
-  /** Percent, 0 to 100. */
+  /** The progress in percent, 0 to 100. */
   progress!: number;
   /** The last progress message of the handler. */
   progressMessage!: string | null;
   /** Why it didn't succeed. */
   failureReason!: string | null;
-  /** Text of its error, cut at 8 KiB. */
+  /** The error, truncated to 8 KiB. */
   error!: string | null;
   /** The result reference that the handler returned. */
   resultRef!: string | null;

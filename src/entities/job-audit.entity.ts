@@ -4,27 +4,30 @@ import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
-/** Something that an operator did. Read-only. Instants are microseconds since the Unix epoch, and absent values are null. */
+/**
+ * An audit log entry for an operator action. Read-only. Timestamps are microseconds since the Unix epoch, and absent
+ * values are null.
+ */
 class DurableJobAudit {
-  /** A UUIDv7, in the order of time. */
+  /** A time-ordered UUIDv7. */
   id!: string;
-  /** When it was done, in microseconds since the Unix epoch. */
+  /** The time of the action, in microseconds since the Unix epoch. */
   at!: number;
-  /** Who did it. */
+  /** Who performed the action. */
   actor!: string;
-  /** What it was. */
+  /** The name of the action. */
   action!: string;
-  /** Lower-case hex SHA-256 of the scope; null for what belongs to none. */
+  /** Lower-case hex SHA-256 of the scope; null if the target has no scope. */
   scopeHash!: string | null;
-  /** The scope of the target, for people. */
+  /** The scope of the target, in readable form. */
   scope!: string | null;
   /** The id of a job, recurring job or message, or the name of a queue; null for a bulk call. */
   target!: string | null;
-  /** What became of the target; null for a bulk call. */
+  /** The result of the action for the target; null for a bulk call. */
   answer!: string | null;
-  /** The id of the row of the bulk call that did this; null if it was done by itself. */
+  /** The id of the entry of the bulk call that this action was part of; null for a single call. */
   callId!: string | null;
-  /** What else was asked for, as JSON text. */
+  /** The other arguments of the call, as a JSON string. */
   details!: string | null;
 }
 

@@ -4,25 +4,27 @@ import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
-/** `active` may take jobs, `lapsed` was declared dead by another executor, `stopped` has ended by itself. */
+/**
+ * `active`: may claim jobs. `lapsed`: its lease expired, and another executor declared it dead. `stopped`: shut down.
+ */
 export const executorStates = ['active', 'lapsed', 'stopped'] as const;
 export type ExecutorState = (typeof executorStates)[number];
 
-/** An executor and its lease. Read-only. Instants are microseconds since the Unix epoch. */
+/** An executor and its lease. Read-only. Timestamps are microseconds since the Unix epoch. */
 class DurableExecutor {
-  /** New with each start of an executor. */
+  /** Generated each time an executor starts. */
   id!: string;
   /** Its `name` option. */
   name!: string;
-  /** The name of its machine. */
+  /** The host name of its machine. */
   host!: string;
-  /** Whether it may take jobs. */
+  /** Only an `active` executor may claim jobs. */
   state!: ExecutorState;
-  /** When its lease ends, in microseconds since the Unix epoch; null: without a lease. */
+  /** When its lease expires, in microseconds since the Unix epoch; null if it has no lease. */
   leaseUntil!: number | null;
   /** Microseconds since the Unix epoch. */
   startedAt!: number;
-  /** Its queues, definitions and concurrency, as JSON text. */
+  /** Its queues, definitions and concurrency, as a JSON string. */
   metadata!: string | null;
 }
 

@@ -5,19 +5,19 @@ import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
 /**
- * The settings of a queue. A queue without a row is neither paused nor capped. Read-only. Instants are microseconds
- * since the Unix epoch, and absent values are null.
+ * The settings of a queue. A queue without a row isn't paused and has no concurrency limit. Read-only. Timestamps are
+ * microseconds since the Unix epoch, and absent values are null.
  */
 class DurableJobQueue {
-  /** The queue, as jobs name it. */
+  /** The name of the queue. */
   name!: string;
-  /** Whether no more of its jobs start. Running jobs go on. */
+  /** Whether the queue is paused. No new attempts start; running jobs continue. */
   paused!: boolean;
-  /** How many of its jobs may run at once, over all executors; null for no limit. */
+  /** The concurrency limit across all executors; null for no limit. */
   maxRunning!: number | null;
-  /** Who changed it last. */
+  /** The actor who last changed the settings. */
   changedBy!: string | null;
-  /** When, in microseconds since the Unix epoch. */
+  /** The time of the last change, in microseconds since the Unix epoch. */
   updatedAt!: number;
 }
 

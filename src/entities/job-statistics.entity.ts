@@ -2,13 +2,13 @@ import { defineEntity, type EntitySchema } from '@mikro-orm/core';
 import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
-/** What an executor has done in five minutes. Read-only. */
+/** The statistics of one executor for a five-minute period. Read-only. */
 class DurableJobStatistics {
-  /** When the five minutes began, in microseconds since the Unix epoch. */
+  /** The start of the period, in microseconds since the Unix epoch. */
   since!: number;
   /** The executor. */
   executorId!: string;
-  /** Its numbers by queue and definition, as JSON text. */
+  /** The statistics per queue and definition, as a JSON string. */
   numbers!: string;
 }
 

@@ -9,7 +9,7 @@ import { CheckedStringType } from './checked-string-type.ts';
 /**
  * A job as it is stored. Read-only: `em.find(Job, …)` works, but a flush ignores changes.
  *
- * Properties are the raw column values. Instants (`…At`, `initialNotBefore`, `retryUntil`) are microseconds since the
+ * Properties are the raw column values. Timestamps (`…At`, `initialNotBefore`, `retryUntil`) are microseconds since the
  * Unix epoch, and absent values are null.
  */
 class DurableJob {
@@ -17,65 +17,65 @@ class DurableJob {
 
   /** First part of the key: lower-case hex SHA-256 of the scope's UTF-8. */
   scopeHash!: string;
-  /** Second part of the key: given by the submitter, or a UUIDv7 made with the submission. */
+  /** Second part of the key: the id that you gave, or a UUIDv7 generated with the submission. */
   id!: string;
-  /** The scope itself, for people and handlers; the hash is what identifies. */
+  /** The scope in readable form. Rows are identified by the hash. */
   scope!: string;
 
   /** Name of the definition that runs the job. */
   name!: string;
   /** Version of that definition. */
   version!: string;
-  /** The payload's JSON text, byte for byte as submitted. Part of the job's identity. */
+  /** The payload as a JSON string, byte for byte as submitted. Part of the job's identity. */
   payload!: string;
-  /** The JSON text of a repaired payload. It is run instead of the submitted one, and never compared. */
+  /** The repaired payload as a JSON string. Handlers get it instead of the submitted one. Not part of the identity. */
   payloadOverride!: string | null;
 
   /** The queue of the job. */
   queue!: string;
-  /** Higher starts first. */
+  /** Jobs with a higher priority start first. */
   priority!: number;
-  /** Starts allowed, as submitted. Part of the job's identity. */
+  /** The maximum number of attempts, as submitted. Part of the job's identity. */
   maxAttempts!: number;
-  /** Starts allowed now. Snoozing and resurrecting raise it. */
+  /** The current maximum number of attempts. Snoozing and resurrecting raise it. */
   attemptLimit!: number;
-  /** The not-before as submitted, in microseconds since the Unix epoch. Part of the job's identity. */
+  /** `notBefore` as submitted, in microseconds since the Unix epoch. Part of the job's identity. */
   initialNotBefore!: number | null;
-  /** When it may start (next), in microseconds since the Unix epoch. */
+  /** The earliest time of the next attempt, in microseconds since the Unix epoch. */
   nextRunAt!: number;
 
   /** The state. Scheduled and retrying jobs are `queued`, with a later `nextRunAt`. */
   state!: JobState;
-  /** Starts so far, which is also the number of the latest attempt. */
+  /** The number of attempts so far, which is also the number of the latest attempt. */
   attemptCount!: number;
   /** Failures recorded since the submission or the last resurrection. */
   failureCount!: number;
-  /** The token of the attempt that may change the job, a UUIDv4; only while running. */
+  /** The fencing token of the running attempt, a UUIDv4; null unless the job is running. */
   attemptToken!: string | null;
   /** The executor that holds the running attempt. */
   executorId!: string | null;
-  /** Whether an interrupted job runs again by itself (`requeue`) or waits for a person (`hold`). */
+  /** Whether an interrupted job is requeued automatically (`requeue`) or waits for an operator (`hold`). */
   onInterrupt!: 'hold' | 'requeue';
-  /** How long one attempt may run, in milliseconds; only if the submission overrides its definition. */
+  /** The timeout of one attempt, in milliseconds; null unless the submission overrides its definition. */
   timeoutMs!: number | null;
-  /** The retry policy as JSON text; only if the submission overrides its definition. */
+  /** The retry policy as a JSON string; null unless the submission overrides its definition. */
   retryPolicy!: string | null;
   /** No retry is scheduled later than this, in microseconds since the Unix epoch. */
   retryUntil!: number | null;
 
-  /** Percent, 0 to 100, of the latest attempt. */
+  /** The progress of the latest attempt, in percent (0 to 100). */
   progress!: number;
   /** The progress message of the latest attempt. */
   progressMessage!: string | null;
-  /** When a cancel was requested, in microseconds since the Unix epoch. The completion checks this mark. */
+  /** When cancellation was requested, in microseconds since the Unix epoch. Checked when the attempt completes. */
   cancelRequestedAt!: number | null;
-  /** The reason given for the cancel. */
+  /** The reason given for the cancellation. */
   cancelReason!: string | null;
-  /** The result reference that the handler returned, or `markSucceeded` was given. Null unless the job succeeded. */
+  /** The result reference returned by the handler or passed to `markSucceeded`. Null unless the job succeeded. */
   resultRef!: string | null;
   /** Why the job, or its latest attempt, didn't succeed. */
   failureReason!: string | null;
-  /** Text of the last error, cut at 8 KiB. */
+  /** The last error, truncated to 8 KiB. */
   lastError!: string | null;
 
   /** The unique key, which only one active job of a scope can have. */
@@ -88,21 +88,21 @@ class DurableJob {
   traceParent!: string | null;
   /** W3C `tracestate` at the submission. */
   traceState!: string | null;
-  /** JSON text of the submitter's labels. */
+  /** The submission's metadata, as a JSON string. */
   metadata!: string | null;
   /** The `actor` of the last operator action. */
   changedBy!: string | null;
-  /** One more with every write. */
+  /** Incremented by every write. */
   revision!: number;
   /** Microseconds since the Unix epoch, strictly increasing within the process that submitted. */
   createdAt!: number;
-  /** Microseconds since the Unix epoch; set exactly while the job is finished. */
+  /** When the job finished, in microseconds since the Unix epoch; null while it is active. */
   finishedAt!: number | null;
   /** The queue as submitted, if an operator has moved the job since. Part of the job's identity. */
   initialQueue!: string | null;
   /** When its last attempt started, in microseconds since the Unix epoch. */
   startedAt!: number | null;
-  /** What remains of it once it has succeeded: `job`: without its attempt; `nothing`: not even the job; null: everything. */
+  /** What is retained after success: the job without its attempt (`job`), nothing (`nothing`), or everything (null). */
   keep!: 'job' | 'nothing' | null;
 }
 

@@ -6,11 +6,14 @@ import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
-/** An outgoing message. Read-only. Instants are microseconds since the Unix epoch, and absent values are null. */
+/**
+ * A message in the transactional outbox. Read-only. Timestamps are microseconds since the Unix epoch, and absent values
+ * are null.
+ */
 class DurableOutboxMessage {
-  /** The id of the message, by which receivers recognise duplicates. */
+  /** The id of the message, by which receivers deduplicate. */
   id!: string;
-  /** Where it goes; null if the relay decides. */
+  /** The destination, such as a routing key or subject; null if the transport chooses it. */
   destination!: string | null;
 
   /** The name of the message. */
@@ -24,23 +27,23 @@ class DurableOutboxMessage {
 
   /** The state of the message. `review` waits for an operator. */
   state!: OutboxState;
-  /** The token of the relay that is sending it, a UUIDv4; otherwise null. */
+  /** The fencing token of the relay that is sending the message, a UUIDv4; otherwise null. */
   lockToken!: string | null;
-  /** When the lease of that relay ends, in microseconds since the Unix epoch. */
+  /** When the lease of that relay expires, in microseconds since the Unix epoch. */
   leaseUntil!: number | null;
-  /** Increases every time a relay takes the message. */
+  /** Incremented each time a relay claims the message. */
   leaseEpoch!: number;
-  /** How often sending has begun. */
+  /** The number of send attempts. */
   sendCount!: number;
-  /** How often sending has failed. */
+  /** The number of failed send attempts. */
   failureCount!: number;
   /** When it may be sent (again), in microseconds since the Unix epoch. */
   nextSendAt!: number;
-  /** It isn't sent after this, in microseconds since the Unix epoch. */
+  /** The time after which the message isn't sent, in microseconds since the Unix epoch. */
   sendDeadline!: number | null;
-  /** Why sending has stopped. */
+  /** Why the relay stopped sending the message. */
   stopCode!: string | null;
-  /** What the receiver answered. */
+  /** The receipt that the transport returned. */
   receipt!: string | null;
 
   /** The correlation id that you gave. */
@@ -54,11 +57,11 @@ class DurableOutboxMessage {
   /** When it was sent or discarded, in microseconds since the Unix epoch. */
   finishedAt!: number | null;
 
-  /** Messages with one key are sent in the order in which they were added; null: there is no order. */
+  /** Messages with the same key are sent in the order in which they were added; null for unordered messages. */
   orderingKey!: string | null;
-  /** The last error of sending it, up to 8 KiB. */
+  /** The last send error, truncated to 8 KiB. */
   lastError!: string | null;
-  /** Who resent or discarded it last. */
+  /** The actor who last resent or discarded the message. */
   changedBy!: string | null;
 }
 

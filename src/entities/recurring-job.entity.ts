@@ -5,15 +5,15 @@ import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
 import { refuseRemoval } from './refuse-removal.ts';
 
-/** What becomes of occurrences that nobody fired in time: one job for them together, none, or one each up to a limit. */
+/** Policies for missed occurrences: one job for all of them, no job, or one job each up to a limit. */
 export const missedPolicies = ['one', 'none', 'all'] as const;
 export type MissedPolicy = (typeof missedPolicies)[number];
 
-/** What an occurrence does while an earlier job is still active: it is queued beside it, or skipped. */
+/** Policies for an occurrence while an earlier job is still active: enqueue it anyway, or skip it. */
 export const overlapPolicies = ['queue', 'skip'] as const;
 export type OverlapPolicy = (typeof overlapPolicies)[number];
 
-/** A recurring job. Read-only. Instants are microseconds since the Unix epoch, and absent values are null. */
+/** A recurring job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
 class DurableRecurringJob {
   declare [PrimaryKeyProp]?: ['scopeHash', 'id'];
 
@@ -21,42 +21,42 @@ class DurableRecurringJob {
   scopeHash!: string;
   /** Second part of the key: the id that you gave. */
   id!: string;
-  /** The scope itself, for people; the hash is what identifies. */
+  /** The scope in readable form. Rows are identified by the hash. */
   scope!: string;
 
   /** The cron expression as given. */
   cron!: string;
-  /** The IANA name of the expression's time zone. */
+  /** The IANA time zone of the cron expression. */
   timeZone!: string;
 
   /** Name of the definition that runs its jobs. */
   name!: string;
   /** Version of that definition. */
   version!: string;
-  /** The payload of each job, as JSON text. */
+  /** The payload of each job, as a JSON string. */
   payload!: string;
   /** The queue of its jobs. */
   queue!: string;
   /** The priority of its jobs; higher starts first. */
   priority!: number;
-  /** Starts allowed for each of its jobs. */
+  /** The maximum number of attempts of each job. */
   maxAttempts!: number;
-  /** How long one attempt may run, in milliseconds; only if it overrides the definition. */
+  /** The timeout of one attempt, in milliseconds; null unless it overrides the definition. */
   timeoutMs!: number | null;
-  /** The retry policy as JSON text; only if it overrides the definition. */
+  /** The retry policy as a JSON string; null unless it overrides the definition. */
   retryPolicy!: string | null;
   /** No retry of a job is scheduled later than this many milliseconds after its occurrence. */
   lifetimeMs!: number | null;
-  /** Whether its interrupted jobs run again by themselves (`requeue`) or wait for a person (`hold`). */
+  /** Whether an interrupted job is requeued automatically (`requeue`) or waits for an operator (`hold`). */
   onInterrupt!: 'hold' | 'requeue';
-  /** The metadata of each job, as JSON text. */
+  /** The metadata of each job, as a JSON string. */
   metadata!: string | null;
 
-  /** What to do about missed occurrences. */
+  /** The policy for missed occurrences. */
   missed!: MissedPolicy;
-  /** How many missed occurrences get a job at most; only with `all`. */
+  /** The maximum number of missed occurrences that get a job; only with `all`. */
   missedLimit!: number | null;
-  /** What to do while an earlier job is still active. */
+  /** The policy for an occurrence while an earlier job is still active. */
   overlap!: OverlapPolicy;
 
   /** The next occurrence, in microseconds since the Unix epoch; null if there is none. */

@@ -7,7 +7,8 @@ export class ReadOnlyEntityError extends JobsError {
 
   constructor(entity: string) {
     super(
-      `${entity} is for reading: only mikro-orm-jobs writes its rows. What has finished is pruned after its retention.`,
+      `${entity} is read-only and can't be removed with the EntityManager. Finished rows are pruned ` +
+        'automatically after their retention period.',
     );
     this.entity = entity;
   }

@@ -8,18 +8,18 @@ import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
-/** The stores that an executor works on, and what else it needs. `Jobs` and `MemoryJobs` have one of their own. */
+/** The stores and other dependencies of an executor. `Jobs` and `MemoryJobs` provide their own. */
 export interface ExecutorHost<Em> {
-  /** With the reads for people, the executor can warn of jobs that nobody serves. */
+  /** If the store also implements `JobQueries`, the executor can warn about jobs that no executor handles. */
   readonly store: JobStore & Partial<JobQueries>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly environment: ExecutorEnvironment<Em>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Where the executor reports its events. @default a stream of its own, which only the logger hears */
+  /** The stream to which the executor emits its events. @default a private stream that only feeds the logger */
   readonly events?: EventStream;
-  /** From 0 (inclusive) to 1, such as `Math.random`. */
+  /** Returns a random number from 0 (inclusive) to 1 (exclusive), like `Math.random`. */
   readonly random: () => number;
   /** @default none */
   readonly telemetry?: JobsTelemetry | undefined;

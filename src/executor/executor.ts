@@ -19,7 +19,7 @@ import { lastTryMs, StartedExecutor } from './started-executor.ts';
 const ownConnections = 2;
 
 /**
- * Runs jobs from `start()` to `stop()`. It can be started again after that.
+ * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.
  *
  * It holds its jobs under a lease, so any number of processes can run executors on one database. With `lease: false`,
  * only one process at a time may. A process can have several executors, for example for different queues.
@@ -36,7 +36,7 @@ export class Executor<Em = any> {
   #stopped: Promise<void> = Promise.resolve();
   readonly #closeWatch: CloseWatch;
 
-  /** @throws InvalidOptionError for an invalid option or list of handlers */
+  /** @throws InvalidOptionError for an invalid option or array of handlers */
   constructor(
     host: ExecutorHost<Em>,
     handlers: ReadonlyArray<RegisteredHandler<Em>>,
@@ -62,9 +62,9 @@ export class Executor<Em = any> {
   }
 
   /**
-   * Recovers the jobs of dead executors, then begins to take jobs, and resolves. A second call has no effect and
-   * resolves with the first. If it rejects, nothing is left running and you can call it again. After `stop()`, even
-   * while that is still going on, it starts the executor again.
+   * Recovers the jobs of dead executors, starts claiming jobs, and resolves. A second call has no effect and resolves
+   * together with the first. If it rejects, nothing is left running and you can call it again. Calling it after
+   * `stop()`, even during the shutdown, restarts the executor.
    *
    * @throws AmbientTransactionError inside a transaction
    * @throws SchemaMissingError if the tables are missing
@@ -81,13 +81,14 @@ export class Executor<Em = any> {
   }
 
   /**
-   * Takes no new jobs, and waits up to `drainTimeout` for running handlers. Then it aborts their signals and waits up
-   * to `abortGrace`. The jobs of handlers that throw because of this, or still run, are recovered: queued again if
-   * `onInterrupt` is `'requeue'`, else interrupted. Whatever such a handler still does to its job is refused.
+   * Shuts down gracefully: stops claiming jobs and waits up to `drainTimeout` for running handlers, then aborts their
+   * signals and waits up to `abortGrace`. Jobs whose handlers throw because of the abort, or are still running, are
+   * recovered: requeued if `onInterrupt` is `'requeue'`, otherwise marked `interrupted`. Such a handler can no longer
+   * change its job.
    *
-   * Resolves when no timer, query or listener of the executor is left. If the database doesn't answer, it gives up two
-   * seconds after these times and logs `stop_incomplete`. It never rejects, and may be called several times. Don't call
-   * it inside a transaction of the same ORM.
+   * Resolves when the executor has no timers, queries or listeners left. If the database doesn't respond, it gives up
+   * two seconds after these timeouts and logs `stop_incomplete`. It never rejects, and may be called more than once.
+   * Don't call it inside a transaction of the same ORM.
    */
   stop(): Promise<void> {
     if (this.#started !== null) {
@@ -100,14 +101,15 @@ export class Executor<Em = any> {
   }
 
   /**
-   * Calls `stop()` when the process gets one of these signals. Then the process exits with the usual code for the
-   * signal (143 for SIGTERM). If other code listens for the signal too, it doesn't exit: that is left to the other
-   * code, which can await `stop()`. A repeated signal doesn't shorten the drain, except for a SIGINT (Ctrl-C) a second
-   * or more after the first signal: then the process exits at once, and its jobs are recovered later. The listeners
-   * don't keep the process alive.
+   * Calls `stop()` when the process receives one of these signals, then exits with the signal's usual exit code (143
+   * for SIGTERM). If other code also listens for the signal, exiting is left to that code, which can await `stop()`.
+   *
+   * A repeated signal doesn't shorten the shutdown, except for a SIGINT (Ctrl-C) at least one second after the first
+   * signal: the process then exits immediately, and its jobs are recovered later. The listeners don't keep the process
+   * alive.
    *
    * @returns a function that removes the listeners
-   * @throws InvalidOptionError for an unknown signal, or one that can't be listened for
+   * @throws InvalidOptionError for a signal that is unknown or can't be handled
    */
   stopOnSignals(signals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']): () => void {
     return stopOnSignals(this, signals);
@@ -137,7 +139,8 @@ export class Executor<Em = any> {
     }
     this.#host.logger.error(
       { event: 'stop_incomplete' },
-      'the executor was still starting and stopped waiting for the database; it will stop as soon as it has started',
+      '`stop()` timed out while the executor was still starting and waiting for the database; it will stop as ' +
+        'soon as it has started',
     );
   }
 
@@ -160,7 +163,8 @@ export class Executor<Em = any> {
     if (connections < needed) {
       this.#host.logger.warn(
         { event: 'pool_too_small', connections, needed },
-        `the executor may use ${needed} connections and the pool has ${connections}: raise its maximum or lower \`concurrency\``,
+        `the executor needs up to ${needed} connections, but the pool has ${connections}; increase the pool ` +
+          'size or lower `concurrency`',
       );
     }
     return fitting;

@@ -209,7 +209,9 @@ export class StartedExecutor<Em> {
   /** Whatever still hangs, nothing of the executor keeps the process alive. */
   #letGo(): void {
     const { environment, logger } = this.#host;
-    const why = environment.isClosed ? 'its ORM was closed before it' : 'the executor stopped waiting for the database';
+    const why = environment.isClosed
+      ? 'the ORM was closed before the executor was stopped'
+      : 'the executor timed out waiting for the database during shutdown';
     logger.error(
       { event: 'stop_incomplete', executorId: this.#lease.executorId },
       `${why}; its jobs will be recovered by another executor or by the next start`,

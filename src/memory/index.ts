@@ -1,7 +1,7 @@
-// In memory, for tests and demos. NOT DURABLE: everything is gone with the process.
+// In-memory jobs, for tests and demos. NOT DURABLE: all data is lost when the process ends.
 export { MemoryJobs, type MemoryExecutorOptions, type MemoryJobsOptions } from './memory-jobs.ts';
 
-// For an executor of your own, or several "processes" in one test.
+// For a custom executor, or several "processes" in one test.
 export { MemoryDatabase } from './tables/memory-database.ts';
 export { MemoryIdempotencyStore } from './memory-idempotency-store.ts';
 export { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';

@@ -8,7 +8,7 @@ import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { StoredKey } from './tables/stored-key.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 
-/** The keys of `job.once` in memory. NOT DURABLE: gone with the process. */
+/** An in-memory store for the idempotency keys of `job.once()`. NOT DURABLE: lost when the process ends. */
 export class MemoryIdempotencyStore implements IdempotencyStore {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

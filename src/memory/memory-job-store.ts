@@ -62,7 +62,7 @@ import { runningAttemptOf, startJob } from './moves/start-job.ts';
 import { newExecutor } from './tables/stored-executor.ts';
 import type { StoredJob } from './tables/stored-job.ts';
 
-/** What the memory stores of one process are made of. */
+/** The dependencies that the memory stores of one process share. */
 export interface MemoryStoreParts {
   readonly database: MemoryDatabase;
   readonly clock: Clock;
@@ -70,8 +70,8 @@ export interface MemoryStoreParts {
 }
 
 /**
- * A job store in memory, for tests and demos. NOT DURABLE: everything is gone with the process. Every call is atomic,
- * because nothing in it awaits.
+ * An in-memory job store, for tests and demos. NOT DURABLE: all data is lost when the process ends. Every call is
+ * atomic, because it runs synchronously.
  */
 export class MemoryJobStore extends MemoryJobQueries implements JobStore {
   readonly capabilities = Object.freeze({ wakeUp: 'local' } as const);

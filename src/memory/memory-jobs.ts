@@ -55,17 +55,16 @@ export interface MemoryExecutorOptions extends ExecutorOptions {
 }
 
 /**
- * `Jobs` without a database, for tests and demos. **NOT DURABLE**: everything is in the memory of this process, and is
- * gone when it ends. Other processes see none of it.
+ * An in-memory replacement for `Jobs`, for tests and demos. **NOT DURABLE**: all data is lost when the process ends,
+ * and other processes can't see it.
  *
- * Jobs have the same states, retries, continuations, caps and recurring jobs as with `Jobs`. What needs a database is
- * missing:
+ * Jobs have the same states, retries, dependencies, concurrency limits and recurring schedules as with `Jobs`. Features
+ * that need a database are missing:
  *
- * - There is no transaction: `stage(em, …)` takes any `em` and adds the job at once, whatever happens to yours. There is
- *   no unit of work.
- * - There is no EntityManager: `job.em` is undefined.
- * - `job.transactional(work)` calls `work` and then settles the attempt. If either fails, what `work` did isn't rolled
- *   back.
+ * - No transactions and no unit of work: `stage(em, …)` accepts any `em` and enqueues the job immediately, even if your
+ * transaction is rolled back.
+ * - No EntityManager: `job.em` is undefined.
+ * - `job.transactional(work)` calls `work` and then completes the attempt. If either fails, nothing is rolled back.
  *
  * ```ts
  * const jobs = new MemoryJobs();
@@ -77,13 +76,15 @@ export interface MemoryExecutorOptions extends ExecutorOptions {
  * ```
  */
 export class MemoryJobs extends WithoutScope {
-  /** What executors use to claim and settle jobs. It reaches all scopes; application code uses `submit` and `scope`. */
+  /**
+   * The store that executors use to claim and settle jobs, in all scopes. Application code uses `submit` and `scope`.
+   */
   readonly store: JobStore & JobQueries;
-  /** Pauses queues and caps how many of their jobs run at once, for all executors together. */
+  /** Pauses queues and sets their concurrency limits, across all executors. */
   readonly queues: QueueControl;
-  /** Reads and actions for operators. Reaches all scopes. */
+  /** The admin API: queries and actions for operators, across all scopes. */
   readonly admin: Admin;
-  /** Failed jobs that wait for a person, in all scopes. */
+  /** Failed jobs that need an operator's attention, across all scopes. */
   readonly deadLetters: DeadLetters;
   /** Events for everything that this process does with jobs. */
   readonly events: JobsEvents;
@@ -129,12 +130,12 @@ export class MemoryJobs extends WithoutScope {
   }
 
   /**
-   * Adds a job. You can safely repeat the call with the same submission: you get the stored job.
+   * Enqueues a job. The call is idempotent: repeating it with the same submission returns the stored job.
    *
-   * @throws JobIdentityConflictError if a different request has this identity
+   * @throws JobIdentityConflictError if a different request has the same identity
    */
   submit(submission: Submission): Promise<StageResult>;
-  /** Adds several jobs, all or nothing, and returns the results in the same order. */
+  /** Enqueues several jobs atomically, and returns the results in the same order. */
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return oneOrSeveral(given, this.#accepted, async submissions => {
@@ -145,7 +146,10 @@ export class MemoryJobs extends WithoutScope {
     });
   }
 
-  /** Adds a job at once, so that services that stage jobs can be tested with a double for their EntityManager. */
+  /**
+   * Enqueues a job immediately and ignores `em`, so that services that stage jobs can be tested with a mock
+   * EntityManager.
+   */
   stage(em: unknown, submission: Submission): Promise<StageResult>;
   stage(em: unknown, submissions: readonly Submission[]): Promise<StageResult[]>;
   stage(_em: unknown, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
@@ -162,17 +166,21 @@ export class MemoryJobs extends WithoutScope {
     return this.scope('').recurring;
   }
 
-  /** Checks whether work is stuck; memory itself is always available. @throws InvalidOptionError */
+  /**
+   * Checks whether jobs are stuck. The in-memory storage itself is always available.
+   *
+   * @throws InvalidOptionError
+   */
   async health(options?: HealthOptions): Promise<Health> {
     return this.#withStores('health()', stores => healthOf(stores, this.#executorHost.clock, options));
   }
 
-  /** Makes a handler for a definition. The type of its payload is inferred. */
+  /** Creates a handler for a definition. The payload type is inferred. */
   handler<D extends AnyDefinition>(definition: D, run: JobHandler<D, undefined>): RegisteredHandler<undefined> {
     return registerHandler(definition, run);
   }
 
-  /** Makes an executor, which does nothing before `start()`. @throws InvalidOptionError */
+  /** Creates an executor (worker), which does nothing until `start()`. @throws InvalidOptionError */
   executor(options: MemoryExecutorOptions): Executor<undefined> {
     const { handlers, middleware, lease = false, ...others } = checkKnown(options, knownOfExecutor);
     return new Executor(this.#executorHost, handlers, { ...others, lease }, middleware);

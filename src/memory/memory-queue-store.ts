@@ -6,7 +6,7 @@ import { compareTexts } from '../core/basics/text.ts';
 import type { MemoryDatabase, StoredQueue } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 
-/** The settings of queues in memory. NOT DURABLE: gone with the process. */
+/** An in-memory store for queue settings. NOT DURABLE: lost when the process ends. */
 export class MemoryQueueStore implements QueueStore {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

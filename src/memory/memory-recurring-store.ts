@@ -23,7 +23,7 @@ import { snapshotOf } from './tables/snapshots.ts';
 import type { StoredJob } from './tables/stored-job.ts';
 import { recurringJobOf, upserted, type StoredRecurringJob } from './tables/stored-recurring-job.ts';
 
-/** Recurring jobs in memory. NOT DURABLE: gone with the process. */
+/** An in-memory store for recurring jobs. NOT DURABLE: lost when the process ends. */
 export class MemoryRecurringStore implements RecurringStore {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

@@ -13,7 +13,7 @@ export interface MemoryStores {
 }
 
 /**
- * Makes the stores of one process. NOT DURABLE.
+ * Creates the in-memory stores of one process. NOT DURABLE.
  *
  * @param database share one to simulate several processes, each with its own clock.
  * @default an empty one

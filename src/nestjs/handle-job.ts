@@ -6,22 +6,22 @@ import { noteMethod } from './noted-methods.ts';
 
 export interface HandleJobOptions {
   /**
-   * Whether the method runs inside `job.transactional()`: what it writes commits together with the end of the job.
+   * Whether the method runs inside `job.transactional()`, so that its writes commit together with the job's completion.
    * @default false
    */
   readonly transactional?: boolean;
-  /** That of the further ORM whose jobs these are. @default the default ORM */
+  /** The `contextName` of the ORM that stores these jobs. @default the default ORM */
   readonly contextName?: string;
 }
 
 type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => HandlerResult | Promise<HandlerResult>;
 
 /**
- * Makes a method of a provider or controller the handler of a definition. Each attempt has a request context of its own, so
- * injected EntityManagers and repositories work as in a request. Request-scoped providers are made for each attempt, and
- * their `REQUEST` is the job.
+ * Registers a method of a provider or controller as the handler of a job definition. Each attempt has its own request
+ * context, so injected EntityManagers and repositories work as in an HTTP request. Request-scoped providers are
+ * instantiated per attempt, and their `REQUEST` is the job.
  *
- * @throws InvalidOptionError
+ * @throws InvalidOptionError for an invalid definition or option, or on a static method
  */
 export function HandleJob<D extends AnyDefinition>(definition: D, options: HandleJobOptions = {}) {
   checkDefinition(definition);

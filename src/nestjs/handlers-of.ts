@@ -3,9 +3,9 @@ import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { runnerIn, type HasProviders } from './jobs-runner.ts';
 
 /**
- * The handlers of an application or testing module, for `testJobs(module.get(Jobs)).drain({ handlers })`.
+ * Returns the handlers of an application or testing module, for `testJobs(module.get(Jobs)).drain({ handlers })`.
  *
- * @throws InvalidOptionError if a definition is handled twice, or `JobsModule` isn't there
+ * @throws InvalidOptionError if a definition has two handlers, or `JobsModule` isn't imported
  */
 export function handlersOf(
   module: HasProviders,

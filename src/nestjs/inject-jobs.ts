@@ -1,12 +1,14 @@
 import { Inject } from '@nestjs/common';
 import { Jobs } from '../jobs.ts';
 
-/** The injection token of a `Jobs`: the class, or that of a further ORM by its `contextName`. */
+/** Returns the injection token of `Jobs`: the class itself, or the token for the ORM with this `contextName`. */
 export function getJobsToken(contextName?: string): typeof Jobs | string {
   return contextName === undefined ? Jobs : `${contextName}_Jobs`;
 }
 
-/** Injects the `Jobs` of a further ORM. Without a name, it is the same as the type `Jobs`. */
+/**
+ * Injects the `Jobs` of the ORM with this `contextName`. Without a name, it is the same as injecting `Jobs` by type.
+ */
 export function InjectJobs(contextName?: string): ParameterDecorator & PropertyDecorator {
   return Inject(getJobsToken(contextName));
 }

@@ -28,7 +28,7 @@ export function jobHandlers(
       const both = `${definition} on ${other} and ${place}`;
       throw new InvalidOptionError(
         '@HandleJob',
-        'be on one method for each definition, of a class that one module provides',
+        'decorate only one method per definition, in a class that only one module provides',
         both,
       );
     }
@@ -37,7 +37,7 @@ export function jobHandlers(
 
   const missing = definitions.map(nameOf).filter(name => !places.has(name));
   if (missing.length > 0) {
-    throw new InvalidOptionError('definitions', 'have a method with `@HandleJob` each', missing.join(', '));
+    throw new InvalidOptionError('definitions', 'each have a `@HandleJob` method', missing.join(', '));
   }
 
   return methods.map(method => jobs.handler(method.note.definition, runnerOf(method)));

@@ -1,14 +1,14 @@
 import type { Health, HealthOptions } from '../control/health.ts';
 import type { Jobs } from '../jobs.ts';
 
-/** What Terminus wants to know. */
+/** The result of a health check, in the format of Terminus. */
 export interface JobsHealthResult {
   readonly status: 'up' | 'down';
-  /** What is wrong, without any text of the database's: health endpoints are public. */
+  /** Describes the problem. It never contains database error messages, because health endpoints are public. */
   readonly problem?: string;
 }
 
-/** A health indicator for `@nestjs/terminus` 11 or later. For a further ORM: `new JobsHealth(auditJobs)`. */
+/** A health indicator for `@nestjs/terminus` 11 or later. For an additional ORM, use `new JobsHealth(auditJobs)`. */
 export class JobsHealth {
   readonly #jobs: Pick<Jobs, 'health'>;
 
@@ -17,8 +17,8 @@ export class JobsHealth {
   }
 
   /**
-   * `down` if the database doesn't answer or tables or privileges are missing. If something else needs a look, such as a late queue,
-   * the result is `up` with the problem: a restart wouldn't help.
+   * Returns `down` if the database is unreachable, or tables or privileges are missing. For other problems, such as a
+   * lagging queue, it returns `up` with the problem, because a restart wouldn't help.
    *
    * @throws InvalidOptionError
    */
@@ -33,7 +33,7 @@ export class JobsHealth {
 
 function problemIn({ storage, schema, ...others }: Health['checks']): string | undefined {
   if (storage.status === 'down') {
-    return "the database doesn't answer";
+    return 'the database is unavailable';
   }
   if (schema.status === 'down') {
     return schema.problem?.includes('lacks privileges') ? 'privileges are missing' : 'tables are missing';

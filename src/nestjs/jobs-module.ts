@@ -9,8 +9,8 @@ import { Lifecycle, JobsStartModule, JobsStopModule } from './lifecycle.ts';
 import type { JobsModuleAsyncOptions, JobsModuleOptions } from './module-options.ts';
 
 /**
- * Provides `Jobs` to all modules, and runs the methods that have `@HandleJob`: from when the application has started until
- * it stops, also by SIGTERM. The ORM comes from `MikroOrmModule`, with `...jobEntities` among its `entities`.
+ * A global module that provides `Jobs` and runs the `@HandleJob` methods, from application bootstrap until shutdown
+ * (including SIGTERM). It uses the ORM of `MikroOrmModule`, whose `entities` must include `...jobEntities`.
  */
 export class JobsModule {
   static forRoot(options: JobsModuleOptions = {}): DynamicModule {

@@ -96,7 +96,7 @@ export class JobsRunner {
       return;
     }
     if (this.#options.isOffForTest) {
-      const why = 'jobs are only added and not run, because this is a test: `start: true` runs them';
+      const why = 'a test environment was detected, so jobs are enqueued but not run; set `start: true` to run them';
       this.#logger.warn({ event: 'not_started' }, why);
     }
     if (!this.#options.start) {
@@ -146,7 +146,11 @@ export class JobsRunner {
     const { handlers } = this;
     const { executors } = this.#options;
     if (executors.length > 0 && handlers.length === 0) {
-      this.#logger.warn({ event: 'no_handlers' }, 'no job can run: no method of a provider has `@HandleJob`');
+      this.#logger.warn(
+        { event: 'no_handlers' },
+        'no executor was started, because no provider has a `@HandleJob` method; add one, or set `executor: ' +
+          'false`',
+      );
       return [];
     }
 
@@ -161,7 +165,11 @@ export class JobsRunner {
       return [];
     }
     if (consumers.length > 0 && typeof broker?.consume !== 'function') {
-      throw new InvalidOptionError('broker', `have \`consume\`, for ${consumers[0]!.name}`, broker);
+      throw new InvalidOptionError(
+        'broker',
+        `have a \`consume()\` method, which ${consumers[0]!.name} requires`,
+        broker,
+      );
     }
     if (broker === undefined) {
       return [];

@@ -11,7 +11,7 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
   add(runner: JobsRunner): JobsRunner {
     const ofOrm = [...this.#runners, runner].filter(({ contextName }) => contextName === runner.contextName);
     if (ofOrm.length > 1) {
-      const rule = 'be imported once for each ORM, and then all modules have `Jobs`';
+      const rule = 'be imported only once per ORM (the module is global)';
       throw new InvalidOptionError('JobsModule.forRoot()', rule, ofOrm.length);
     }
 

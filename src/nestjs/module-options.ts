@@ -9,46 +9,46 @@ import type { RunningConsumer } from '../transports/consumer.ts';
 
 type OwnExecutorOptions = Omit<ExecutorOptions, 'handlers'>;
 
-/** A transport that may consume messages, too, as `rabbitmq()` and `nats()` do. */
+/** A transport that may also consume messages, as `rabbitmq()` and `nats()` do. */
 interface ModuleBroker extends Transport {
   consume?(jobs: never, options: never, handle: never): Promise<RunningConsumer>;
 }
 
-/** Those of `Jobs`, but for its ORMs, and those of the module. */
+/** The options of `JobsModule`. They include those of `Jobs`, except `orm` and `context`. */
 export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm' | 'context'> {
   /**
-   * The options of an executor, or of several that share all handlers, for example for different queues. `false`: this
-   * process only adds jobs.
+   * The options of an executor (worker), or an array of options for several executors that share all handlers, for
+   * example one per queue. With `false`, this process only enqueues jobs.
    * @default true, with a `drainTimeout` of 20 seconds
    */
   readonly executor?: boolean | OwnExecutorOptions | readonly OwnExecutorOptions[];
   /**
-   * Whether executors, relay and consumers start with the application. They also start in `createApplicationContext()`, so set
-   * `false` in one-off commands, seeders and the REPL.
-   * @default true; false in tests, where `NODE_ENV` is `test` or Node's test runner is at work
+   * Whether executors, the relay and consumers start with the application. They also start in
+   * `createApplicationContext()`, so set `false` in one-off commands, seeders and the REPL.
+   * @default true; false in tests, where `NODE_ENV` is `test` or Node's test runner is in use
    */
   readonly start?: boolean;
-  /** What has to be handled here: the application doesn't start if one of them has no handler. @default none */
+  /** Definitions that must have a handler in this application. Startup fails if one has none. @default none */
   readonly definitions?: readonly AnyDefinition[];
   /**
-   * Where outgoing messages are sent, and received messages come from, such as `rabbitmq({ … })`. Used where an executor
-   * runs.
+   * The broker that outbox messages are published to and incoming messages are consumed from, such as
+   * `rabbitmq({ … })`. Used only in processes that run an executor.
    * @default none
    */
   readonly broker?: ModuleBroker;
-  /** That of the ORM. Each has a module of its own. @default the default ORM */
+  /** The `contextName` of the ORM. Import the module once per ORM. @default the default ORM */
   readonly contextName?: string;
 }
 
 export interface JobsModuleAsyncOptions {
-  /** Modules that have what is injected. */
+  /** Modules that export the providers in `inject`. */
   readonly imports?: ModuleMetadata['imports'];
-  /** What `useFactory` is given. */
+  /** The providers to pass to `useFactory`. */
   readonly inject?: FactoryProvider['inject'];
   readonly useFactory: (
     ...injected: never[]
   ) => Omit<JobsModuleOptions, 'contextName'> | Promise<Omit<JobsModuleOptions, 'contextName'>>;
-  /** That of the ORM. @default the default ORM */
+  /** The `contextName` of the ORM. @default the default ORM */
   readonly contextName?: string;
 }
 

@@ -33,7 +33,7 @@ const key = Symbol.for('mikro-orm-jobs.methods');
  */
 export function noteMethod(decorator: string, target: object, name: string | symbol, note: Note): void {
   if (typeof target === 'function') {
-    throw new InvalidOptionError(decorator, 'be on a method of a provider, not a static one', String(name));
+    throw new InvalidOptionError(decorator, 'decorate an instance method, not a static one', String(name));
   }
   if (!Object.hasOwn(target, key)) {
     Object.defineProperty(target, key, { value: [] });

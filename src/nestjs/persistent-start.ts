@@ -64,7 +64,7 @@ export class PersistentStart implements Startable {
     }
     this.#logger.error(
       { event: 'start_failed', error: first },
-      `${this.#what} couldn't start yet, and is started again every ${pauseMs / 1000} seconds until it can`,
+      `${this.#what} could not start; retrying every ${pauseMs / 1000} seconds`,
     );
 
     for (let error: Error | null = first; error !== null; error = await this.#try()) {

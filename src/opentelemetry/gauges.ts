@@ -31,11 +31,11 @@ export function observeGauges(meter: Meter): void {
   const gauge = (name: string, unit: string, description: string) => {
     return meter.createObservableGauge(name, { unit, description });
   };
-  const running = gauge(metricNames.running, '{job}', 'Handlers that run in this process.');
-  const limit = gauge(metricNames.limit, '{job}', 'How many handlers may run at once in this process.');
-  const backlog = gauge(metricNames.backlog, '{job}', 'Due jobs. All processes report the same.');
-  const lag = gauge(metricNames.lag, 's', 'How long the first due job has waited. All processes report the same.');
-  const relayLag = gauge(metricNames.relayLag, 's', 'How long the first due outgoing message has waited.');
+  const running = gauge(metricNames.running, '{job}', 'Number of handlers running in this process.');
+  const limit = gauge(metricNames.limit, '{job}', 'Concurrency limit of all executors in this process.');
+  const backlog = gauge(metricNames.backlog, '{job}', 'Number of due jobs. Every process reports the same value.');
+  const lag = gauge(metricNames.lag, 's', 'Wait time of the oldest due job. Every process reports the same value.');
+  const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
 
   meter.addBatchObservableCallback(
     async result => {

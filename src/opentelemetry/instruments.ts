@@ -30,13 +30,13 @@ function makeInstruments(meter: Meter): Instruments {
   return {
     operationDuration: duration(
       metricNames.operationDuration,
-      'Duration of stage, submit, and the sending of messages.',
+      'Duration of stage, submit and message publish operations.',
     ),
     sentMessages: meter.createCounter(metricNames.sentMessages, {
-      description: 'Number of jobs that were added, and of messages that were sent.',
+      description: 'Number of jobs enqueued and messages published.',
       unit: '{message}',
     }),
-    processDuration: duration(metricNames.processDuration, 'Duration of attempts, and of the handling of messages.'),
-    waitDuration: duration(metricNames.waitDuration, 'How long jobs had been due when they were started.'),
+    processDuration: duration(metricNames.processDuration, 'Duration of job attempts and message processing.'),
+    waitDuration: duration(metricNames.waitDuration, 'Time from when a job became due until its attempt started.'),
   };
 }

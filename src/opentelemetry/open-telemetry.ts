@@ -3,24 +3,24 @@ import { Instrumentation } from './instrumentation.ts';
 
 export interface OpenTelemetryOptions {
   /**
-   * Whether an attempt belongs to the trace of the code that added its job. Otherwise it begins a trace of its own, with a link to that
-   * code's, so that no trace grows without an end.
+   * Whether an attempt continues the trace of the code that enqueued its job. Otherwise each attempt starts a new trace
+   * with a link to that span, so that traces don't grow without bound.
    * @default false
    */
   readonly continueTrace?: boolean;
 }
 
 /**
- * Spans and metrics for OpenTelemetry: `new Jobs({ orm, telemetry: openTelemetry() })`. They go to the SDK that your application
- * registers; without one, nothing is recorded.
+ * Creates OpenTelemetry spans and metrics: `new Jobs({ orm, telemetry: openTelemetry() })`. They go to the SDK that
+ * your application registers; without one, nothing is recorded.
  *
- * @throws InvalidOptionError
+ * @throws InvalidOptionError for an unknown or invalid option
  */
 export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
   const { continueTrace = false, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    throw new InvalidOptionError(unknown, 'be left out: there is no such option', undefined);
+    throw new InvalidOptionError(unknown, 'be omitted (the only option is `continueTrace`)', undefined);
   }
   if (typeof continueTrace !== 'boolean') {
     throw new InvalidOptionError('continueTrace', 'be true or false', continueTrace);

@@ -5,7 +5,7 @@ export function quietly<T>(work: () => T): T | undefined {
   try {
     return work();
   } catch (error) {
-    diag.error('mikro-orm-jobs: OpenTelemetry threw', error);
+    diag.error('mikro-orm-jobs: an OpenTelemetry call threw; jobs are not affected', error);
     return undefined;
   }
 }

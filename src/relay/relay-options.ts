@@ -6,29 +6,32 @@ import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '
 import type { Transport } from '../core/messages/transport.ts';
 
 export interface RelayOptions {
-  /** Where the messages go. */
+  /** The transport that publishes the messages, such as `rabbitmq({ … })`. */
   readonly transport: Transport;
-  /** The most messages in one call of the transport, 1 to 1,000. @default 500 */
+  /** The maximum number of messages per `publish()` call, 1 to 1,000. @default 500 */
   readonly batchSize?: number;
   /**
-   * How long one call of the transport may take; 10 ms to 10 min. If a relay dies, its messages are sent again after four
-   * to eight times this. The clocks of relays may differ by three times this.
+   * The timeout of one `publish()` call, 10 ms to 10 min. If a relay crashes, its messages are resent after four to
+   * eight times this value. The clocks of relays may differ by up to three times this value.
    * @default '15s'
    */
   readonly timeout?: Duration;
-  /** When a message that failed is sent again. @default from 5 s, doubling, to 15 min, varied by up to a fifth */
+  /** The backoff before a failed message is resent. @default from 5 s, doubling, to 15 min, varied by up to a fifth */
   readonly retry?: Omit<RetryPolicy, 'lifetime'>;
-  /** After so many failures a message waits for a person; 1 to 10,000. @default 100, about a day */
+  /**
+   * The number of failures after which a message moves to `review` and waits for an operator, 1 to 10,000.
+   * @default 100, about a day
+   */
   readonly maxFailures?: number;
   /**
-   * How long messages are kept after they were sent or discarded. For so long, adding the same message again has no
-   * effect.
+   * How long messages are kept after they were sent or discarded. During this time, adding the same message again has
+   * no effect.
    * @default '7d'
    */
   readonly retention?: Duration;
   /**
-   * How often it looks for due messages when nothing has told it of new ones; at least 10 ms. A message that failed may be
-   * sent that much late.
+   * How often the relay polls for due messages when it gets no notification; at least 10 ms. A retry may be late by up
+   * to this interval.
    * @default '5s'
    */
   readonly pollInterval?: Duration;

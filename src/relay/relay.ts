@@ -16,8 +16,8 @@ const pruneEveryMs = 600_000;
 const lastWorkMs = 5000;
 
 /**
- * Sends outgoing messages from `start()` to `stop()`. It can be started again after that. Any number of processes can run
- * relays on one database.
+ * Publishes outbox messages through a transport, from `start()` until `stop()`. It can be restarted. Any number of
+ * processes can run relays on one database.
  */
 export class Relay {
   readonly #host: RelayHost;
@@ -41,17 +41,17 @@ export class Relay {
     });
   }
 
-  /** Whether it was started and not stopped since. */
+  /** Whether the relay was started and hasn't been stopped since. */
   get isStarted(): boolean {
     return this.#started !== null;
   }
 
   /**
-   * Begins to send, and resolves. A second call has no effect and resolves with the first. If it rejects, nothing is left
-   * running and you can call it again.
+   * Starts publishing in the background. A second call has no effect and resolves together with the first. If it
+   * rejects, nothing is left running and you can call it again.
    *
    * @throws AmbientTransactionError inside a transaction
-   * @throws SchemaMissingError if the tables are missing, or a migration of this version
+   * @throws SchemaMissingError if the tables or a migration of this version are missing
    */
   start(): Promise<void> {
     if (this.#started === null) {
@@ -70,10 +70,11 @@ export class Relay {
   }
 
   /**
-   * Lets the current call of the transport end, writes what became of its messages, gives back the others, and closes the
-   * transport. Call it before you close the ORM. If the database doesn't answer, it gives up five seconds after `timeout` and
-   * logs `stop_incomplete`. It never rejects, and may be called several times. Don't call it inside a transaction of the
-   * same ORM.
+   * Shuts down gracefully: waits for the current `publish()` call, records its outcomes, releases the remaining
+   * messages and closes the transport. Call it before you close the ORM, and not inside a transaction of that ORM.
+   *
+   * If the database doesn't respond, it gives up five seconds after `timeout` and logs `stop_incomplete`. It never
+   * rejects, and may be called more than once.
    */
   stop(): Promise<void> {
     if (this.#started !== null) {
@@ -86,11 +87,11 @@ export class Relay {
   }
 
   /**
-   * Calls `stop()` when the process gets one of these signals, and then ends the process, as `stopOnSignals()` of an
-   * executor does.
+   * Calls `stop()` when the process receives one of these signals, and then ends the process, like
+   * `Executor.stopOnSignals()`.
    *
    * @returns a function that removes the listeners
-   * @throws InvalidOptionError for an unknown signal, or one that can't be listened for
+   * @throws InvalidOptionError for a signal that is unknown or can't be handled
    */
   stopOnSignals(signals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']): () => void {
     return stopOnSignals(this, signals);
@@ -114,8 +115,8 @@ export class Relay {
     if (!(await settlesWithin(closed, this.#options.timeoutMs + lastWorkMs))) {
       this.#host.logger.error(
         { event: 'stop_incomplete' },
-        'the relay stopped waiting for the database or the transport; what it held will be sent again. Was `stop()` called inside a ' +
-          'transaction?',
+        'the relay timed out waiting for the database or the transport during shutdown; the messages that it ' +
+          "had claimed will be resent. Check that `stop()` isn't called inside a transaction",
       );
     }
   }
@@ -129,8 +130,9 @@ export class Relay {
       const since = dateOf(old.since).toISOString();
       logger.warn(
         { event: 'old_messages', count: old.count, since },
-        `the relay will send ${old.count} messages that have waited for more than a day, the first since ${since}. If they were ` +
-          'sent by other means, stop it and call `jobs.outbox.discard({ createdBefore }, { limit })`',
+        `the relay will send ${old.count} messages that have been pending for more than a day, the oldest ` +
+          `since ${since}. If they were already sent by other means, stop the relay and call ` +
+          '`jobs.outbox.discard({ createdBefore }, { limit })`',
       );
     }
   }
@@ -188,7 +190,7 @@ class StartedRelay {
       } catch (error) {
         logger.warn(
           { event: 'prune_messages_failed', error },
-          "old messages couldn't be deleted; trying again in ten minutes",
+          'could not prune old outbox messages; retrying in 10 minutes',
         );
       }
       await sleep(hasMore ? 0 : pruneEveryMs, stopping);

@@ -89,7 +89,7 @@ export class Sender {
       late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
     });
     const timer = setTimeout(() => {
-      late.abort(new Error(`The transport gave no answer within ${timeoutMs} ms.`));
+      late.abort(new Error(`The transport did not respond within ${timeoutMs} ms (the relay's \`timeout\`).`));
     }, timeoutMs);
 
     try {
@@ -120,8 +120,9 @@ function checkedAnswers(answers: unknown, messages: readonly OutgoingMessage[]):
   const wrong: unknown = isComplete ? answers.find(answer => !isAnswer(answer)) : answers;
   if (wrong !== undefined) {
     throw new Error(
-      `\`publish()\` has to answer nothing, or one answer for each of the ${messages.length} messages: undefined, a receipt or an ` +
-        `Error. It answered ${isComplete ? 'one with ' : ''}${shown(wrong)}.`,
+      `\`publish()\` must return nothing, or an array with one result for each of the ${messages.length} ` +
+        'messages: undefined, a receipt string or an Error. It returned ' +
+        `${isComplete ? 'an array containing ' : ''}${shown(wrong)}.`,
     );
   }
 

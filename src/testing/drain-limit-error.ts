@@ -1,14 +1,14 @@
 import { JobsError } from '../core/basics/errors.ts';
 
-/** A drain reached its `limit` of attempts, and jobs were still due. */
+/** `drain()` reached its `limit` of attempts while jobs were still due. */
 export class DrainLimitError extends JobsError {
   readonly code = 'DRAIN_LIMIT';
   readonly limit: number;
 
   constructor(limit: number) {
     super(
-      `drain() ran ${limit} attempts and jobs are still due. Does a handler stage its own job again and again? If so many are ` +
-        'meant to run, raise `limit`.',
+      `drain() ran ${limit} attempts and jobs are still due. Check whether a handler keeps staging its own ` +
+        'job. If this many attempts are expected, raise `limit`.',
     );
     this.limit = limit;
   }

@@ -4,30 +4,30 @@ import type { Micros } from '../core/basics/time.ts';
 /** The error of a failed attempt, whether or not its job is retried. */
 export interface DrainError extends JobKey {
   readonly name: string;
-  /** The number of this start; the first is 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** What the handler threw. */
+  /** The value that the handler threw. */
   readonly error: unknown;
 }
 
 /**
- * How the attempts of a drain ended. Except for `succeeded` and `failed`, fields are enumerable only if there is
- * something in them. So a plain run equals `{ succeeded: 2, failed: 0 }`, and anything unusual shows up in a failing
- * assertion.
+ * The outcomes of the attempts that `drain()` ran. Fields other than `succeeded` and `failed` are enumerable only if
+ * they aren't zero or empty. A plain run therefore equals `{ succeeded: 2, failed: 0 }`, and anything unusual shows up
+ * in a failing assertion.
  */
 export interface DrainResult {
   readonly succeeded: number;
-  /** Jobs that failed for good. */
+  /** Jobs that failed permanently. */
   readonly failed: number;
   /** Attempts that failed and will be retried. */
   readonly rescheduled: number;
   readonly snoozed: number;
   readonly cancelled: number;
-  /** Attempts that somebody else had ended before. Nothing was written. */
+  /** Attempts that had already been ended elsewhere. Their outcome wasn't written. */
   readonly lost: number;
   /** The errors of failed and rescheduled attempts, in the order in which they ran. */
   readonly errors: readonly DrainError[];
-  /** When the next job of these handlers is due; null if none is queued. Never enumerable. */
+  /** When the next job for these handlers is due, or null if none is queued. Never enumerable. */
   readonly nextDueAt: Date | null;
 }
 

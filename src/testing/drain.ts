@@ -17,17 +17,17 @@ import { runAttempt } from './run-attempt.ts';
 
 /** The options of `drain()`. */
 export interface DrainOptions<Em> {
-  /** As for an executor. Jobs of other definitions stay queued. */
+  /** The handlers to run, as for an executor. Jobs of other definitions stay queued. */
   readonly handlers: ReadonlyArray<RegisteredHandler<never>>;
   /**
-   * Runs everything inside the open transaction of this EntityManager, so that a rollback removes all of it: what the
-   * handlers wrote, their follow-up jobs, and the new states. Without it, the drain runs committed jobs, and commits.
+   * Runs everything inside the open transaction of this EntityManager, so that a rollback undoes the handlers' writes,
+   * their follow-up jobs and the state changes. Without it, `drain()` runs committed jobs and commits.
    */
   readonly em?: Em;
-  /** The most attempts to run before it gives up. @default 1000 */
+  /** The maximum number of attempts. If jobs are still due after that, `drain()` throws. @default 1000 */
   readonly limit?: number;
   /**
-   * Throws the first error of a handler, after storing it, and runs no more jobs. A snooze isn't an error.
+   * Whether to store and then rethrow the first error of a handler, and run no further jobs. A snooze isn't an error.
    * @default false
    */
   readonly throwErrors?: boolean;

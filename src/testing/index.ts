@@ -1,4 +1,4 @@
-// For tests of a host: time that is moved by hand, what was staged, and a drain that runs what is due.
+// Test helpers for applications: a fake clock, access to staged jobs, and a drain that runs due jobs.
 export { testJobs, type TestKit } from './test-kit.ts';
 export { TestClock } from './test-clock.ts';
 export { DrainLimitError } from './drain-limit-error.ts';

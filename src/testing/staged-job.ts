@@ -5,7 +5,7 @@ import type { StagedText } from '../core/contracts/test-bench.ts';
 /** A stored job, with the payload that a handler would get. */
 export interface StagedJob<P> extends JobSnapshot {
   readonly payload: P;
-  /** The stored JSON text. */
+  /** The stored JSON string. */
   readonly payloadText: string;
 }
 

@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
 import { dateOf, earliestInstant, latestInstant, microsOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 
-/** The clock of one `Jobs` instance. It stands still until you move it. */
+/** The fake clock of one `Jobs` instance. It is frozen until you move it. */
 export class TestClock {
   readonly #clock: SettableClock;
 
@@ -11,7 +11,7 @@ export class TestClock {
     this.#clock = clock;
   }
 
-  /** The current time for these jobs. */
+  /** The current time of this `Jobs` instance. */
   get now(): Date {
     return dateOf(this.#clock.now());
   }
@@ -21,19 +21,19 @@ export class TestClock {
     this.#set('by', this.#clock.now() + microsOfMs(durationMs(by, 'by')), by);
   }
 
-  /** Sets the clock to an instant from 1970 to 2255, which may be earlier. @throws InvalidOptionError */
+  /** Sets the clock to a time from 1970 to 2255. It may move backward. @throws InvalidOptionError */
   set(to: Date): void {
     this.#set('to', to instanceof Date ? microsOf(to) : NaN, to);
   }
 
-  /** Gives these jobs their own clock back. `testJobs`, `set` and `advance` stop it again. */
+  /** Restores the instance's original clock. `testJobs`, `set` and `advance` freeze it again. */
   restore(): void {
     this.#clock.restore();
   }
 
   #set(option: string, now: Micros, given: unknown): void {
     if (!(now >= earliestInstant && now <= latestInstant)) {
-      throw new InvalidOptionError(option, 'lead to a valid Date from 1970 to 2255', given);
+      throw new InvalidOptionError(option, 'result in a valid Date from 1970 to 2255', given);
     }
 
     this.#clock.set(now);

@@ -10,19 +10,19 @@ import { TestClock } from './test-clock.ts';
 export interface TestKit<Em> {
   readonly clock: TestClock;
   /**
-   * Returns the jobs of a definition, oldest first and in any state: those staged in the open transaction of `em`, and
-   * those committed before.
+   * Returns the jobs of a definition in any state, oldest first: those staged in the open transaction of `em`, and
+   * those already committed.
    *
-   * @throws InvalidOptionError if `definition` wasn't made by `defineJob`
-   * @throws PayloadInvalidError if a stored payload doesn't fit the definition's schema
+   * @throws InvalidOptionError if `definition` wasn't created by `defineJob`
+   * @throws PayloadInvalidError if a stored payload doesn't match the definition's schema
    */
   staged<D extends AnyDefinition>(em: Em, definition: D): Promise<Array<StagedJob<Payload<D>>>>;
   /** Returns the jobs of all definitions, with their payloads as parsed JSON. */
   staged(em: Em): Promise<Array<StagedJob<unknown>>>;
   /**
-   * Runs all due jobs, one after the other, in the order of an executor, until nothing is due. That includes jobs
-   * staged by handlers, jobs that waited for others, and jobs of recurring jobs that are due. To run a retry, move the
-   * clock to it and drain again. Handlers behave as in an executor.
+   * Runs due jobs one at a time, in the order an executor would, until none is due. This includes jobs staged by
+   * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, advance the
+   * clock and drain again. Handlers behave as in an executor.
    *
    * @throws DrainLimitError if jobs are still due after `limit` attempts
    * @throws AmbientTransactionError inside a transaction, if `em` wasn't passed
@@ -32,8 +32,8 @@ export interface TestKit<Em> {
 }
 
 /**
- * Makes a testing kit for the `Jobs` or `MemoryJobs` that the code under test uses, and stops their clock at the
- * current time. Call it in each test. Don't run an executor on the same jobs at the same time.
+ * Creates a testing kit for the `Jobs` or `MemoryJobs` that the code under test uses, and freezes its clock at the
+ * current time. Call it in each test. Don't run an executor on the same instance at the same time.
  *
  * ```ts
  * const kit = testJobs(jobs);

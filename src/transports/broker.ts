@@ -3,13 +3,13 @@ import type { Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
 import type { HandleMessage, HandlesMessages } from './reply-of.ts';
 
-/** Publishes for a relay, and consumes for a unit of work. */
+/** A message broker: a transport for the relay, and a source of messages for the inbox. */
 export interface Broker<ConsumerOptions> extends Required<Transport> {
   /**
-   * Handles each message of a queue once, in one transaction with everything that `handle` writes: its receipt, business
-   * rows, jobs and outgoing messages. Resolves when deliveries come.
+   * Handles each message of a queue once. Its inbox receipt is committed in one transaction with everything that
+   * `handle` writes: business rows, jobs and outbox messages. Resolves when the consumer is subscribed.
    *
-   * @throws InvalidOptionError, or the client's error if the broker can't be reached or there is no such queue
+   * @throws InvalidOptionError, or the client's error if the broker is unreachable or the queue doesn't exist
    */
   consume<Em extends EntityManager>(
     jobs: HandlesMessages<Em>,

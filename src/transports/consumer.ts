@@ -10,17 +10,20 @@ import type { Connection } from './lasting-connection.ts';
 import { replyOf, type HandleMessage, type HandlesMessages, type Reply } from './reply-of.ts';
 
 export interface ConsumerOptions<Delivery> {
-  /** Under which name the inbox keeps the receipts. @default the queue's */
+  /** The consumer name under which the inbox stores receipts. @default the name of the queue */
   readonly consumer?: string;
-  /** How many callbacks run at once, 1 to 1,000. @default 10 */
+  /** The maximum number of callbacks that run concurrently, 1 to 1,000. @default 10 */
   readonly concurrency?: number;
-  /** Makes a message of a delivery that no relay has sent. If it throws, the delivery is rejected. */
+  /** Converts a delivery that wasn't sent by a relay into a message. If it throws, the delivery is rejected. */
   readonly read?: (delivery: Delivery) => Message;
 }
 
-/** Takes deliveries from a queue until it is stopped. */
+/** A consumer that receives deliveries from a queue until it is stopped. */
 export interface RunningConsumer {
-  /** Takes no more deliveries, and resolves when the running callbacks have ended and are answered. Never rejects. */
+  /**
+   * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Never
+   * rejects.
+   */
   stop(): Promise<void>;
 }
 
@@ -124,7 +127,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
         }
         logger.warn(
           { event: 'consumer_disconnected', queue, error: reason },
-          `the connection to ${broker} is gone; connecting anew`,
+          `lost the connection to ${broker}; reconnecting`,
         );
         await open.close();
       }
@@ -142,7 +145,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     try {
       const open = await this.#open();
       this.#failures.reset();
-      logger.info({ event: 'consumer_connected', queue }, `connected to ${broker} again`);
+      logger.info({ event: 'consumer_connected', queue }, `reconnected to ${broker}`);
       return open;
     } catch {
       await sleep(this.#failures.next(), this.#stopping.signal);
@@ -165,15 +168,10 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
     if (reply.kind === 'requeue') {
       if (reply.error !== null) {
-        this.#say(
-          'message_not_handled',
-          "a message couldn't be handled, and will be delivered again",
-          delivery,
-          reply.error,
-        );
+        this.#say('message_not_handled', 'could not handle a message; it will be redelivered', delivery, reply.error);
       }
     } else if (reply.kind === 'reject') {
-      this.#say('message_rejected', 'a message was rejected', delivery, reply.error);
+      this.#say('message_rejected', "rejected a message; the broker won't redeliver it", delivery, reply.error);
     } else {
       this.#failures.reset();
     }

@@ -1,12 +1,15 @@
 import { JobsError } from '../core/basics/errors.ts';
 
-/** A client that isn't installed with the library. */
+/** The broker's client package, an optional peer dependency, isn't installed. */
 export class MissingPackageError extends JobsError {
   readonly code = 'MISSING_PACKAGE';
   readonly packageName: string;
 
   constructor(packageName: string, options?: ErrorOptions) {
-    super(`This needs the package ${packageName}, which isn't installed: npm install ${packageName}`, options);
+    super(
+      `This transport requires the package ${packageName}, which isn't installed. Run: npm install ` + `${packageName}`,
+      options,
+    );
     this.packageName = packageName;
   }
 }

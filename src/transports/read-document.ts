@@ -9,7 +9,10 @@ export function readDocument(document: string): Message {
     read = null;
   }
   if (typeof read !== 'object' || read === null) {
-    throw new InvalidMessageError('document', 'be what a relay sends; for other messages, give `read`');
+    throw new InvalidMessageError(
+      'document',
+      'be a JSON document sent by a relay (for other formats, pass the `read` option)',
+    );
   }
 
   const { id, name, version, content } = read as Message;

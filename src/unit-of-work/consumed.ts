@@ -1,12 +1,14 @@
 /**
- * What happened to a delivery, and what to tell the broker.
+ * The outcome of a delivery, and the reply to send to the broker.
  *
- * - `processed`: everything was committed. `already_processed`: an earlier delivery was; the work wasn't called.
- * - `failed`: everything was rolled back and the failure counted. `snoozed`: the work threw a SnoozeError; no failure.
- * - `dead_lettered`: a PermanentError or one failure too many, in this delivery (with `error`) or an earlier one.
- * - `busy`: another delivery holds the message, or it isn't due yet. `lost`: the lease was lost, and everything rolled
- *   back.
- * - `aborted`: your signal was aborted, and everything rolled back. The message can be handled again at once.
+ * - `processed`: everything was committed.
+ * - `already_processed`: an earlier delivery was committed, so the callback wasn't called.
+ * - `failed`: everything was rolled back, and the failure was counted.
+ * - `snoozed`: the callback threw a `SnoozeError`, which doesn't count as a failure.
+ * - `dead_lettered`: a `PermanentError` or too many failures, in this delivery (with `error`) or an earlier one.
+ * - `busy`: another delivery holds the message, or its retry isn't due yet.
+ * - `lost`: the lease was lost, and everything was rolled back.
+ * - `aborted`: your signal was aborted, and everything was rolled back. The message can be handled again immediately.
  */
 export type Consumed =
   | { readonly outcome: 'processed' | 'already_processed'; readonly reply: 'ack' }

@@ -1,15 +1,16 @@
 import { JobsError } from '../core/basics/errors.ts';
 
 /**
- * The callback caught an error that can't be undone, from a nested execute, `stage`, `outbox.add` or a statement, and
- * returned. Everything was rolled back; `cause` is the error.
+ * The callback caught an error that forces a rollback (from a nested `execute`, `stage`, `outbox.add` or a statement)
+ * and returned. Everything was rolled back; `cause` is that error.
  */
 export class UnitRolledBackError extends JobsError {
   readonly code = 'UNIT_ROLLED_BACK';
 
   constructor(what: string, options?: ErrorOptions) {
     super(
-      `The unit of work was rolled back although its callback returned: ${what}. Catching such an error doesn't undo it.`,
+      `The unit of work was rolled back although its callback returned: ${what}. Catching such an error ` +
+        "doesn't prevent the rollback.",
       options,
     );
   }
@@ -21,12 +22,13 @@ export class UnitEndedError extends JobsError {
 
   constructor(what: string) {
     super(
-      `\`${what}\` was used after the end of its unit of work. Await everything that the callback starts, and don't keep the unit.`,
+      `\`${what}\` was used after its unit of work had ended. Await everything that the callback starts, and ` +
+        "don't keep a reference to the unit.",
     );
   }
 }
 
-/** A nested execute was started while another one was running. They would share an EntityManager. */
+/** A nested `execute` was called while another one was running. They would share an EntityManager. */
 export class ConcurrentUnitError extends JobsError {
   readonly code = 'CONCURRENT_UNIT';
 
@@ -50,14 +52,17 @@ export class UnitControlError extends JobsError {
   }
 }
 
-/** The delivery no longer holds its message: its lease lapsed, or another one took over. Nothing was stored. */
+/** The delivery lost its lease on the message: the lease expired, or another delivery took over. Nothing was stored. */
 export class MessageLostError extends JobsError {
   readonly code = 'MESSAGE_LOST';
   readonly messageId: string;
   readonly consumer: string;
 
   constructor(messageId: string, consumer: string) {
-    super(`This delivery no longer holds message "${messageId}" for consumer "${consumer}"; nothing was written.`);
+    super(
+      `This delivery lost its lease on message "${messageId}" for consumer "${consumer}", so nothing was ` +
+        'written. If this recurs, increase `unitOfWork.lease`.',
+    );
     this.messageId = messageId;
     this.consumer = consumer;
   }

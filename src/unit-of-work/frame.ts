@@ -108,7 +108,8 @@ function refuseSavepoint(em: EntityManager, what: string): void {
   // Two ORMs may have one name.
   if (ambient !== undefined && ambient !== em && ambient.getDriver() === em.getDriver()) {
     throw new EntityManagerMismatchError(
-      `${what} was called inside \`em.transactional()\`, a savepoint that may be rolled back without it; call it outside.`,
+      `${what} was called inside \`em.transactional()\`, but can't be rolled back with that savepoint. Call ` +
+        'it outside the savepoint.',
     );
   }
 }

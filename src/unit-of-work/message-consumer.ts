@@ -184,7 +184,7 @@ export class MessageConsumer<Em extends EntityManager> {
       const { messageId, consumer } = receipt;
       this.#dependencies.logger.error(
         { event: 'message_failure_not_recorded', messageId, consumer, error },
-        "the outcome of a message couldn't be recorded; the message becomes free when its lease lapses",
+        'could not record the outcome of a message; it can be handled again when its lease expires',
       );
       throw failure;
     }

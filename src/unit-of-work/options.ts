@@ -6,22 +6,22 @@ import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '
 
 export interface UnitOfWorkOptions {
   /**
-   * How long a delivery holds its message without renewing the lease, which it does every third of this time. On SQLite
-   * it can't renew, so there this must be longer than the slowest work.
+   * How long a delivery holds its message without renewing the lease. The lease is renewed every third of this time. On
+   * SQLite it can't be renewed, so it must be longer than the slowest callback.
    * @default '60s'
    */
   readonly lease?: Duration;
-  /** How often a message may fail and be tried again. After one more failure it is dead-lettered. @default 10 */
+  /** How many times a failed message is retried. One more failure dead-letters it. @default 10 */
   readonly maxFailures?: number;
-  /** The delays between the tries of a message. @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2 */
+  /** The backoff between retries of a message. @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2 */
   readonly retry?: Omit<RetryPolicy, 'lifetime'>;
   /**
-   * How long `consume` waits if another delivery holds the message or it isn't due yet, before it answers `busy`. This
-   * keeps a broker that redelivers at once from spinning.
+   * How long `consume` waits before it returns `busy`, when another delivery holds the message or its retry isn't due
+   * yet. This prevents a busy loop with a broker that redelivers immediately.
    * @default '5s'
    */
   readonly busyWait?: Duration;
-  /** How often it checks during that time. @default '1s' */
+  /** The poll interval during `busyWait`. @default '1s' */
   readonly busyCheckEvery?: Duration;
 }
 
@@ -53,11 +53,11 @@ export function resolveUnitOfWorkOptions(options: UnitOfWorkOptions = {}): Resol
 
 function checkedRetry(retry: RetryPolicy | false): ResolvedRetryPolicy {
   if (typeof retry === 'object' && retry !== null && 'lifetime' in retry) {
-    throw new InvalidOptionError('retry.lifetime', 'be left out: a message has no lifetime', retry.lifetime);
+    throw new InvalidOptionError('retry.lifetime', 'be omitted (messages have no lifetime)', retry.lifetime);
   }
   const resolved = resolveRetryPolicy(retry);
   if (resolved === false) {
-    throw new InvalidOptionError('retry', 'be a policy; `maxFailures: 0` never tries again', retry);
+    throw new InvalidOptionError('retry', 'be a retry policy (to disable retries, use `maxFailures: 0`)', retry);
   }
 
   return resolved;

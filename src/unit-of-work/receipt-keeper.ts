@@ -85,7 +85,7 @@ export class ReceiptKeeper {
       const { messageId, consumer } = this.#receipt;
       this.#dependencies.logger.warn(
         { event: 'message_renewal_failed', messageId, consumer, error },
-        "the lease of a message couldn't be renewed; trying again until it lapses",
+        'could not renew the lease of a message; retrying until the lease expires',
       );
     }
   }

@@ -164,7 +164,7 @@ export class RunningUnit<Em extends EntityManager> {
 function rolledBack(cause: unknown): unknown {
   return cause instanceof UnitRolledBackError
     ? cause
-    : new UnitRolledBackError('something in it had failed', { cause });
+    : new UnitRolledBackError('an operation inside it had failed', { cause });
 }
 
 function nothing(): void {}

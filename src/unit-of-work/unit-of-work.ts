@@ -15,12 +15,12 @@ import type { Unit } from './unit.ts';
 import { UnitTransactions } from './unit-transactions.ts';
 
 export interface ExecuteOptions {
-  /** If it is aborted before the commit, everything is rolled back. */
+  /** Aborting this signal before the commit rolls everything back. */
   readonly signal?: AbortSignal;
 }
 
 export interface ConsumeOptions extends ExecuteOptions {
-  /** The trace context that came with the message, for telemetry. An invalid one is ignored. @default none */
+  /** The trace context of the incoming message, for telemetry. An invalid one is ignored. @default none */
   readonly trace?: Partial<TraceContext> | null;
 }
 
@@ -29,8 +29,9 @@ export interface PruneOptions {
 }
 
 /**
- * Runs work in transactions of its own. Each holds the business rows, the staged jobs, the outgoing messages, and the
- * receipt of the message that is handled. One instance serves the whole application; each call makes its own unit.
+ * Runs callbacks in transactions that it opens itself. Each transaction holds the business rows, the staged jobs, the
+ * outbox messages and the inbox receipt of the incoming message. One instance serves the whole application; each call
+ * creates its own unit.
  */
 export class UnitOfWork<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
@@ -51,16 +52,17 @@ export class UnitOfWork<Em extends EntityManager> {
   }
 
   /**
-   * Calls `work` in a new READ COMMITTED transaction, flushes when it has returned, writes the outgoing messages and
-   * commits. If `work` throws, everything is rolled back and you get its error.
+   * Calls `work` in a new READ COMMITTED transaction. When it returns, flushes, writes the outbox messages and commits.
+   * If `work` throws, everything is rolled back and the error is rethrown.
    *
-   * Inside the work of another call it joins that transaction, without a savepoint. If the inner call fails, the outer
-   * one is rolled back, even if the error is caught. Two inner calls at the same time are refused.
+   * A nested call joins the outer transaction, without a savepoint. If the nested call fails, the outer one is rolled
+   * back, even if the error is caught.
    *
-   * @throws InvalidOptionError before anything is sent
-   * @throws AmbientTransactionError inside a transaction that no unit of work has opened
-   * @throws ConnectionTimeoutError if no connection was free in time
-   * @throws UnitRolledBackError if `work` returned after catching an error that can't be undone
+   * @throws InvalidOptionError for an invalid argument, before any SQL
+   * @throws AmbientTransactionError inside a transaction that wasn't opened by a unit of work
+   * @throws ConnectionTimeoutError if no connection became available in time
+   * @throws ConcurrentUnitError if two nested calls run concurrently
+   * @throws UnitRolledBackError if `work` caught an error that forces a rollback, and returned
    */
   async execute<T>(work: (unit: Unit<Em>) => Promise<T>, options?: ExecuteOptions): Promise<T> {
     checkWork(work);
@@ -70,16 +72,16 @@ export class UnitOfWork<Em extends EntityManager> {
   }
 
   /**
-   * Handles a message once for each consumer: everything that `work` writes is committed together with the message's
-   * receipt, so a redelivery finds both or neither. If `work` fails, this doesn't throw; the answer says what to tell
-   * the broker.
+   * Handles a message once per consumer (the inbox pattern). Everything that `work` writes is committed together with
+   * the message's receipt, so a redelivery finds both or neither. If `work` fails, this method doesn't throw: the
+   * return value says what to reply to the broker.
    *
-   * It throws if the call is wrong, or if the database can't answer or store the failure. Requeue the delivery then,
-   * unless stated otherwise below. If `work` wasn't called, no failure is counted.
+   * It throws on invalid use, or if the database is unavailable or can't record the failure. Requeue the delivery in
+   * that case, unless stated otherwise below. If `work` wasn't called, no failure is counted.
    *
-   * @throws InvalidMessageError, InvalidOptionError before anything is sent
+   * @throws InvalidMessageError, InvalidOptionError for an invalid argument, before any SQL
    * @throws AmbientTransactionError inside a transaction, including that of a unit of work
-   * @throws ConnectionTimeoutError if no connection was free in time
+   * @throws ConnectionTimeoutError if no connection became available in time
    * @throws MessageContractError if the id was received with another name, version or content; reject the delivery
    */
   async consume(
@@ -95,13 +97,13 @@ export class UnitOfWork<Em extends EntityManager> {
   }
 
   /**
-   * Deletes the receipts of messages that were processed longer ago than `olderThan`, and returns how many. Nothing else
-   * deletes them. If such a message is delivered once more, it is handled again, so keep them for as long as your broker
-   * may redeliver. Unfinished and dead-lettered messages stay. For an hour after it finds that the clock has jumped
-   * ahead, it deletes nothing and returns 0.
+   * Deletes the receipts of messages that were processed more than `olderThan` ago, and returns their number. Nothing
+   * else deletes receipts. A message that is redelivered after its receipt was deleted is handled again, so keep
+   * receipts for as long as your broker may redeliver. Unfinished and dead-lettered messages are kept. For an hour
+   * after it detects a forward clock jump, it deletes nothing and returns 0.
    *
-   * @throws InvalidOptionError, AmbientTransactionError before anything is sent
-   * @throws ConnectionTimeoutError if no connection was free in time
+   * @throws InvalidOptionError, AmbientTransactionError before any SQL
+   * @throws ConnectionTimeoutError if no connection became available in time
    */
   async prune(options: PruneOptions): Promise<number> {
     const olderThanMs = durationMs(checkKnown(options, ['olderThan']).olderThan, 'olderThan');

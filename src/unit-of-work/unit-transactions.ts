@@ -35,7 +35,10 @@ export class UnitTransactions<Em extends EntityManager> {
   /** @throws AmbientTransactionError inside a transaction, a unit's included */
   refuseTransaction(operation: string): void {
     if (this.#frames.getStore()?.hasUnitEnded === false) {
-      throw new AmbientTransactionError(operation, 'It opens its own transaction: call it outside of another unit.');
+      throw new AmbientTransactionError(
+        operation,
+        'It opens its own transaction, so call it outside any unit of work.',
+      );
     }
 
     this.#dependencies.refuseAmbientTransaction(operation);
@@ -74,7 +77,7 @@ export class UnitTransactions<Em extends EntityManager> {
       });
       isCommitted = unit!.isComplete;
       if (!isCommitted) {
-        throw new UnitRolledBackError('its transaction had been ended by something else');
+        throw new UnitRolledBackError('its transaction had been ended by other code');
       }
       if (unit!.hasMessages) {
         this.#dependencies.tellMessages();

@@ -227,13 +227,13 @@ forEachDriver(driver => {
       {
         title: 'an EntityManager without a transaction',
         code: 'TRANSACTION_REQUIRED',
-        message: /^in\(em\)\.cancel\(\) must be called in an explicit transaction.* leave `in\(em\)` out/,
+        message: /^in\(em\)\.cancel\(\) must be called in an explicit transaction.* omit `in\(em\)`/,
         call: id => inTransaction(on.orm.em.fork()).cancel(id),
       },
       {
         title: 'the EntityManager outside of the transaction that is open',
         code: 'ENTITY_MANAGER_MISMATCH',
-        message: /Pass the one that `transactional\(\)` hands to its callback: `jobs\.scope\(…\)\.in\(em\)`/,
+        message: /Pass the one that `transactional\(\)` passes to its callback: `jobs\.scope\(…\)\.in\(em\)`/,
         call: id => {
           const outer = on.orm.em.fork();
           return outer.transactional(() => inTransaction(outer).cancel(id));

@@ -121,7 +121,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
   });
 
   test('it needs a queue', () => {
-    expect(() => bullmq({ queue: 'billing' as never })).toThrow('`queue` must be a queue of BullMQ');
+    expect(() => bullmq({ queue: 'billing' as never })).toThrow('`queue` must be a BullMQ `Queue`');
     expect(() => bullmq({ queue, attempts: 3 } as never)).toThrow('`attempts`');
   });
 });

@@ -116,7 +116,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(await world.message('lost')).toMatchObject({
       state: 'pending',
       failureCount: 1,
-      lastError: expect.stringContaining('No stream takes messages with the subject "nobody"'),
+      lastError: expect.stringContaining('No stream matches the subject "nobody"'),
     });
     expect(await world.message('big')).toMatchObject({
       state: 'pending',

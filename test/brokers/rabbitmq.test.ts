@@ -127,9 +127,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     expect(await world.message('lost')).toMatchObject({
       state: 'pending',
       failureCount: 1,
-      lastError: expect.stringContaining(
-        'No queue of the exchange "events" takes messages with the routing key "nobody"',
-      ),
+      lastError: expect.stringContaining('No queue is bound to the exchange "events" for the routing key "nobody"'),
     });
     expect(await world.message('far')).toMatchObject({ state: 'review', stopCode: 'refused' });
     expect(await waiting('billing')).toBe(2);

@@ -10,9 +10,7 @@ describe('examining a store without a test runner', () => {
 
     const results = await runFacts(harness, { only: reads, timeLimit: 20 });
 
-    expect(report(harness, results)).toMatch(
-      /^FAILS {5}an unknown job.*\n.*has not ended in 20 ms.*\n\n.*0 of 1 facts/,
-    );
+    expect(report(harness, results)).toMatch(/^FAILS {5}an unknown job.*\n.*timed out after 20 ms.*\n\n.*0 of 1 facts/);
   });
 
   test('what a store throws is reported with its stack', async () => {

@@ -82,7 +82,7 @@ describe('progress', () => {
   });
 
   test('refuses a message that is no text', () => {
-    expect(() => new AttemptProgress().report(1, 7 as never)).toThrow('`message` must be text');
+    expect(() => new AttemptProgress().report(1, 7 as never)).toThrow('`message` must be a string');
   });
 
   test('is to be sent until it was, and again when it has changed', () => {

@@ -219,14 +219,14 @@ forEachDriver(driver => {
       }
       return 'accepted';
     };
-    expect(refusal(() => world.executor([]))).toEqual(['handlers', 'be a list with at least one handler']);
+    expect(refusal(() => world.executor([]))).toEqual(['handlers', 'be an array with at least one handler']);
     expect(refusal(() => world.executor([handler, handler]))).toEqual([
       'handlers',
-      'have one handler for each name and version',
+      'contain only one handler per name and version',
     ]);
     expect(refusal(() => world.executor([{} as never]))).toEqual([
       'handlers',
-      'contain only handlers made by `jobs.handler()`',
+      'contain only handlers created by `jobs.handler()`',
     ]);
   });
 });

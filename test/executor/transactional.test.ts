@@ -230,7 +230,7 @@ forEachDriver(driver => {
     expect(refusals).toEqual([expect.any(AttemptSettledError), expect.any(AttemptSettledError)]);
     expect(refusals).toMatchObject([
       { message: expect.stringContaining('"a" was settled'), cause: undefined },
-      { message: expect.stringContaining('"b" had failed in its first call'), cause: failure },
+      { message: expect.stringContaining('"b" had failed in an earlier `transactional()` call'), cause: failure },
     ]);
     expect(calls).toBe(0);
   });
@@ -245,7 +245,7 @@ forEachDriver(driver => {
 
     expect(refusal).toMatchObject({
       code: 'ATTEMPT_SETTLED',
-      message: expect.stringContaining('"a" had begun its first call'),
+      message: expect.stringContaining('"a" had already called `transactional()`'),
     });
     expect((await world.job('a')).state).toBe('succeeded');
   });

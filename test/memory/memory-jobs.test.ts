@@ -94,7 +94,7 @@ describe('an executor on memory', () => {
 
     expect(refusal).toMatchObject({
       code: 'ATTEMPT_SETTLED',
-      message: expect.stringContaining('had begun its first call'),
+      message: expect.stringContaining('had already called `transactional()`'),
     });
     expect((await jobs.scope('').get('m1'))?.resultRef).toBe('outer');
   });

@@ -36,7 +36,7 @@ test('nor where something isn’t handled that has to be', async () => {
 test('nor where one module after the other imports the jobs', async () => {
   const twice = shop.compile({ imports: [JobsModule.forRoot({ executor: false })], providers: [Billing] });
 
-  await expect(twice).rejects.toThrow('`JobsModule.forRoot()` must be imported once for each ORM');
+  await expect(twice).rejects.toThrow('`JobsModule.forRoot()` must be imported only once per ORM');
 });
 
 test('who asks for handlers without the module is told so', async () => {
@@ -64,7 +64,7 @@ test('nor where messages should come from nowhere', async () => {
   decorate(Refunds, 'refunded', ConsumeMessage({ queue: 'billing' }));
   const module = await shop.compile({ providers: [Billing, Refunds] });
 
-  await expect(module.init()).rejects.toThrow('have `consume`, for Refunds.refunded');
+  await expect(module.init()).rejects.toThrow('have a `consume()` method, which Refunds.refunded');
 });
 
 test('nor without the entities', async () => {

@@ -219,9 +219,9 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['true', true, 'It answered true.'],
-    ['fewer than it got', [], 'It answered an array of length 0.'],
-    ['promises', [Promise.resolve()], 'It answered one with [object Promise].'],
+    ['true', true, 'It returned true.'],
+    ['fewer than it got', [], 'It returned an array of length 0.'],
+    ['promises', [Promise.resolve()], 'It returned an array containing [object Promise].'],
   ])('a transport that answers %s is told what is wrong', async (_, answers, text) => {
     world.receiver.answer = () => answers as never;
     await world.add(ids(1));
@@ -244,7 +244,7 @@ forEachDriver(driver => {
     await until(() => isSent('m-1'));
 
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
-    expect((await world.message('m-1')).lastError).toContain('no answer within 20 ms');
+    expect((await world.message('m-1')).lastError).toContain('did not respond within 20 ms');
   });
 
   test('what was sent is deleted after the retention, and what waits never is', async () => {

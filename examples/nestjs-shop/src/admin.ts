@@ -13,7 +13,7 @@ interface AdminRequest extends IncomingMessage {
   admin: string;
 }
 
-/** Stands for your login: the browser asks for a name, and for the password that `ADMIN_PASSWORD` has. */
+/** A stand-in for your authentication: the browser prompts for a user name and the password in `ADMIN_PASSWORD`. */
 @Injectable()
 export class AdminGuard implements CanActivate {
   canActivate(context: ExecutionContext): boolean {

@@ -5,13 +5,13 @@ import { HandleJob } from 'mikro-orm-jobs/nestjs';
 import { Order } from './entities.js';
 import { chargeCard, sendReceipt } from './jobs.js';
 
-/** Stands for a bank, which charges each key once. */
+/** A fake bank, which charges each idempotency key once. */
 @Injectable()
 export class Bank {
   async charge(_amount: number, _options: { idempotencyKey: string; signal: AbortSignal }): Promise<void> {}
 }
 
-/** Stands for a mail server. */
+/** A fake mail server. */
 @Injectable()
 export class Mailer {
   private readonly log = new Logger(Mailer.name);
@@ -30,7 +30,9 @@ export class Billing {
     private readonly mailer: Mailer,
   ) {}
 
-  /** The handler may run twice, and the bank knows the key. What it writes is committed once, with the end of the job. */
+  /**
+   * The handler may run twice, so the bank gets an idempotency key. Its writes commit once, with the job's completion.
+   */
   @HandleJob(chargeCard)
   async charge(job: JobOf<typeof chargeCard>): Promise<void> {
     const { orderId } = job.payload;

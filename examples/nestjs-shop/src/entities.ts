@@ -13,7 +13,7 @@ export class Order {
   state: 'open' | 'paid' = 'open';
 }
 
-/** What was sold until a night. */
+/** A nightly sales total. */
 @Entity()
 export class Report {
   @PrimaryKey()

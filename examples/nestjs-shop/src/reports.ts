@@ -12,7 +12,7 @@ export class Reports implements OnApplicationBootstrap {
     private readonly jobs: Jobs,
   ) {}
 
-  /** Every process may say so: there is one recurring job, and one report a night. */
+  /** `upsert` is idempotent, so every process can call it: there is one recurring job, and one report per night. */
   async onApplicationBootstrap(): Promise<void> {
     await this.jobs.recurring.upsert('sales-report', {
       cron: '0 2 * * *',

@@ -51,7 +51,7 @@ test('the application serves requests, runs jobs, and ends when it is told to', 
     env: { ...env, DATABASE: path.join(folder, 'shop.db'), PORT: '0', ADMIN_PASSWORD: 'tea' },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  t.after(() => app.kill('SIGKILL')); // if it fails before the end
+  t.after(() => app.kill('SIGKILL')); // in case the test fails early
   const output = createInterface(app.stdout);
   const lines: string[] = [];
   output.on('line', line => lines.push(line));

@@ -27,7 +27,7 @@ export class TransactionSession implements Session {
   readonly write: Run = async statement => {
     refuseEndedTransaction(this.#em);
     if (!isOpen(this.#transaction)) {
-      throw new TransactionEndedError('Nothing was sent. Wait for each call before the transaction ends.');
+      throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
     }
     return this.#run(statement);
   };

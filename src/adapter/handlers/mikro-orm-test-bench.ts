@@ -57,7 +57,7 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
       return placeOf(parts, environment);
     }
 
-    const otherwise = 'To run jobs that are committed, leave `em` out.';
+    const otherwise = 'To run committed jobs, omit `em`.';
     const em = stagingTransaction(given, own, { operation: 'drain()', call: 'drain({ em, handlers })', otherwise });
     await em.flush();
 

@@ -62,7 +62,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     cut: AbortSignal,
   ): Promise<T> {
-    this.refuseTransaction(em, 'job.transactional()', 'It opens the transaction itself: call it outside of yours.');
+    this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
     const result = await settledTransaction(em, cutBy(cut, em), this.#storeIn, work, settle);
     // An executor would have committed this by now, so a later statement that fails must not undo it.

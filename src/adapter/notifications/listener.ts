@@ -156,11 +156,12 @@ export class Listener {
   }
 }
 
-const gone = 'the connection for LISTEN is gone; executors rely on polling until it is back';
+const gone = 'the LISTEN connection is down; executors rely on polling until it is restored';
 const troubles = {
   listen_failed: gone,
   listen_lost: gone,
   listen_deaf:
-    'nothing is heard on the connection for LISTEN, so executors rely on polling; if a pooler in transaction mode stands in between, ' +
-    'set `notifications: { connectionString }` to an address that bypasses it',
+    'the LISTEN connection receives no notifications, so executors rely on polling; if it goes through a ' +
+    'pooler in transaction mode, set `notifications: { connectionString }` to an address that bypasses the ' +
+    'pooler',
 } as const;

@@ -114,7 +114,7 @@ export class Notifications {
         this.#isSendingBroken = true;
         this.#parts.logger.warn(
           { event: 'notify_failed', error },
-          "other processes couldn't be notified of a commit; they will find the jobs by polling",
+          'could not notify other processes of a commit; they will find the jobs by polling',
         );
       }
     }

@@ -22,7 +22,8 @@ export function warnOfOtherList(em: EntityManager, logger: Logger): void {
   if (entitiesTs.length > 0 && hasOurs(entities) !== hasOurs(entitiesTs)) {
     logger.warn(
       { event: 'entities_missing', option: lacking },
-      `\`${lacking}\` in the ORM's configuration lacks \`...jobEntities\`: a migration made with it would drop the tables`,
+      `\`${lacking}\` in the ORM's configuration lacks \`...jobEntities\`, so a migration generated from it ` +
+        'would drop the job tables; add them',
     );
   }
 }

@@ -18,7 +18,7 @@ export async function addMessage(
   const em = stagingTransaction(given, own, {
     operation: 'outbox.add()',
     call: 'jobs.outbox.add(em, …)',
-    otherwise: 'Without a transaction of yours, use `jobs.unitOfWork`.',
+    otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
 
   // All of it in its turn, which begins at once: a commit waits for that.

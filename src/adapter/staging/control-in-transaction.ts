@@ -15,7 +15,7 @@ export function controlInTransaction(callers: CallerParts, given: EntityManager,
     const em = stagingTransaction(given, own, {
       operation: `in(em).${operation}`,
       call: 'jobs.scope(…).in(em)',
-      otherwise: 'Without a transaction, leave `in(em)` out.',
+      otherwise: 'Outside a transaction, omit `in(em)`.',
     });
     const jobs = storeInTransaction(parts, commits, em);
     const eventsAfterCommit = {

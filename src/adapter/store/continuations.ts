@@ -94,7 +94,7 @@ export class Continuations {
     } catch (error) {
       this.#logger.warn(
         { event: 'resolve_committed_failed', error },
-        "jobs that wait for others were committed, but couldn't be checked; the next maintenance will do it",
+        'could not check the dependencies of committed jobs; the next maintenance run will resolve them',
       );
     }
   }

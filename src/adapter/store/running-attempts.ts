@@ -26,7 +26,7 @@ import type { StoreParts } from './store-parts.ts';
 /** SQLite refuses it by itself. */
 function refuseSpent(settlement: Settlement, fate: AttemptFate): void {
   if (settlement.outcome === 'rescheduled' && fate.job?.isSpent && whyNotEnded(settlement, fate) === 'locked') {
-    throw new Error(`Job ${describeKey(settlement)} can't be rescheduled: it has no starts left.`);
+    throw new Error(`Job ${describeKey(settlement)} can't be rescheduled: it has no attempts left.`);
   }
 }
 

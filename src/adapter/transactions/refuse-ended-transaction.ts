@@ -25,7 +25,8 @@ export function refuseEndedTransaction(em: EntityManager): void {
   const database = databases.get(em.getConnection('write'));
   if (database?.open && !database.inTransaction) {
     throw new TransactionEndedError(
-      "The database ended it on its own. Don't catch the previous statement's error; let it reach the code that began the transaction.",
+      "The database aborted it. Don't catch the previous statement's error; let it propagate to the code that " +
+        'began the transaction.',
     );
   }
 }

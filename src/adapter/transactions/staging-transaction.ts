@@ -14,7 +14,7 @@ export interface TransactionUse {
 const staging: TransactionUse = {
   operation: 'stage()',
   call: 'jobs.stage(em, …)',
-  otherwise: 'To add one job by itself, use `submit()`.',
+  otherwise: 'To enqueue a job without a transaction, use `submit()`.',
 };
 
 /**
@@ -36,15 +36,16 @@ export function stagingTransaction(
   const em = given.getContext(false);
   if (em.getDriver() !== own.getDriver()) {
     throw new EntityManagerMismatchError(
-      "The EntityManager belongs to another MikroORM instance than these jobs, so they can't take part in its transaction.",
+      "The EntityManager belongs to another MikroORM instance than this `Jobs`, so jobs can't take part in its " +
+        'transaction. Pass an EntityManager of the ORM in `new Jobs({ orm })`.',
     );
   }
 
   const ambient = ambientOf(em, own);
   if (ambient !== undefined && ambient !== em) {
     throw new EntityManagerMismatchError(
-      `${operation} uses an EntityManager from outside the transaction that is open here. Pass the one that ` +
-        `\`transactional()\` hands to its callback: \`${call}\`.`,
+      `${operation} was given an EntityManager from outside the open transaction. Pass the one that ` +
+        `\`transactional()\` passes to its callback: \`${call}\`.`,
     );
   }
   if (!hasOpenTransaction(em)) {
@@ -58,7 +59,7 @@ export function stagingTransaction(
   if (em.global) {
     throw new TransactionRequiredError(
       operation,
-      'the global EntityManager after `begin()` is shared by everything in the process; begin on a fork of it.',
+      'a transaction on the global EntityManager is shared by the whole process; call `begin()` on `em.fork()`.',
     );
   }
 

@@ -49,7 +49,7 @@ function checkedPercent(percent: number): number {
 
 function checkedMessage(message: string): string {
   if (typeof message !== 'string') {
-    throw new InvalidOptionError('message', 'be text', message);
+    throw new InvalidOptionError('message', 'be a string', message);
   }
 
   return cutToBytes(storable(message), maxMessageBytes);

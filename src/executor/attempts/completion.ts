@@ -115,7 +115,10 @@ export class Completion<Em> {
     const settlement = this.#decide({ kind: 'returned', value });
     if (settlement.outcome !== 'succeeded') {
       this.#failure = { kind: 'returned', value };
-      throw new ResultInvalidError('What `work` returned can be no result reference; its transaction was rolled back.');
+      throw new ResultInvalidError(
+        'The callback of `job.transactional()` returned an invalid result reference, so its transaction was ' +
+          'rolled back. Return a string or nothing.',
+      );
     }
 
     this.#settlement = settlement;
@@ -145,10 +148,10 @@ export class Completion<Em> {
       return 'was abandoned after its timeout';
     }
     if (this.#failure !== null) {
-      return 'had failed in its first call';
+      return 'had failed in an earlier `transactional()` call';
     }
 
-    return this.#run.isCompleting ? 'had begun its first call' : 'had ended with its handler';
+    return this.#run.isCompleting ? 'had already called `transactional()`' : 'had ended with its handler';
   }
 
   #tellSettled(): void {

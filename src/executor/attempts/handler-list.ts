@@ -13,7 +13,7 @@ export class HandlerList<Em> {
   /** @throws InvalidOptionError for an empty list, something else than a handler, or two handlers of one name and version */
   constructor(handlers: ReadonlyArray<RegisteredHandler<Em>>) {
     if (!Array.isArray(handlers) || handlers.length === 0) {
-      throw new InvalidOptionError('handlers', 'be a list with at least one handler', handlers);
+      throw new InvalidOptionError('handlers', 'be an array with at least one handler', handlers);
     }
 
     for (const handler of handlers as ReadonlyArray<RegisteredHandler<Em> | undefined>) {
@@ -32,7 +32,10 @@ export class HandlerList<Em> {
   of(attempt: Definition): RegisteredHandler<Em> {
     const handler = this.#find(attempt);
     if (handler === undefined) {
-      throw new Error(`The store started "${attempt.name}" version "${attempt.version}", which was not asked for.`);
+      throw new Error(
+        `The store claimed a job "${attempt.name}" version "${attempt.version}", which this executor didn't ` +
+          'request.',
+      );
     }
 
     return handler;
@@ -44,13 +47,13 @@ export class HandlerList<Em> {
 
   #add(handler: RegisteredHandler<Em> | undefined): void {
     if (typeof handler?.run !== 'function' || typeof handler.definition?.parse !== 'function') {
-      throw new InvalidOptionError('handlers', 'contain only handlers made by `jobs.handler()`', handler);
+      throw new InvalidOptionError('handlers', 'contain only handlers created by `jobs.handler()`', handler);
     }
 
     const { name, version } = handler.definition;
     if (this.has(handler.definition)) {
       const twice = JSON.stringify([name, version]);
-      throw new InvalidOptionError('handlers', 'have one handler for each name and version', twice);
+      throw new InvalidOptionError('handlers', 'contain only one handler per name and version', twice);
     }
     const byVersion = this.#byName.get(name) ?? new Map<string, RegisteredHandler<Em>>();
     this.#byName.set(name, byVersion.set(version, handler));

@@ -5,6 +5,6 @@ import { attemptFields } from '../../core/events/attempt-fields.ts';
 export function logUndecided(logger: Logger, attempt: Attempt, error: unknown): void {
   logger.error(
     { event: 'attempt_undecided', ...attemptFields(attempt), error },
-    "the outcome of an attempt couldn't be decided; the job stays running",
+    'could not determine the outcome of an attempt; the job stays running',
   );
 }

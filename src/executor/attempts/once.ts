@@ -53,7 +53,7 @@ export class Once<Em> {
     this.#check();
     this.#refuseTransaction();
     if (this.#atWork.has(key)) {
-      throw new InvalidOptionError('key', 'be a key that this attempt is not already working under', key);
+      throw new InvalidOptionError('key', "differ from the keys of this attempt's running `job.once()` calls", key);
     }
 
     this.#atWork.add(key);
@@ -129,7 +129,7 @@ export class Once<Em> {
         if (!hasFailed) {
           hasFailed = true;
           const fields = { event: 'once_failed', ...attemptFields(this.#run.attempt), key, error };
-          this.#parts.logger.error(fields, "the result of `job.once()` couldn't be stored; trying again");
+          this.#parts.logger.error(fields, 'could not store the result of `job.once()`; retrying');
         }
         throw error;
       }
@@ -148,7 +148,7 @@ export class Once<Em> {
       const fields = { event: 'once_release_failed', ...attemptFields(this.#run.attempt), key, error };
       this.#parts.logger.warn(
         fields,
-        "a key of `job.once()` couldn't be released; others wait until this attempt has ended",
+        'could not release a `job.once()` key; other jobs with this key wait until this attempt ends',
       );
     }
   }

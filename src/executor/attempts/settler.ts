@@ -185,7 +185,7 @@ export class Settler {
     }
     if (entry.isTold) {
       const fields = { event: 'settle_recovered', ...attemptFields(entry.settlement) };
-      this.#logger.info(fields, 'a delayed outcome was written');
+      this.#logger.info(fields, 'stored a job outcome that had been delayed');
     }
     // The log wants a job's first failure.
     if (this.#events.hears(answer.state) || entry.settlement.outcome === 'rescheduled') {
@@ -198,7 +198,10 @@ export class Settler {
     if (delayMs > longestLockedDelayMs && !entry.isTold) {
       entry.isTold = true;
       const fields = { event: 'settle_locked', ...attemptFields(entry.settlement) };
-      this.#logger.warn(fields, 'an open transaction holds a job; its outcome will be written when that has ended');
+      this.#logger.warn(
+        fields,
+        'a job is locked by an open transaction; its outcome will be stored when that transaction ends',
+      );
     }
 
     this.#after(Math.min(delayMs, longestLockedDelayMs), entry, () => this.#sendAlone(entry));
@@ -215,7 +218,10 @@ export class Settler {
     if (!this.#isFailing && !entry.isTold) {
       entry.isTold = true;
       const fields = { event: 'settle_failed', ...attemptFields(entry.settlement), error };
-      this.#logger.error(fields, "an outcome couldn't be written; trying again, also for others that fail meanwhile");
+      this.#logger.error(
+        fields,
+        'could not store a job outcome; retrying, without logging other outcomes that fail meanwhile',
+      );
     }
 
     this.#isFailing = true;
@@ -239,7 +245,7 @@ export class Settler {
       clearTimeout(timer);
       this.#logger.error(
         { event: 'settle_given_up', ...attemptFields(settlement), outcome: settlement.outcome },
-        "an outcome couldn't be written before the stop; the job stays running until it is recovered",
+        'could not store a job outcome before shutdown; the job stays running until it is recovered',
       );
     }
 

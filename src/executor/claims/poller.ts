@@ -251,7 +251,7 @@ export class Poller {
     } catch (error) {
       this.#parts.logger.error(
         { event: 'release_failed', error },
-        "claimed jobs couldn't be released before the stop; they stay running until they are recovered",
+        'could not release claimed jobs before shutdown; they stay running until they are recovered',
       );
     }
   }

@@ -110,7 +110,8 @@ export class ClockCheck {
     if (behind.length > 0 && !this.#isContradicted) {
       this.#parts.logger.error(
         { event: 'clock_contradicted', others: behind.map(({ name }) => name) },
-        "the clocks of other executors are far behind this one's; it deletes nothing until they agree",
+        "the clocks of other executors are far behind this executor's; pruning is suspended until they agree. " +
+          'Synchronize the clocks',
       );
     }
 

@@ -139,7 +139,7 @@ export class LeaseKeeper {
       await this.#retire();
     } catch (error) {
       const fields = { event: 'retire_failed', executorId: this.#executorId, error };
-      this.#parts.logger.warn(fields, 'an executor has stopped but is still listed as active');
+      this.#parts.logger.warn(fields, 'could not deregister a stopped executor; it is still listed as active');
     }
   }
 

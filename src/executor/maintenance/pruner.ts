@@ -48,7 +48,7 @@ export class Pruner {
       this.#restsUntil = time.at + microsOfMs(restMs);
     }
     if (jobs + executors > 0) {
-      logger.info({ event: 'pruned', jobs, executors }, 'deleted what had been kept long enough');
+      logger.info({ event: 'pruned', jobs, executors }, 'pruned jobs and executors whose retention period had ended');
     }
   }
 

@@ -32,7 +32,7 @@ export async function recoverInterrupted(
   } catch (error) {
     parts.logger.error(
       { event: 'recover_failed', executorId, attempts: interrupted.length, error },
-      "interrupted jobs couldn't be recovered; the next start will do it",
+      'could not recover interrupted jobs; they will be recovered when an executor next starts',
     );
     return 0;
   }
@@ -47,7 +47,7 @@ async function recoverAll({ store, events }: Parts, interrupted: readonly Attemp
     attempts = attempts.filter((_, index) => answers[index] === 'locked');
 
     if (attempts.length > 0 && budget.aborted) {
-      throw new Error(`an open transaction holds ${attempts.length} of them`);
+      throw new Error(`${attempts.length} of the interrupted jobs are locked by an open transaction`);
     }
     if (attempts.length > 0) {
       await sleep(lockedDelayMs, budget);

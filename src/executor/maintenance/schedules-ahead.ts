@@ -70,7 +70,8 @@ export class SchedulesAhead {
     if (jobs > 0) {
       logger.warn(
         { event: 'recurring_put_back', cron, timeZone, jobs },
-        'a clock that was ahead had moved recurring jobs on; they fire again when they should',
+        'a clock that ran ahead had advanced recurring jobs too far; their next occurrences were reset to the ' +
+          'schedule',
       );
     }
   }

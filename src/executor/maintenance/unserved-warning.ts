@@ -67,8 +67,9 @@ export class UnservedWarning {
     });
     this.#parts.logger.warn(
       { event: 'jobs_unserved', jobs: jobs.slice(0, 100) },
-      `queued jobs that no executor serves: ${named.join(', ')}${jobs.length > maxNamed ? ' and others' : ''}. Add their ` +
-        'handlers to an executor, or their queues to its `queues`. `jobs.admin.unknown()` lists all of them',
+      'no executor handles these queued jobs: ' +
+        `${named.join(', ')}${jobs.length > maxNamed ? ' and others' : ''}. Add their handlers to an executor, ` +
+        'or their queues to its `queues`. `jobs.admin.unknown()` lists all of them',
     );
   }
 

@@ -24,8 +24,7 @@ export interface StoredQueue {
 }
 
 /**
- * What the memory stores keep, in place of a database. Several stores can share one. Everything is gone with the
- * process.
+ * The tables behind the memory stores. Several stores can share one instance. All data is lost when the process ends.
  */
 export class MemoryDatabase {
   readonly #journal = new Journal();
@@ -41,25 +40,25 @@ export class MemoryDatabase {
   readonly attempts = new Table<StoredAttempt>(this.#journal);
   /** By id. */
   readonly executors = new Table<StoredExecutor>(this.#journal);
-  /** By name; a queue that isn't here has the defaults. */
+  /** By name. A queue without an entry has the default settings. */
   readonly queues = new Table<StoredQueue>(this.#journal);
   /** By `keyOf`. */
   readonly recurring = new Table<StoredRecurringJob>(this.#journal);
   /** By hash. */
   readonly keys = new Table<StoredKey>(this.#journal);
-  /** By beginning and executor. */
+  /** By period start and executor. */
   readonly statistics = new Table<PeriodCounts>(this.#journal);
   readonly audit = new AuditLog(this.#journal);
   readonly hints: HintChannel;
-  /** Hears of jobs that waited for parents, when the atom that moved them is over. */
+  /** Called with the jobs whose dependencies were resolved, after the atomic operation that resolved them. */
   onResolved: (jobs: readonly ResolvedJob[]) => void = () => {};
 
-  /** @param logger hears of listeners that fail. @default the console */
+  /** @param logger logs the errors of listeners. @default the console */
   constructor(logger: Logger = consoleLogger) {
     this.hints = new HintChannel(logger);
   }
 
-  /** One atom: all of its writes are made, and executors told of what they may start, or it throws and none is. */
+  /** Runs `work` atomically: either all its writes apply and executors are notified, or it throws and none applies. */
   atomically<T>(work: () => T): T {
     this.#isSomethingQueued = false;
     this.#isRoomMade = false;
@@ -82,17 +81,17 @@ export class MemoryDatabase {
     return (this.queues.get(queue)?.maxRunning ?? null) !== null;
   }
 
-  /** To be called in an atom. */
+  /** Records a job for `onResolved`. Call it inside `atomically()`. */
   noteResolved({ scope, id, name, version, queue }: StoredJob, state: ResolvedJob['state']): void {
     this.#resolved.push({ scope, id, name, version, queue, state });
   }
 
-  /** One attempt and nothing else: as a person with a database client can, behind the stores' back. */
+  /** Deletes one attempt directly, bypassing the stores, like a manual SQL `delete`. */
   deleteAttempt(attempt: JobKey & { readonly attempt: number }): void {
     this.attempts.delete(attemptKeyOf(attempt));
   }
 
-  /** A job with its attempts; jobs that name it as their parent stay, and go on naming it. */
+  /** Deletes a job and its attempts. Jobs that depend on it are kept, and still reference it. */
   deleteJob({ scope, id }: JobKey): void {
     for (let attempt = this.jobs.get({ scope, id })?.attemptCount ?? 0; attempt > 0; attempt--) {
       this.deleteAttempt({ scope, id, attempt });

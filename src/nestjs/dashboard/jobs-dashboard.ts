@@ -4,14 +4,15 @@ import { createDashboard, type Dashboard, type DashboardAccess, type DashboardOp
 import type { NodeRequest, NodeResponse } from '../../dashboard/node-adapter.ts';
 import { runnerIn } from '../jobs-runner.ts';
 
-/** Those of `createDashboard()`. It knows the jobs and definitions of the application, its clock and its logger. */
+/** The options of `createDashboard()`. The application supplies `jobs`, the definitions, the clock and the logger. */
 export interface JobsDashboardOptions extends Partial<Omit<DashboardOptions, 'jobs' | 'clock'>> {
-  /** That of the further ORM whose jobs it shows. @default the default ORM */
+  /** The `contextName` of the ORM whose jobs the dashboard shows. @default the default ORM */
   readonly contextName?: string;
 }
 
 /**
- * The dashboard as a controller of yours, with your path, guards and interceptors, on Express or Fastify:
+ * A base class that serves the dashboard from your own controller, with your path, guards and interceptors, on Express
+ * or Fastify:
  *
  * ```ts
  * @Controller('admin/jobs')
@@ -24,13 +25,13 @@ export interface JobsDashboardOptions extends Partial<Omit<DashboardOptions, 'jo
  * ```
  */
 export abstract class JobsDashboard implements OnModuleInit {
-  /** Read once, when the application starts. */
+  /** The dashboard's options. Read once, when the application starts. */
   readonly options: JobsDashboardOptions = {};
-  /** Injected into the property, so that your constructor needs no more than `super()`. */
+  /** Uses property injection, so that a subclass constructor only has to call `super()`. */
   private readonly jobsModules!: ModuleRef;
   private jobsDashboard: Dashboard | undefined;
 
-  /** What the person behind a request of Express or Fastify may see and do; null: nothing. */
+  /** Returns what the user of this Express or Fastify request may see and do, or null to deny access. */
   abstract accessOf(request: object): DashboardAccess | null | Promise<DashboardAccess | null>;
 
   /** @throws InvalidOptionError */
@@ -38,7 +39,7 @@ export abstract class JobsDashboard implements OnModuleInit {
     this.jobsDashboard ??= this.makeJobsDashboard();
   }
 
-  /** Answers each request of the controller's path. */
+  /** Handles every request to the controller's path. */
   async showJobs(request: object, response: object): Promise<void> {
     // Before the answer begins: what your method throws, Nest's filters answer.
     const access = await this.accessOf(request);

@@ -6,20 +6,24 @@ import type { Message } from '../../core/messages/message.ts';
 import type { OutgoingMessage, Transport } from '../../core/messages/transport.ts';
 
 export interface BullmqOptions {
-  /** A queue of your own, with the connection and the job options that you gave it. You close it. */
+  /** Your own BullMQ `Queue`, with its connection and default job options. You are responsible for closing it. */
   readonly queue: Pick<Queue, 'addBulk'>;
 }
 
-/** The data of a job that a relay has added: what `jobs.unitOfWork.consume` takes. */
+/** The `data` of a BullMQ job that a relay added. Pass it to `jobs.unitOfWork.consume`. */
 export interface BullmqMessage extends Message {
   readonly correlationId?: string;
 }
 
-/** Makes each message a job of a BullMQ queue, for `jobs.relay({ transport })`. @throws InvalidOptionError */
+/**
+ * Creates a transport for `jobs.relay({ transport })` that adds each message as a job to a BullMQ queue.
+ *
+ * @throws InvalidOptionError
+ */
 export function bullmq(options: BullmqOptions): Transport {
   const { queue } = checkKnown(options, ['queue']);
   if (typeof (queue as unknown) !== 'object' || typeof queue?.addBulk !== 'function') {
-    throw new InvalidOptionError('queue', 'be a queue of BullMQ', queue);
+    throw new InvalidOptionError('queue', 'be a BullMQ `Queue`', queue);
   }
   let last: Promise<unknown> = Promise.resolve();
 

@@ -19,9 +19,9 @@ import { openJetStream } from './connection.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
 export interface NatsConsumerOptions extends ConsumerOptions<JsMsg> {
-  /** It has to exist. */
+  /** The name of an existing stream. */
   readonly stream: string;
-  /** The stream's durable consumer. It has to exist, and to want an acknowledgement of each message. */
+  /** The name of an existing durable consumer of the stream. Its `ack_policy` must be `explicit`. */
   readonly durable: string;
 }
 

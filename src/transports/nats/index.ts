@@ -10,7 +10,11 @@ export type { HandleMessage, HandlesMessages, NatsConsumerOptions, NatsOptions, 
 
 export type Nats = Broker<NatsConsumerOptions>;
 
-/** NATS JetStream by its makers' client, for `jobs.relay({ transport })`. Connects when it is used. @throws InvalidOptionError */
+/**
+ * Creates a NATS JetStream transport for `jobs.relay({ transport })`, using the official client. Connects on first use.
+ *
+ * @throws InvalidOptionError
+ */
 export function nats(options: NatsOptions): Nats {
   const resolved = resolveNatsOptions(options);
 

@@ -4,7 +4,9 @@ import { checkKnown } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
 export interface NatsOptions {
-  /** As for `connect()` of `@nats-io/transport-node`: `{ servers: 'nats://host:4222' }`, with `user`, `tls` and the like. */
+  /**
+   * Options for `connect()` of `@nats-io/transport-node`, such as `{ servers: 'nats://host:4222' }`, `user` or `tls`.
+   */
   readonly connection: Omit<NodeConnectionOptions, 'reconnect' | 'waitOnFirstConnect'>;
   /** @default warnings and errors go to the console */
   readonly logger?: Logger;

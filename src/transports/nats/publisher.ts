@@ -28,7 +28,10 @@ export class Publisher implements Transport {
 async function answerOf(open: OpenJetStream, message: OutgoingMessage): Promise<PublishAnswer> {
   const subject = message.destination ?? message.name;
   if (!isSubject(subject)) {
-    return new PermanentError(`"${subject}" is no subject: it has a space, a wildcard or an empty part.`);
+    return new PermanentError(
+      `Invalid NATS subject "${subject}": it contains whitespace, a wildcard or an empty token. Change the ` +
+        "message's `destination`.",
+    );
   }
 
   try {
@@ -48,7 +51,7 @@ async function answerOf(open: OpenJetStream, message: OutgoingMessage): Promise<
       case 'JetStreamNotEnabled':
         // Nobody has answered: either no stream wants the message, or its stream is away.
         if (await isUnwanted(open, subject)) {
-          return new Error(`No stream takes messages with the subject "${subject}".`);
+          return new Error(`No stream matches the subject "${subject}". Create one, or add the subject to a stream.`);
         }
     }
     throw error;

@@ -19,7 +19,7 @@ import { openConsuming } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 
 export interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage> {
-  /** It has to exist. */
+  /** The name of an existing queue. */
   readonly queue: string;
 }
 

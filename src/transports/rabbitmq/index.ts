@@ -10,7 +10,11 @@ export type { HandleMessage, HandlesMessages, RabbitmqConsumerOptions, RabbitmqO
 
 export type Rabbitmq = Broker<RabbitmqConsumerOptions>;
 
-/** RabbitMQ by `amqplib`, for `jobs.relay({ transport })`. Connects when it is used. @throws InvalidOptionError */
+/**
+ * Creates a RabbitMQ transport for `jobs.relay({ transport })`, using `amqplib`. Connects on first use.
+ *
+ * @throws InvalidOptionError
+ */
 export function rabbitmq(options: RabbitmqOptions): Rabbitmq {
   const resolved = resolveRabbitmqOptions(options);
 

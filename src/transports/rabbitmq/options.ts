@@ -4,14 +4,14 @@ import { checkKnown } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
 export interface RabbitmqOptions {
-  /** `amqp://user:password@host/vhost`, or `amqps://…`, or the same as an object. */
+  /** `amqp://user:password@host/vhost`, `amqps://…`, or an `amqplib` connection object. */
   readonly url: string | Options.Connect;
   /**
-   * Where messages are published. It has to exist. The routing key is the message's `destination`, or its name.
-   * @default '', the exchange that takes the name of a queue as routing key
+   * The existing exchange to publish to. The routing key is the message's `destination`, or else its name.
+   * @default '', the default exchange, which routes by queue name
    */
   readonly exchange?: string;
-  /** For the connection, such as `{ ca }` for TLS. */
+  /** Socket options, such as `{ ca }` for TLS. */
   readonly socket?: SocketOptions;
   /** @default warnings and errors go to the console */
   readonly logger?: Logger;
@@ -31,7 +31,7 @@ export function resolveRabbitmqOptions(options: RabbitmqOptions): ResolvedRabbit
     throw new InvalidOptionError('url', 'begin with `amqp://` or `amqps://`', typeof url);
   }
   if (typeof exchange !== 'string') {
-    throw new InvalidOptionError('exchange', "be an exchange's name", exchange);
+    throw new InvalidOptionError('exchange', 'be the name of an exchange', exchange);
   }
 
   return { url, exchange, socket, logger };

@@ -32,7 +32,9 @@ export class Publisher implements Transport {
     const unroutable = new Map<string, Error>();
     const onReturn = ({ fields, properties }: AmqpMessage) => {
       const { exchange, routingKey } = fields;
-      const why = `No queue of the exchange "${exchange}" takes messages with the routing key "${routingKey}".`;
+      const why =
+        `No queue is bound to the exchange "${exchange}" for the routing key "${routingKey}". Declare the queue ` +
+        'or its binding.';
       unroutable.set(properties.messageId as string, new Error(why));
     };
     channel.on('return', onReturn);
@@ -40,7 +42,7 @@ export class Publisher implements Transport {
     const answers = messages.map(async (message): Promise<PublishAnswer> => {
       const routingKey = message.destination ?? message.name;
       if (Buffer.byteLength(routingKey) > maxBytes) {
-        return new PermanentError(`A routing key has at most ${maxBytes} bytes.`);
+        return new PermanentError(`The routing key exceeds ${maxBytes} bytes. Use a shorter \`destination\`.`);
       }
 
       return new Promise<PublishAnswer>(resolve => {

@@ -5,14 +5,14 @@ import { checkKnown } from '../../core/basics/known-options.ts';
 
 export interface Webhook {
   readonly url: string | URL;
-  /** The receiver's own secret: `whsec_` and its bytes in Base64. */
+  /** The receiver's signing secret: `whsec_` followed by the key in Base64. */
   readonly secret: string;
-  /** The same for each try, such as the id of the job: receivers recognise repeats by it. */
+  /** An id that is the same for every retry, such as the job's id. Receivers deduplicate by it. */
   readonly id: string;
   readonly body: string;
-  /** Give it the job's, so that a try ends with its attempt. */
+  /** Pass the job's signal, so that the request is aborted together with the attempt. */
   readonly signal?: AbortSignal;
-  /** @default `content-type: application/json` */
+  /** Additional request headers. @default `content-type: application/json` */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -21,13 +21,13 @@ const secretPrefix = 'whsec_';
 const maxExcerpt = 500;
 
 /**
- * Sends a webhook from a job's handler, signed as standardwebhooks.com says. Resolves when the receiver has taken it (2xx). A
- * redirect isn't followed.
+ * Sends a webhook from a job handler, signed according to Standard Webhooks (standardwebhooks.com). Resolves on a 2xx
+ * response. Redirects aren't followed.
  *
- * @throws InvalidOptionError before anything is sent
- * @throws PermanentError if the receiver wants no more of them (410)
- * @throws RetryAfterError if it says when to try again
- * @throws Error for every other answer, or none, so that the job is retried as its definition says
+ * @throws InvalidOptionError for an invalid option, before the request is sent
+ * @throws PermanentError on 410 Gone
+ * @throws RetryAfterError on 429 or 503 with a valid `Retry-After` header
+ * @throws Error on any other response or a network error, so that the job is retried according to its retry policy
  */
 export async function sendWebhook(webhook: Webhook): Promise<void> {
   const { url, secret, id, body, signal, headers } = checkKnown(webhook, known);
@@ -107,7 +107,7 @@ function keyOf(secret: unknown): Buffer {
     typeof secret === 'string' && secret.startsWith(secretPrefix) ? secret.slice(secretPrefix.length) : '';
   if (!/^[A-Za-z0-9+/]{8,}={0,2}$/.test(encoded)) {
     // Never with the value: errors are logged.
-    throw new InvalidOptionError('secret', `be \`${secretPrefix}\` and Base64`, typeof secret);
+    throw new InvalidOptionError('secret', `be \`${secretPrefix}\` followed by Base64`, typeof secret);
   }
 
   return Buffer.from(encoded, 'base64');

@@ -72,7 +72,7 @@ const refusals: {
   {
     title: 'the transaction was begun on the global EntityManager',
     code: 'TRANSACTION_REQUIRED',
-    message: /the global EntityManager after `begin\(\)` is shared by everything in the process/,
+    message: /a transaction on the global EntityManager is shared by the whole process/,
     open: async ({ orm }, stage) => {
       await orm.em.begin();
       try {
@@ -85,7 +85,7 @@ const refusals: {
   {
     title: 'the fork is the outer one, whose transactional() handed its callback another',
     code: 'ENTITY_MANAGER_MISMATCH',
-    message: /Pass the one that `transactional\(\)` hands to its callback: `jobs\.stage\(em, …\)`/,
+    message: /Pass the one that `transactional\(\)` passes to its callback: `jobs\.stage\(em, …\)`/,
     open: ({ orm }, stage) => {
       const outer = orm.em.fork();
       return outer.transactional(() => stage(outer));
@@ -94,19 +94,19 @@ const refusals: {
   {
     title: 'the fork was made inside the transaction and is outside of it',
     code: 'ENTITY_MANAGER_MISMATCH',
-    message: /from outside the transaction that is open here/,
+    message: /from outside the open transaction/,
     open: ({ orm }, stage) => orm.em.fork().transactional(em => stage(em.fork())),
   },
   {
     title: 'the EntityManager is that of the outer transaction, beside an open savepoint',
     code: 'ENTITY_MANAGER_MISMATCH',
-    message: /from outside the transaction that is open here/,
+    message: /from outside the open transaction/,
     open: ({ orm }, stage) => orm.em.fork().transactional(outer => outer.transactional(() => stage(outer))),
   },
   {
     title: 'the EntityManager is that of a savepoint which has been released',
     code: 'ENTITY_MANAGER_MISMATCH',
-    message: /from outside the transaction that is open here/,
+    message: /from outside the open transaction/,
     open: ({ orm }, stage) =>
       orm.em.fork().transactional(async outer => {
         const released = await outer.transactional(async inner => inner);

@@ -24,7 +24,7 @@ export async function checkDatabaseAway(): Promise<void> {
 
   const app = await starting;
   assert.deepEqual(await app.get(JobsHealth).check('jobs'), {
-    jobs: { status: 'down', problem: "the database doesn't answer" },
+    jobs: { status: 'down', problem: 'the database is unavailable' },
   });
   await once(server.listen(port, '127.0.0.1'), 'listening');
   await app.get(Billing).place('order-2');

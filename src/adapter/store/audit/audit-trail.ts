@@ -94,7 +94,7 @@ export class AuditTrail {
       warned.add(logger);
       logger.warn(
         { event: 'audit_missing' },
-        'what operators do is not noted, as the table of the audit trail is missing: run the migrations',
+        'operator actions are not being recorded because the audit table is missing; run the migrations',
       );
     }
 
