@@ -163,6 +163,52 @@ forEachDriver(driver => {
       });
     }
 
+    if (driver === 'postgresql') {
+      const sleep = (em: EntityManager) => em.execute('select pg_sleep(3600)');
+      const statements: Array<[title: string, send: (job: Job) => Promise<unknown>]> = [
+        ['outside a transaction', ({ em }) => sleep(em)],
+        ['in its own transaction', ({ em }) => em.transactional(sleep)],
+        ['that follows a cancelled one', ({ em }) => sleep(em).catch(() => sleep(em))],
+        ['that still waits for a connection', ({ em }) => Promise.all([sleep(em), sleep(em)])],
+      ];
+
+      test.each(statements)('loses the connection of a statement %s', async (_, send) => {
+        const small = await World.open(driver, { pool: { min: 0, max: 1 } });
+        await small.jobs.submit(hasty.create({}, { id: 'a', priority: 1, timeout: 200 }));
+        await small.jobs.submit(healthy.create({}, { id: 'healthy' }));
+        const handlers = [
+          small.jobs.handler(hasty, async job => void (await send(job))),
+          small.jobs.handler(healthy, async ({ em }) => void (await write(em, 'healthy'))),
+        ];
+
+        await small.executor(handlers, { concurrency: 1, abortGrace: 10 }).start();
+        await small.log.until('abandoned_handler_ended');
+        await until(async () => (await small.job('healthy')).state === 'succeeded');
+
+        expect(await small.job('a')).toMatchObject({ state: 'failed', failureReason: 'timeout' });
+        expect(await small.notes()).toEqual(['healthy']);
+        await small.close();
+      });
+
+      test('leaves alone what inherits its async context and runs after it has ended', async () => {
+        const [resume, later, ended] = [latch(), latch(), latch<string>()];
+        await world.jobs.submit(hasty.create({}, { id: 'a' }));
+        const run = () => {
+          const slow = () => world.orm.em.fork().execute('select pg_sleep(1.5)');
+          void outcomeOf(later.opened.then(slow)).then(ended.open);
+          return resume.opened;
+        };
+        await world.executor([world.jobs.handler(hasty, run)], { abortGrace: 10 }).start();
+        await reaches('a', 'failed');
+
+        resume.open();
+        await world.log.until('abandoned_handler_ended');
+        later.open();
+
+        expect(await ended.opened).toBe('done');
+      });
+    }
+
     test('suspends only its own definition when 100 hang, until they end', async () => {
       const resume = latch();
       await world.jobs.submit(many(110, id => hasty.create({}, { id, priority: 1 })));

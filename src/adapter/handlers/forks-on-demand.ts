@@ -88,6 +88,7 @@ export class ForksOnDemand extends Map<string, EntityManager> {
 
 /** The forks of one handler, outside of all transactions. */
 export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implements LazyEm<Em> {
+  handlerEnded?: () => void;
   readonly #name: string;
 
   /** @param context further ORMs that the handler may use */

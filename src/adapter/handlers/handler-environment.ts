@@ -7,6 +7,7 @@ import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
 import { isClosed } from '../connection/refuse-closed.ts';
 import { yieldToTimers } from '../connection/yield-to-timers.ts';
+import { AbandonableStatements } from './abandonable-statements.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
 import { HandlerForks } from './forks-on-demand.ts';
 import { hasUnflushed } from './has-unflushed.ts';
@@ -51,6 +52,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     await this.#schema.beforeStart(this.#session, 'executor');
     if (this.#dialect.hasOneWriter) {
       yieldToTimers(this.#em);
+    } else {
+      await AbandonableStatements.watchPool(this.#em);
     }
 
     const pool = this.#dialect.hasOneWriter ? null : await clientPoolOf(this.#em);
@@ -84,8 +87,15 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
 
   runLazily<T>(work: (lazy: LazyEm<Em>) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
     const forks = new HandlerForks(this.#em, this.#context, abandoned && new AbandonableTransactions(abandoned));
+    const run = () => forks.run(() => this.#runInContext(forks, work, abandoned));
+    if (abandoned === undefined || this.#dialect.hasOneWriter) {
+      return run();
+    }
 
-    return forks.run(() => this.#runInContext(forks, work, abandoned));
+    const statements = new AbandonableStatements(this.#em, abandoned);
+    forks.handlerEnded = () => statements.handlerEnded();
+
+    return statements.run(run);
   }
 
   async transactional<T>(

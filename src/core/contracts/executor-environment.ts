@@ -5,6 +5,8 @@ export interface LazyEm<Em> {
   /** Forked on first access. */
   readonly em: Em;
   readonly isMade: boolean;
+  /** Called when the handler has ended, which for an abandoned one is after `work` has rejected. */
+  handlerEnded?(): void;
 }
 
 /**

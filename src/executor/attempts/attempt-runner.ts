@@ -86,6 +86,7 @@ export class AttemptRunner<Em> {
         // Its EntityManager is good for as long as its transaction is open, whether or not the handler waited.
         const ending = completion.handlerEnded();
         if (ending !== null) await ending;
+        lazy.handlerEnded?.();
       }
     };
     if (timeoutMs === null) {

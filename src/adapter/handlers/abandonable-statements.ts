@@ -1,0 +1,155 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { errorText } from '../../core/basics/error-text.ts';
+import { clientPoolOf } from '../connection/client-pool.ts';
+import { nativeClientOf } from '../connection/native-client.ts';
+
+/** How long a statement of an abandoned handler may run: enough for one that cleans up, and for a rollback. */
+const allowedMs = 1000;
+const cancelTimeoutMs = 10_000;
+
+/** A client of `pg`. */
+interface Client {
+  readonly processID: number;
+  readonly readyForQuery?: boolean;
+}
+
+interface Pool {
+  /** MikroORM 7. It returns nothing if it is given a callback. */
+  connect?: (...args: unknown[]) => Promise<Client> | undefined;
+  /** MikroORM 6 */
+  acquire?: () => { readonly promise: Promise<Client> };
+  /** The client is the listener's last argument. */
+  on(event: 'release', listener: (...args: unknown[]) => void): void;
+}
+
+const current = new AsyncLocalStorage<AbandonableStatements>();
+const watched = new WeakSet<Pool>();
+const borrowers = new WeakMap<Client, AbandonableStatements>();
+
+/**
+ * Cancels the slow statements of an abandoned handler on PostgreSQL. Its slot goes to the next job, so handlers that wait for a row
+ * lock would otherwise take all connections of the pool, also those for lease renewals.
+ */
+export class AbandonableStatements {
+  readonly #em: EntityManager;
+  readonly #abandoned: AbortSignal;
+  readonly #clients = new Set<Client>();
+  #hasHandlerEnded = false;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(em: EntityManager, abandoned: AbortSignal) {
+    this.#em = em;
+    this.#abandoned = abandoned;
+    abandoned.addEventListener('abort', () => this.#cancelIn(0));
+  }
+
+  /** Makes the ORM's pool tell which handler borrows a connection. Does nothing if the driver exposes no pool. */
+  static async watchPool(em: EntityManager): Promise<void> {
+    const connection = em.getConnection('write') as { getKnex?(): { client: { pool?: object } } };
+    const pool = (connection.getKnex?.().client.pool ?? (await nativeClientOf(em))) as Pool | undefined;
+    if (pool?.on === undefined || watched.has(pool)) {
+      return;
+    }
+
+    const [connect, acquire] = [pool.connect?.bind(pool), pool.acquire?.bind(pool)];
+    const note = (client: Promise<Client> | undefined) => {
+      const borrower = current.getStore();
+      if (borrower !== undefined && !borrower.#hasHandlerEnded) {
+        // Whoever asked for the connection gets the error.
+        client?.then(lent => borrower.#borrow(lent)).catch(() => {});
+      }
+      return client;
+    };
+
+    watched.add(pool);
+    pool.on('release', (...args) => {
+      const client = args.at(-1) as Client;
+      const borrower = borrowers.get(client);
+      if (borrower !== undefined) {
+        borrowers.delete(client);
+        borrower.#clients.delete(client);
+      }
+    });
+    if (acquire !== undefined) {
+      pool.acquire = () => {
+        const pending = acquire();
+        void note(pending.promise);
+        return pending;
+      };
+    } else if (connect !== undefined) {
+      pool.connect = (...args) => note(connect(...args));
+    }
+  }
+
+  /** Connections that `work` borrows are the handler's. */
+  run<T>(work: () => T): T {
+    return current.run(this, work);
+  }
+
+  /** Timers and queues of the application can inherit the handler's async context. What they send from now on is their own. */
+  handlerEnded(): void {
+    this.#hasHandlerEnded = true;
+  }
+
+  #borrow(client: Client): void {
+    borrowers.set(client, this);
+    this.#clients.add(client);
+    if (this.#abandoned.aborted) {
+      this.#cancelIn(allowedMs);
+    }
+  }
+
+  #cancelIn(ms: number): void {
+    if (this.#clients.size > 0) {
+      this.#timer ??= setTimeout(() => void this.#cancel(), ms).unref();
+    }
+  }
+
+  async #cancel(): Promise<void> {
+    const busy = () => [...this.#clients].filter(client => client.readyForQuery === false);
+    let pauseMs = allowedMs;
+
+    try {
+      if (busy().length > 0) {
+        await cancelSlowStatements(this.#em, busy);
+      }
+    } catch (error) {
+      pauseMs = cancelTimeoutMs;
+      const message = `A statement of an abandoned job handler couldn't be cancelled: ${errorText(error)}`;
+      this.#em.config.getLogger().warn('info', message);
+    }
+    this.#timer = undefined;
+    this.#cancelIn(pauseMs);
+  }
+}
+
+/**
+ * Uses a connection outside the pool, which may be full. The server checks each statement's age, because the client may have gone
+ * on to a rollback or to another borrower. A commit that waits for a replica would report success if it were cancelled.
+ */
+async function cancelSlowStatements(em: EntityManager, clients: () => readonly Client[]): Promise<void> {
+  const pool = await clientPoolOf(em);
+  if (pool === null) {
+    return;
+  }
+
+  const settings = await pool.settings();
+  const control = new pool.Client({ ...settings, password: settings.password });
+  const giveUp = setTimeout(() => control.connection.stream.destroy(), cancelTimeoutMs);
+  // Without a listener, a broken connection would end the process. The pending call rejects, too.
+  control.on('error', () => {});
+
+  try {
+    await control.connect();
+    const pids = clients().map(({ processID }) => Number(processID));
+    await control.query(`
+      select pg_cancel_backend(pid) from pg_stat_activity
+      where pid = any('{${pids.join()}}'::int[]) and state = 'active' and wait_event is distinct from 'SyncRep'
+        and query_start < clock_timestamp() - interval '${allowedMs - 100} milliseconds'
+    `);
+  } finally {
+    await control.end();
+    clearTimeout(giveUp);
+  }
+}
