@@ -101,7 +101,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.session = session;
     this.stores = mikroOrmStores(parts);
 
-    const afterCommit = this.#patient('The look after a commit');
+    const afterCommit = this.#patient('The dependency check after a commit');
     const commits = new CommitWatch(em, (staged, tables) => {
       return new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(staged);
     });

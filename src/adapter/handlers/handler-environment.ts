@@ -104,7 +104,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     cut: AbortSignal,
   ): Promise<T> {
-    refuseAmbientTransaction(em, 'job.transactional()', 'It opens the transaction itself: call it outside of yours.');
+    refuseAmbientTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
     const options = { ...this.#dialect.transactionOptions, ...cutBy(cut, em) };
     const tables = await this.#session.locatedTables();
     const begin = await this.#session.prepareTransaction();

@@ -186,13 +186,15 @@ export class AttemptRunner<Em> {
     if (environment.hasUnflushed?.(em)) {
       logger.warn(
         { event: 'unflushed_work', ...attemptFields(attempt) },
-        'a handler created, changed or removed entities and never flushed: those changes were not written',
+        'a handler created, changed or removed entities without flushing, so those changes were not written; ' +
+          'call `job.em.flush()` or use `job.transactional()`',
       );
     }
     if (environment.hasOpenTransaction?.(em)) {
       logger.warn(
         { event: 'open_transaction', ...attemptFields(attempt) },
-        'a handler ended without a commit of the transaction that it began: everything in it is rolled back',
+        'a handler ended without committing a transaction that it began, so the transaction is rolled back; ' +
+          'commit it, or use `job.transactional()`',
       );
     }
   }
