@@ -169,9 +169,9 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /** @throws where the ORM is closed, the database doesn't answer or the tables are missing */
-  async check(operation: string): Promise<void> {
+  async check(operation: string): Promise<readonly string[]> {
     refuseClosed(this.#options.em);
-    await this.#schema.forHealth(this.#patient(operation));
+    return this.#schema.forHealth(this.#patient(operation));
   }
 
   /** Beside a bare `begin()` on the only connection, which nobody but that fork can see, a call would wait forever. */

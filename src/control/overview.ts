@@ -11,6 +11,7 @@ import type { QueueSettings } from '../core/contracts/queue-store.ts';
 import type { RecurringJob } from '../core/contracts/recurring-store.ts';
 import { serves } from '../core/contracts/unserved-jobs.ts';
 import { checkedInstant } from '../core/job/option-checks.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { groupsOf, type DeadLetterGroups } from './dead-letter-groups.ts';
 import type { Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
@@ -57,6 +58,8 @@ export interface Limits {
 interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'> {
   readonly nowMs: number;
   readonly orphans: number;
+  /** The jobs that finished last. Read only if a lane looks stalled without them. */
+  readonly justFinished: readonly JobSnapshot[];
   readonly firstDueRecurring: RecurringJob | undefined;
   readonly failed: DeadLetterGroups;
   readonly outbox: OutboxBacklog;
@@ -66,8 +69,9 @@ interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'> {
 const dayMs = 86_400_000;
 /** Long enough for a restart of the only executor. */
 const recurringGraceMs = 60_000;
-/** Long enough that an executor caught between two jobs of a short backlog isn't reported. */
 const stalledAfterMs = 300_000;
+/** A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long. */
+const idleAfterMs = 60_000;
 /** Counts read one row more than this, to know whether there are more. */
 const maxCounted = 100;
 
@@ -101,8 +105,9 @@ export async function assess(
   clock: Clock,
   late?: AbortSignal,
 ): Promise<Assessment> {
+  let unreadable: readonly string[];
   try {
-    await stores.checkSchema?.();
+    unreadable = (await stores.checkSchema?.()) ?? [];
   } catch (error) {
     if (!(error instanceof SchemaMissingError)) {
       throw error;
@@ -111,16 +116,21 @@ export async function assess(
     return { problems: [problem], executors: [], lanes: [], settings: [], lag: [], messageLagMs: 0 };
   }
 
-  const facts = await readFacts(stores, limits, clock, late);
+  const facts = await readFacts(stores, unreadable, limits, clock, late);
   const { executors, lanes, settings, lag, outbox } = facts;
   const problems = rules.flatMap(rule => rule(facts, limits));
 
   return { problems, executors, lanes, settings, lag, messageLagMs: outbox.lagMs };
 }
 
-/** One statement at a time, so that a probe takes one connection. */
+/**
+ * One statement at a time, so that a probe takes one connection.
+ *
+ * @param unreadable an application that uses no recurring jobs or messages may grant nothing on their tables
+ */
 async function readFacts(
   { jobs, queues, recurring, outbox, inbox }: ControlStores,
+  unreadable: readonly string[],
   { failedSince, failedJobs }: Limits,
   clock: Clock,
   late?: AbortSignal,
@@ -129,6 +139,7 @@ async function readFacts(
     late?.throwIfAborted();
     return query();
   };
+  const readIfGranted = <T>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
 
   // Before the reads: a lease that is renewed while they run must not look expired.
   const nowMs = msOf(clock.now());
@@ -137,10 +148,12 @@ async function readFacts(
   const settings = await read(() => queues.queueSettings());
   const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(lanes, nowMs);
   const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
-  const { due } = await read(() => recurring.dueRecurring(1));
+  const mayBeStalled = lanes.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
+  const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
+  const dueRecurring = await readIfGranted('recurring', () => recurring.dueRecurring(1));
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
-  const unsent = await read(() => outbox?.backlog(maxCounted + 1));
-  const received = (await read(() => inbox?.list({}, null, maxCounted + 1))) ?? [];
+  const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
+  const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
 
   return {
     nowMs,
@@ -149,11 +162,19 @@ async function readFacts(
     settings,
     lag: lagOf(backlog, settings),
     orphans,
-    firstDueRecurring: due[0],
+    justFinished,
+    firstDueRecurring: dueRecurring?.due[0],
     failed,
     outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
     deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
   };
+}
+
+async function justFinishedIn(jobs: ControlStores['jobs'], nowMs: number): Promise<readonly JobSnapshot[]> {
+  const filter = { states: ['succeeded', 'failed'], finishedFrom: new Date(nowMs - idleAfterMs) } as const;
+  const found = await jobs.search?.(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
+
+  return found?.jobs ?? [];
 }
 
 const deadStates = ['failed', 'interrupted'] as const;
@@ -216,20 +237,28 @@ function lateQueues({ lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
 }
 
 /** Finds executors that can't report their own failure: a killed one without a lease, or one of an earlier release. */
-function stalledQueues({ lag, lanes, executors, nowMs }: Facts, { maxLagMsOf }: Limits): Problem[] {
-  const isIdle = ({ running }: ExecutorSnapshot) => running === 0;
-  const isStalled = (lane: Lane) => {
-    const servers = executors.filter(executor => serves(executor, lane));
-    return servers.length > 0 && servers.every(isIdle);
-  };
-  const stalled = lanes.filter(lane => nowMs - lane.firstDueAt.getTime() > stalledAfterMs && isStalled(lane));
-  const queues = new Set(stalled.map(({ queue }) => queue));
+function stalledQueues(facts: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const { lag, lanes, executors, justFinished } = facts;
+  const queues = new Set(lanes.filter(lane => isStalled(lane, facts)).map(({ queue }) => queue));
   // Any executor's jobs may be what fills a concurrency limit.
-  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !executors.every(isIdle);
+  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !areIdle(executors, justFinished);
 
   return lag
     .filter(each => queues.has(each.queue) && !each.isPaused && !mayBeAtLimit(each) && maxLagMsOf(each.queue) === null)
     .map(({ queue, lagMs }) => ({ code: 'queue_stalled', queue, lagMs, affectsHealth: true }));
+}
+
+function isStalled(lane: Lane, facts: Pick<Facts, 'executors' | 'justFinished' | 'nowMs'>): boolean {
+  if (facts.nowMs - lane.firstDueAt.getTime() <= stalledAfterMs) {
+    return false;
+  }
+
+  const servers = facts.executors.filter(executor => serves(executor, lane));
+  return servers.length > 0 && areIdle(servers, facts.justFinished);
+}
+
+function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly JobSnapshot[]): boolean {
+  return executors.every(executor => executor.running === 0 && !justFinished.some(job => serves(executor, job)));
 }
 
 /** Some job fails on most days, so these would keep `health()` degraded and hide the problems that hold up work. */

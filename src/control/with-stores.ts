@@ -18,8 +18,8 @@ export interface ControlStores {
   /** The remaining members are absent in memory, which has neither messages nor a schema. */
   readonly outbox?: OutboxQueries;
   readonly inbox?: InboxQueries;
-  /** @throws SchemaMissingError */
-  readonly checkSchema?: () => Promise<void>;
+  /** Returns the tables that the database role may not read, such as `inbox`. @throws SchemaMissingError */
+  readonly checkSchema?: () => Promise<readonly string[]>;
 }
 
 /**

@@ -212,6 +212,15 @@ forEachDriver(driver => {
       });
     });
 
+    test('a role without access to recurring jobs and messages is healthy, and still sees the jobs', () => {
+      return withRole('all on durable_recurring_job, durable_inbox_message, durable_outbox_message', async jobs => {
+        expect((await jobs.health({ timeout: '1m' })).status).toBe('ok');
+
+        await jobs.submit(work.create({}));
+        expect((await jobs.health({ timeout: '1m' })).problems).toEqual(['jobs_unserved']);
+      });
+    });
+
     test('an append-only audit trail keeps no worker from starting', () => {
       return withRole('update, delete on durable_job_audit', async jobs => {
         expect(await startAll(jobs)).toMatchObject({ executor: 'started', relay: 'started', schema: fine });

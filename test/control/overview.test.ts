@@ -206,6 +206,18 @@ forEachDriver(driver => {
     });
   });
 
+  test('an executor between two jobs of an old backlog is idle only after a minute', async () => {
+    const stalled = async () => (await on.jobs.admin.overview()).problems.some(({ code }) => code === 'queue_stalled');
+    await submit();
+    on.clock.advance(hour);
+    await failJob(on, aSubmission({ queue: 'urgent' }));
+
+    on.clock.advance(minute - 1000);
+    expect(await stalled()).toBe(false);
+    on.clock.advance(2000);
+    expect(await stalled()).toBe(true);
+  });
+
   test('a queue at its concurrency limit is not stalled', async () => {
     await running();
     await execute(`update durable_executor set metadata = '{"definitions":[]}' where id = 'executor-1'`);

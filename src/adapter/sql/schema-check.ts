@@ -36,17 +36,17 @@ export class SchemaCheck {
   }
 
   /** @throws SchemaMissingError */
-  beforeStart(session: Session, worker: Worker): Promise<void> {
+  async beforeStart(session: Session, worker: Worker): Promise<void> {
     this.#workers.add(worker);
-    return this.#check(session, [worker]);
+    await this.#check(session, [worker]);
   }
 
-  /** @throws SchemaMissingError */
-  forHealth(session: Session): Promise<void> {
+  /** Returns the tables that the database role may not read. @throws SchemaMissingError */
+  forHealth(session: Session): Promise<Array<keyof Tables>> {
     return this.#check(session, [...this.#workers]);
   }
 
-  async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<void> {
+  async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<Array<keyof Tables>> {
     const definitions = definitionsOf(this.#em, tables);
     const rows = new Map((await read(this.#dialect.describeTables(definitions))).map(row => [row.name, row]));
 
@@ -55,10 +55,13 @@ export class SchemaCheck {
       throw new SchemaMissingError({ missing });
     }
 
-    const grants = definitions.flatMap(table => grantsFor(table, workers, listOf(rows.get(table.name)!.denied)));
+    const deniedOn = ({ name }: TableDefinition) => listOf(rows.get(name)!.denied);
+    const grants = definitions.flatMap(table => grantsFor(table, workers, deniedOn(table)));
     if (grants.length > 0) {
       throw new SchemaMissingError({ grants });
     }
+
+    return definitions.filter(table => deniedOn(table).includes('select')).map(({ key }) => key);
   }
 }
 
