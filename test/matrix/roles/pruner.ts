@@ -11,6 +11,7 @@ const kept = [
   ['kept-failed', 'failed', 400],
   ['kept-interrupted', 'interrupted', 400],
 ] as const;
+const cellsWithKeptJobs = new WeakSet<Cell>();
 
 /** An item is a job that succeeded more than 30 days ago. It is done when it has been deleted. */
 export const role = besideJobs({
@@ -21,7 +22,8 @@ export const role = besideJobs({
   flaws: { oversized: null, rejected: /refused by a trigger/, edited: null },
 
   add: async (cell, ids, flaw) => {
-    if ((await cell.jobs.get(kept[0][0])) === null) {
+    if (!cellsWithKeptJobs.has(cell)) {
+      cellsWithKeptJobs.add(cell);
       for (const [id, state, days] of kept) await addFinished(cell, [id], state, days);
     }
     await addFinished(cell, ids, 'succeeded', flaw === null ? 31 : 32);
