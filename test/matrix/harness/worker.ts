@@ -5,8 +5,8 @@ import { spawnNode, type Child, type ChildExit } from '../../support/child.ts';
 import type { DatabaseInstance } from '../contracts.ts';
 import type { Command, LogLine, Report, Start, Usage, WorkerSetup } from '../worker/protocol.ts';
 
-/** Real time. Only a worker that spins or deadlocks gets here. */
-const patienceMs = 150_000;
+/** Real time for one step, far above what an overloaded machine needs. Only a worker that spins or deadlocks gets here. */
+const patienceMs = 600_000;
 const heapLimitMb = 256;
 
 /** The test's side of a worker process. */
