@@ -11,8 +11,8 @@ export function factsPage() {
 
   return [
     '# Conformance facts',
-    `What holds for every store of \`mikro-orm-jobs\`: ${count} facts, each examined on SQLite, on PostgreSQL and in memory, and each seen failing on a store that was broken on purpose. [How to examine a store of your own](writing-a-store.md).`,
-    'This page is generated from the titles of the facts: `npm run conformance:facts`.',
+    `The ${count} conformance tests (facts) of the store contract. The test suite runs them on SQLite, on PostgreSQL and in memory. To run them on a custom store, see [Writing a store](writing-a-store.md).`,
+    '`npm run conformance:facts` generates this page from the titles of the tests.',
     ...factGroups.flatMap(({ subject, facts }) => [`## ${subject}`, facts.map(line).join('\n')]),
   ]
     .join('\n\n')
