@@ -132,7 +132,10 @@ export class StartedExecutor<Em> {
     this.#poller = new Poller({
       claim: (limit, lanes) => this.#claimer.claim(limit, lanes),
       begin: attempt => this.#begin(attempt),
-      release: attempts => release(store, attempts, events),
+      release: attempts => {
+        attempts.forEach(attempt => this.#claimer.isolation.ended(attempt));
+        return release(store, attempts, events);
+      },
       reconcile: hasClaimFailed => this.#unknown.reconcile(hasClaimFailed),
       onVain: () => this.#lease.doubt(),
       freeSlots: () => this.#freeSlots,

@@ -165,6 +165,7 @@ forEachDriver(driver => {
     test.each([
       [2, 5000],
       [3, 20_000],
+      [8, 80_000],
     ])('start one by one after %i crashes, each when the one before has survived %i ms', async (crashes, ms) => {
       await crashed(['a', 'b', 'c'], 10, crashes);
       await start();
@@ -201,6 +202,25 @@ forEachDriver(driver => {
 
       clock.advance(5000);
       await expectBegun(['new', 'a']);
+    });
+
+    test('are not held up by one that a stopped executor claimed and released', async () => {
+      const [claimed, answered, released] = [latch(), latch(), latch()];
+      await crashed(['a'], 2, 1);
+      const taps: Taps = {
+        claim: call => call().finally(() => (claimed.open(), answered.opened)),
+        release: call => call().finally(() => released.open()),
+      };
+      const stopped = world.executor([world.jobs.handler(work, () => {})], { drainTimeout: 0, abortGrace: 0 }, taps);
+      await stopped.start();
+      await claimed.opened;
+      await stopped.stop();
+      answered.open();
+      await released.opened;
+
+      await start();
+
+      await expectBegun(['a']);
     });
 
     test('take turns across the executors of one process', async () => {

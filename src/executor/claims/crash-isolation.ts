@@ -18,6 +18,8 @@ import { settlesWithin } from '../../core/loops/sleep.ts';
 const patienceMs = 5000;
 /** Each further crash multiplies that time, until it exceeds the time that the culprit needs to kill the process. */
 const probationFactor = 4;
+/** Deployments count as interruptions too. Without a limit, jobs that have been through many would run one at a time for good. */
+const longestProbationMs = 80_000;
 /** Skipped jobs stay due, so the store can't say when to ask again. */
 const retryMs = 500;
 const reportAfterMs = 60_000;
@@ -168,8 +170,8 @@ export class CrashIsolation {
     const history = historyOf(attempt);
     const suspicion = suspicionOf(history);
     const since = this.#parts.clock.now();
-    const probationMs =
-      suspicion === 'crashed_again' ? patienceMs * probationFactor ** (interruptionsOf(history) - 2) : 0;
+    const grownMs = patienceMs * probationFactor ** (interruptionsOf(history) - 2);
+    const probationMs = suspicion === 'crashed_again' ? Math.min(grownMs, longestProbationMs) : 0;
 
     if (suspicion !== 'none') {
       suspects.set(attempt.token, { owner: this, suspicion, isOnProbation: () => this.#isWithin(since, probationMs) });
