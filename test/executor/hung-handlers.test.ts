@@ -297,6 +297,40 @@ forEachDriver(driver => {
       await until(async () => (await problems()).length === 0);
     });
 
+    test('logs it also if its look for due jobs gets no connection', async () => {
+      const [resume, looking] = [latch(), latch()];
+      await world.jobs.submit(many(2, id => endless.create({}, { id })));
+      const executor = world.executor([world.jobs.handler(endless, () => resume.opened)], options, {
+        claim: (call, { limit }) => (limit === 0 ? (looking.open(), resume.opened.then(call)) : call()),
+      });
+      await executor.start();
+      await reaches('job-1', 'running');
+
+      clock.advance(60_000);
+      await looking.opened;
+      clock.advance(5000);
+
+      expect(await world.log.until('slots_stalled')).toMatchObject({ level: 'warn' });
+      resume.open();
+    });
+
+    test('logs it but reports no problem while every handler is within its timeout', async () => {
+      const [resume, reported] = [latch(), [] as unknown[]];
+      await world.jobs.submit(many(3, id => endless.create({}, { id, timeout: '1h' })));
+      const executor = world.executor([world.jobs.handler(endless, () => resume.opened)], options, {
+        updateExecutor: (call, _, metadata) => (reported.push(metadata), call()),
+      });
+      await executor.start();
+      await reaches('job-1', 'running');
+
+      clock.advance(60_000);
+      await world.log.until('slots_stalled');
+
+      expect((await world.jobs.health()).status).toBe('ok');
+      expect(reported).toEqual([]);
+      resume.open();
+    });
+
     test('is not stalled while a handler reports progress', async () => {
       const [began, resume] = [latch<Job>(), latch()];
       await world.jobs.submit(many(3, id => endless.create({}, { id })));

@@ -57,6 +57,10 @@ export class RunningAttempt {
     return this.#abandonment?.signal.aborted ?? false;
   }
 
+  get hasTimeout(): boolean {
+    return this.#abandonment !== null;
+  }
+
   wasAborted(why: AbortWhy): boolean {
     return this.#aborts.some(reason => reason.why === why);
   }

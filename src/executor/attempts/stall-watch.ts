@@ -9,6 +9,8 @@ import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 
 const stalledAfterMs = 60_000;
+/** A look for due jobs that takes this long probably waits for a connection that the handlers hold. */
+const longestLookMs = 5000;
 /** How many jobs a log entry names. */
 const maxNamed = 10;
 
@@ -107,9 +109,14 @@ export class StallWatch {
       return this.#setStalled(false);
     }
 
+    if (this.#looking !== null) {
+      this.#lookedAt ??= now;
+      return msBetween(this.#lookedAt, now) >= longestLookMs ? this.#setStalled(true) : undefined;
+    }
+
     if (this.#lookedAt === null || Math.abs(now - this.#lookedAt) >= 1000 * this.#parts.options.pollIntervalMs) {
       this.#lookedAt = now;
-      this.#looking ??= this.#lookForDueJobs().finally(() => (this.#looking = null));
+      this.#looking = this.#lookForDueJobs().finally(() => (this.#looking = null));
     }
   }
 
@@ -145,7 +152,10 @@ export class StallWatch {
       `All ${options.concurrency} slots have been held for over a minute without progress, and jobs are due. ` +
       'Give handlers that can hang a `timeout`; call `job.progress()` in long ones, or raise `concurrency`.';
     const jobs = [...running].slice(0, maxNamed).map(run => eventAttempt(run.attempt));
-    problems.report('slots_stalled', message);
+    // A `timeout` says how long a handler may take, so long jobs with a backlog don't make `health()` degraded.
+    if (![...running].every(run => run.hasTimeout)) {
+      problems.report('slots_stalled', message);
+    }
     logger.warn({ event: 'slots_stalled', concurrency: options.concurrency, jobs }, message);
   }
 
