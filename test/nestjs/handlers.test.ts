@@ -272,6 +272,8 @@ describe('with a ContextIdStrategy', () => {
     ['throws without them', ({ headers }) => headers!['x-tenant']],
     ['finds no tenant without them', ({ headers }) => headers?.['x-tenant']],
   ])('that reads only HTTP headers and %s, jobs share no instance', async (_, tenantOf) => {
-    expect(await requestsWith(tenantOf)).toMatchObject(scopes.map(scope => ({ scope })));
+    const requests = (await requestsWith(tenantOf)) as Request[];
+
+    expect(requests.map(({ scope }) => scope)).toEqual(scopes);
   });
 });
