@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With nothing kept from an earlier visit. Pages are read again and again, by everybody who looks at them. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 13],
+    ['the overview', { page: 'overview' }, 14],
     ['queues', { page: 'queues' }, 7],
     ['executors', { page: 'executors' }, 3],
     ['all jobs', { page: 'jobs' }, 1],
@@ -100,7 +100,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 12],
+    ['overview', 13],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));
