@@ -11,7 +11,7 @@ export function factsPage() {
 
   return [
     '# Conformance facts',
-    `The ${count} conformance tests (facts) of the store contract. The test suite runs them on SQLite, on PostgreSQL and in memory. To run them on a custom store, see [Writing a store](writing-a-store.md).`,
+    `The ${count} conformance tests (facts) of the store contract. The test suite runs them in memory, and all that don't need \`deleteAttempt\` also on SQLite and PostgreSQL. To run them on a custom store, see [Writing a store](writing-a-store.md).`,
     '`npm run conformance:facts` generates this page from the titles of the tests.',
     ...factGroups.flatMap(({ subject, facts }) => [`## ${subject}`, facts.map(line).join('\n')]),
   ]
