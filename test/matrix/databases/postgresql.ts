@@ -24,7 +24,13 @@ function watch(listener: StatementListener): void {
     },
   );
   Reflect.set(pg.Connection.prototype, 'connect', function (this: pg.Connection, ...args: unknown[]) {
-    this.on('errorMessage', () => listener.failed()).on('end', () => listener.failed());
+    // A connection that ends after an error is the same failure, not a second one.
+    let hasFailed = false;
+    this.on('errorMessage', () => {
+      hasFailed = true;
+      listener.failed();
+    });
+    this.on('end', () => hasFailed || listener.failed());
     return connect.apply(this, args);
   });
 }
