@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { createOrm, dbNameOf, dropOrm, openOrm, type OrmOptions, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
 type Em = TestOrm['em'];
@@ -41,6 +41,24 @@ const inUnit: RunIn = async (jobs, body, before) => {
   await before?.();
   await jobs.unitOfWork.execute(({ em }) => body(em));
 };
+
+// The driver of MikroORM 6 reports no extended result codes, so there it fails only after the last try.
+if (mikroOrmMajor === 7) {
+  test("a transaction that a subscriber's read has made stale fails at the first try for the lock", async () => {
+    let tries = 0;
+    const jobs = await open({ onQuery: sql => ((tries += Number(/^delete.*where 1 = 0$/.test(sql))), sql) });
+    const outside = other.em.fork({ useContext: false });
+    orm.em.getEventManager().registerSubscriber({
+      afterTransactionStart: async ({ em, transaction }) => {
+        await em.getConnection().execute('select value from counter', [], 'all', transaction);
+        await increment(outside);
+      },
+    });
+
+    await expect(jobs.unitOfWork.execute(({ em }) => increment(em))).rejects.toThrow('database is locked');
+    expect(tries).toBe(1);
+  });
+}
 
 describe.each([
   ['job.transactional()', inJob],

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
-import { isTransient } from '../sql/database-errors.ts';
+import { isStaleSnapshot, isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
 import { withShortBusyTimeout } from '../sql/sqlite/with-short-busy-timeout.ts';
@@ -31,7 +31,8 @@ export async function takeWriteLock(
       if (error instanceof SchemaMissingError) {
         return;
       }
-      if (!isTransient(error) || tries === maxTries) {
+      // An `afterTransactionStart` subscriber of the application may have read already.
+      if (!isTransient(error) || isStaleSnapshot(error) || tries === maxTries) {
         throw error;
       }
     }

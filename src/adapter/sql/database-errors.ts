@@ -21,6 +21,11 @@ export function isTransient(error: unknown): boolean {
   return code === serializationFailureCode || code === deadlockCode || /^SQLITE_(BUSY|LOCKED)(_|$)/.test(code);
 }
 
+/** Whether a SQLite transaction can never write, because another connection has committed since it first read. */
+export function isStaleSnapshot(error: unknown): boolean {
+  return codeOf(error) === 'SQLITE_BUSY_SNAPSHOT';
+}
+
 /** Whether a row with this key is there already. */
 export function isUniqueViolation(error: unknown): boolean {
   const code = codeOf(error);
@@ -104,6 +109,7 @@ const resultNames: Readonly<Record<number, string>> = {
   18: 'SQLITE_TOOBIG',
   19: 'SQLITE_CONSTRAINT',
   20: 'SQLITE_MISMATCH',
+  517: 'SQLITE_BUSY_SNAPSHOT',
   1555: 'SQLITE_CONSTRAINT_PRIMARYKEY',
   2067: 'SQLITE_CONSTRAINT_UNIQUE',
 };
