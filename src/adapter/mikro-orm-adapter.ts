@@ -80,7 +80,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       warnOfOldOrm(em, logger);
     }
     const session = new OwnSession(
-      new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements)),
+      new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
       random,
     );
     const parts = {

@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { Logger } from '../../core/basics/logger.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
 import { JointTransactions } from './joint-transactions.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
@@ -21,16 +22,18 @@ export class OwnConnections {
   readonly em: EntityManager;
   readonly dialect: SqlDialect;
   readonly prepared: PreparedStatements | null;
+  readonly logger: Logger | undefined;
   /** Where there is one writer; by its client, as what waits for a closed one may wait forever. */
   readonly #joint = new WeakMap<object, JointTransactions>();
   /** By client, too: another one may have another `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
   #setup: DatabaseSetup | undefined;
 
-  constructor(em: EntityManager, dialect: SqlDialect, prepared: PreparedStatements | null) {
+  constructor(em: EntityManager, dialect: SqlDialect, prepared: PreparedStatements | null, logger?: Logger) {
     this.em = em;
     this.dialect = dialect;
     this.prepared = prepared;
+    this.logger = logger;
   }
 
   /** Asks until it is answered, then keeps the answer; not the question, as that may wait for a closed client forever. */

@@ -82,12 +82,13 @@ export class OwnSession implements Session {
    * @returns the first step of that transaction: on a SQLite file, it takes the write lock
    */
   async prepareTransaction(): Promise<(transaction: EntityManager, signal: AbortSignal) => Promise<void>> {
-    const { em, dialect } = this.#connections;
+    const { em, dialect, logger } = this.#connections;
     if (!dialect.hasOneWriter) {
       await freeLostConnections(em);
     } else if (em.config.get('dbName') !== ':memory:') {
       const setup = await retryTransient(() => this.#connections.setup(), this.#random);
-      return (transaction, signal) => takeWriteLock(this.inTransaction(transaction, this.tables), setup, signal);
+      return (transaction, signal) =>
+        takeWriteLock(this.inTransaction(transaction, this.tables), setup, signal, logger);
     }
 
     return async () => {};

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
 import { isStaleSnapshot, isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
@@ -9,6 +10,8 @@ import { sql } from '../sql/statement.ts';
 /** Each waits 10 ms for the lock. */
 const maxTries = 2000;
 const pauseMs = 5;
+/** About 5 s. The transaction holds the only connection meanwhile, so no other statement can fail and report the lock. */
+const warnAtTry = 333;
 
 /**
  * Takes SQLite's write lock, as the first statement of a transaction; MikroORM has no `begin immediate`. A transaction that
@@ -19,6 +22,7 @@ export async function takeWriteLock(
   { write, tables }: Session,
   setup: DatabaseSetup,
   signal: AbortSignal,
+  logger: Logger | undefined,
 ): Promise<void> {
   const noChange = sql`delete from ${tables.queue} where 1 = 0`;
 
@@ -34,6 +38,12 @@ export async function takeWriteLock(
       // An `afterTransactionStart` subscriber of the application may have read already.
       if (!isTransient(error) || isStaleSnapshot(error) || tries === maxTries) {
         throw error;
+      }
+      if (tries === warnAtTry) {
+        logger?.warn(
+          { event: 'write_lock_busy', error },
+          "another process has held SQLite's write lock for 5 s; all database work of this process waits for it",
+        );
       }
     }
 

@@ -108,8 +108,8 @@ async function short(cell: Cell, outage: Outage): Promise<void> {
 
   if (!cell.database.hasSingleWriter) await expectUnhealthy(cell, worker);
   await cell.pass((end - cell.now) / 1000);
+  if (outage === 'down') await expectLogged(cell, causes.down, 0);
   await restore();
-  if (outage === 'down') await expectLogged(cell, causes.down, 10);
 }
 
 async function long(cell: Cell, outage: Outage): Promise<void> {
