@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { defineJob, Job as JobEntity, jobEntities, Jobs, type RunningJob } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { createOrm, dbNameOf, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 
 const Tag = defineEntity({
   name: 'Tag',
@@ -175,6 +175,8 @@ forEachDriver(driver => {
 });
 
 describe('with a replica that has no rows yet', () => {
+  if (!drivers.includes('postgresql')) return;
+
   let replica: TestOrm;
   let orm: TestOrm;
   let jobs: Jobs<Em>;

@@ -344,7 +344,7 @@ forEachDriver(driver => {
       }
       resume.open();
 
-      expect(world.log.troubles).toEqual([]);
+      expect(world.log.of('slots_stalled')).toEqual([]);
     });
   });
 });

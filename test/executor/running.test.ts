@@ -189,7 +189,7 @@ forEachDriver(driver => {
       flushed: ({ em }) => em.persist(note(em)).flush(),
       transactional: job => job.transactional(async em => void em.persist(note(em))),
       beside: async job => {
-        job.em.persist(note(job.em));
+        job.em.persist(job.em.create(Note, { id: 'beside', text: '' }));
         await job.transactional(async () => {});
       },
       thrown: async ({ em }) => {
@@ -208,7 +208,9 @@ forEachDriver(driver => {
     await executor.stop();
 
     const told = world.log.of('unflushed_work').map(({ id }) => id);
-    expect(told.sort()).toEqual(['beside', 'persisted', 'removed']);
+    expect(told.sort()).toEqual(['persisted', 'removed']);
+    // The transaction flushes what was persisted before it.
+    expect(await world.orm.em.fork().count(Note, { id: 'beside' })).toBe(1);
   });
 
   test('a transaction that a handler leaves open is rolled back and told of', async () => {

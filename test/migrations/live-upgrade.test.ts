@@ -3,7 +3,7 @@ import { Migration, Migrator } from '@mikro-orm/migrations';
 import { jobMigrations, lockJobTables } from '../../migrations/index.ts';
 import { InvalidOptionError, jobEntities } from '../../src/index.ts';
 import { schemaDiff } from '../entities/schema-diff.ts';
-import { dbNameOf, dropOrm, openOrm, type Driver, type OrmOptions, type TestOrm } from '../support/orm.ts';
+import { dbNameOf, drivers, dropOrm, openOrm, type Driver, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { hostOn, hostWithList } from './host.ts';
 
@@ -45,6 +45,8 @@ function migrationOf(name: string, ...statements: string[]) {
 }
 
 describe('on postgresql', () => {
+  if (!drivers.includes('postgresql')) return;
+
   const shipped = async (options: OrmOptions['migrations'] = {}) => {
     return hostOn('postgresql', dbNameOf(live), { migrationsList: jobMigrations, ...options });
   };

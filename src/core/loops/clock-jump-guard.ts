@@ -38,7 +38,7 @@ export class ClockJumpGuard {
     }
 
     const isAccepted =
-      this.#suspendedAt === null ? await this.#standsStill(now) : up - this.#suspendedAt >= microsOfMs(suspensionMs);
+      this.#suspendedAt === null ? await this.#standsStill() : up - this.#suspendedAt >= microsOfMs(suspensionMs);
     if (isAccepted) {
       this.#offset = now - up;
       this.#suspendedAt = null;
@@ -50,9 +50,17 @@ export class ClockJumpGuard {
   }
 
   /** A test's clock moves only when it is told to, and is moved ahead in order to see things expire. */
-  async #standsStill(now: Micros): Promise<boolean> {
-    await delay(5);
-    return this.#clock.now() === now;
+  async #standsStill(): Promise<boolean> {
+    // Several samples, because the test may move it again during one.
+    for (let sample = 0; sample < 5; sample++) {
+      const before = this.#clock.now();
+      await delay(5);
+      if (this.#clock.now() === before) {
+        return true;
+      }
+    }
+
+    return false;
   }
 
   #suspend(up: Micros, jumpMs: number): void {
