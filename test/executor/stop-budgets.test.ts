@@ -449,7 +449,8 @@ forEachDriver(driver => {
     const stopped = first.stop();
     for (let step = 1; step <= 10; step++) {
       clock.advance(4000);
-      await until(async () => (await leaseEnd(world, 'first')) === clock.now() + 10_000_000);
+      // The stored end is `lease`, `renewEvery` and the time to reconnect ahead.
+      await until(async () => (await leaseEnd(world, 'first')) === clock.now() + 10_040_000);
     }
     gate.open();
     await stopped;
