@@ -8,6 +8,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { Conditional, FamilyAnswer } from '../core/contracts/bulk-changes.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
+import type { FinishedState } from '../core/job/states.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
 import { isFinished } from '../core/job/states.ts';
 import type {
@@ -271,7 +272,11 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     }));
   }
 
-  async purge(...[keys, states, by = {}]: Parameters<JobStore['purge']>): Promise<number> {
+  async purge(
+    keys: readonly JobKey[],
+    states: readonly FinishedState[],
+    by: DoneBy & Conditional = {},
+  ): Promise<number> {
     return this.#atomically((database, now) => purgeJobs(database, keys, states, by, now));
   }
 
