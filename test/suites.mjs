@@ -29,10 +29,17 @@ const rest = [
   'test/adapter/store/plans.test.ts',
   'test/adapter/store/races.test.ts',
   'test/adapter/store/waiting.test.ts',
+  // These have tests on one database only.
+  'test/adapter/lost-connections.test.ts',
+  'test/adapter/store/sqlite-file.test.ts',
+  'test/adapter/tables/tenants.test.ts',
+  'test/adapter/time-limited.test.ts',
+  'test/entities/tenants.test.ts',
+  'test/unit-of-work/lost-connection.test.ts',
 ];
 
-/** The conformance facts prove the stores, so here the database matters little: `npm test` takes SQLite, the rest PostgreSQL. */
-const onOneDatabase = ['test/executor/', 'test/opentelemetry/', 'test/control/', 'test/dashboard/'];
+/** `npm test` runs these on SQLite, and `npm run test:rest` on PostgreSQL. The conformance tests run on both. */
+const onOneDatabase = ['test/executor/', 'test/opentelemetry/', 'test/control/', 'test/dashboard/', 'test/adapter/'];
 
 /** What can differ between the majors of MikroORM. */
 const ofMikroOrm = [

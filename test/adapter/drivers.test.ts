@@ -39,7 +39,10 @@ forEachDriver(driver => {
   });
 });
 
-describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver => {
+describe('on postgresql', () => {
+  const driver = 'postgresql';
+  if (!drivers.includes(driver)) return;
+
   test.each([
     { title: 'a large pool', max: 30, warned: [] },
     { title: 'a small one', max: 2, warned: [{ connections: 2, needed: 10 }] },

@@ -27,7 +27,9 @@ import { countIn, createTablesIn, mail, onMetadata, runBoth } from './schemas.ts
 let orm: TestOrm;
 afterEach(() => dropOrm(orm));
 
-describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => {
+describe('on postgresql', () => {
+  if (!drivers.includes('postgresql')) return;
+
   describe('an application whose role has a `search_path` of its own', () => {
     test('has its jobs where its other entities are, whatever `public` has', async () => {
       orm = await createOrm('postgresql', jobEntities);
