@@ -46,7 +46,7 @@ import { matcherOf } from './moves/matcher-of.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryJobQueries } from './memory-job-queries.ts';
 import { pruneJobs } from './moves/prune-jobs.ts';
-import { purgeJobs } from './moves/purge-jobs.ts';
+import { purgeJobs, type PurgeBy } from './moves/purge-jobs.ts';
 import { QueueRooms } from './moves/queue-rooms.ts';
 import { recoverAttempt } from './moves/recover-attempt.ts';
 import { releaseAttempt } from './moves/release-attempt.ts';
@@ -272,11 +272,7 @@ export class MemoryJobStore extends MemoryJobQueries implements JobStore {
     }));
   }
 
-  async purge(
-    keys: readonly JobKey[],
-    states: readonly FinishedState[],
-    by: DoneBy & Conditional = {},
-  ): Promise<number> {
+  async purge(keys: readonly JobKey[], states: readonly FinishedState[], by: PurgeBy = {}): Promise<number> {
     return this.#atomically((database, now) => purgeJobs(database, keys, states, by, now));
   }
 

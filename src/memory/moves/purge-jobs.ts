@@ -8,12 +8,14 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';
 import { matcherOf } from './matcher-of.ts';
 
+export type PurgeBy = DoneBy & Conditional;
+
 /** Deletes the given jobs that are in one of the states and match `onlyIf`, and returns how many it deleted. */
 export function purgeJobs(
   database: MemoryDatabase,
   keys: readonly JobKey[],
   states: readonly FinishedState[],
-  by: DoneBy & Conditional,
+  by: PurgeBy,
   now: Micros,
 ): number {
   const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
