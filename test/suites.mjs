@@ -13,7 +13,11 @@ const rest = [
   'test/hostile/',
   'test/minified.test.ts',
   'test/released/samples.test.ts',
-  'test/cli/processes/',
+  'test/cli/',
+  'test/dashboard/',
+  'test/adapter/store/', // the conformance tests cover the stores in `npm test`
+  'test/migrations/live-upgrade.test.ts',
+  'test/core/schedule-clock-changes.test.ts',
   'test/wrong-uses.test.ts',
   'test/conformance/sqlite-file.test.ts',
   'test/executor/signals.test.ts',
@@ -23,23 +27,22 @@ const rest = [
   'test/adapter/continuations/plans.test.ts',
   'test/adapter/staging/crashes.test.ts',
   'test/adapter/staging/submit-waits.test.ts',
-  'test/adapter/store/deadlocks.test.ts',
-  'test/adapter/store/many-lanes.test.ts',
-  'test/adapter/store/mark-races.test.ts',
-  'test/adapter/store/plans.test.ts',
-  'test/adapter/store/races.test.ts',
-  'test/adapter/store/waiting.test.ts',
   // These have tests on one database only.
   'test/adapter/lost-connections.test.ts',
-  'test/adapter/store/sqlite-file.test.ts',
   'test/adapter/tables/tenants.test.ts',
   'test/adapter/time-limited.test.ts',
   'test/entities/tenants.test.ts',
   'test/unit-of-work/lost-connection.test.ts',
 ];
 
-/** `npm test` runs these on SQLite, and `npm run test:rest` on PostgreSQL. The conformance tests run on both. */
-const onOneDatabase = ['test/executor/', 'test/opentelemetry/', 'test/control/', 'test/dashboard/', 'test/adapter/'];
+/** `npm test` runs these on SQLite, and `npm run test:rest` on PostgreSQL. */
+const onOneDatabase = [
+  'test/executor/',
+  'test/opentelemetry/',
+  'test/control/',
+  'test/adapter/',
+  'test/conformance/mikro-orm.test.ts',
+];
 
 /** What can differ between the majors of MikroORM. */
 const ofMikroOrm = [
