@@ -62,7 +62,8 @@ export function checkedOptions(options: DashboardOptions): CheckedOptions {
   }
   const unknown = Object.keys(options).find(option => !known.includes(option));
   if (unknown !== undefined) {
-    throw new InvalidOptionError(unknown, `be a known option (${known.join(', ')})`, undefined);
+    const message = `Unknown option \`${unknown}\`. Valid options: ${known.join(', ')}.`;
+    throw new InvalidOptionError(unknown, `be a known option (${known.join(', ')})`, undefined, { message });
   }
 
   const { definitions = [], title = 'Jobs', links = () => [], redact = 'secrets', origins = [] } = options;

@@ -167,7 +167,7 @@ describe('refused before the store is asked', () => {
       await expect(control('').markSucceeded('a', { resultRef: resultRef as string })).rejects.toMatchObject({
         code: 'INVALID_OPTION',
         option: 'resultRef',
-        rule: 'be well-formed text of at most 2048 characters without NUL',
+        rule: 'be a well-formed string of at most 2048 characters without NUL',
       });
       expect(asked).toEqual([]);
     },

@@ -133,7 +133,7 @@ describe('what is written for an attempt that ended', () => {
 
     expect(settlement).toMatchObject({
       error: expect.stringMatching(
-        /^ResultInvalidError: A handler returns nothing or .*; it returned text of 7 characters\./,
+        /^ResultInvalidError: A handler must return nothing or .*, but it returned a string of 7 characters\./,
       ),
     });
     expect(JSON.stringify(settlement)).not.toContain('secret');

@@ -156,7 +156,7 @@ forEachStore(kind => {
             failureReason: 'result_invalid',
             resultRef: null,
             attemptCount: 1,
-            lastError: expect.stringContaining('well-formed text of at most 2048 characters without NUL'),
+            lastError: expect.stringContaining('well-formed string of at most 2048 characters without NUL'),
           }),
         ]);
       }

@@ -36,7 +36,7 @@ const list: Command = {
 const pause: Command = {
   name: 'pause',
   words: 'QUEUE',
-  summary: 'Pauses a queue. Running jobs continue, but no new ones start.',
+  summary: 'Pauses a queue. Running jobs continue, but no new ones are claimed.',
   options: {},
   examples: ['pause billing'],
   isReadOnly: false,

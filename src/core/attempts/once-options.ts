@@ -72,13 +72,13 @@ export function valueText(key: string, value: unknown): string | null {
   try {
     text = jsonText(value, maxValueBytes);
   } catch (cause) {
-    throw new ResultInvalidError(`What the callback under the key "${key}" gave can't be stored: it is no JSON.`, {
+    throw new ResultInvalidError(`The result of job.once("${key}") is not JSON-serializable. Return plain data.`, {
       cause,
     });
   }
   if (text === null) {
     throw new ResultInvalidError(
-      `What the callback under the key "${key}" gave can't be stored: it has more than ${maxValueBytes} bytes as JSON.`,
+      `The result of job.once("${key}") has more than ${maxValueBytes} bytes as JSON. Store it elsewhere, and return its id.`,
     );
   }
 

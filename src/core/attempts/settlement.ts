@@ -51,7 +51,7 @@ function returned(attempt: Attempt, value: unknown, context: SettlementContext):
   }
 
   const error = new ResultInvalidError(
-    `A handler returns nothing or a result reference: ${resultRefRule}; it returned ${kindOf(resultRef)}.`,
+    `A handler must return nothing or ${resultRefRule}, but it returned ${kindOf(resultRef)}.`,
   );
 
   return failed(attempt, 'result_invalid', error, context);
@@ -59,7 +59,7 @@ function returned(attempt: Attempt, value: unknown, context: SettlementContext):
 
 /** What it is, never what it says. */
 function kindOf(value: NonNullable<unknown>): string {
-  return typeof value === 'string' ? `text of ${value.length} characters` : `a value of type ${typeof value}`;
+  return typeof value === 'string' ? `a string of ${value.length} characters` : `a value of type ${typeof value}`;
 }
 
 function threw(attempt: Attempt, error: unknown, context: SettlementContext): Settlement {

@@ -27,7 +27,7 @@ const equivalents = new Map<string, readonly [option: string, note?: string]>([
   ['deduplication', ['uniqueKey']],
   ['delay', ['retry.base']],
   ['drainDelay', ['pollInterval']],
-  ['jobId', ['id']],
+  ['jobId', ['uniqueKey', ' to deduplicate active jobs, or `id` for a request that must run once']],
   ['lockDuration', ['lease']],
   ['lockRenewTime', ['renewEvery']],
   ['pattern', ['cron']],

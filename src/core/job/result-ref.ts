@@ -2,7 +2,7 @@ import { isStorable } from '../basics/text.ts';
 
 const maxLength = 2048;
 /** What a result reference is, for messages. */
-export const resultRefRule = `well-formed text of at most ${maxLength} characters without NUL`;
+export const resultRefRule = `a well-formed string of at most ${maxLength} characters without NUL`;
 
 export function isResultRef(value: unknown): value is string {
   return typeof value === 'string' && value.length <= maxLength && isStorable(value);

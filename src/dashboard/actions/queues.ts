@@ -5,7 +5,7 @@ import { good, warn, type Action } from './action.ts';
 
 export const pauseQueue: Action = {
   answers: {
-    done: good('The queue is paused. Running jobs continue, but no new ones start.'),
+    done: good('The queue is paused. Running jobs continue, but no new ones are claimed.'),
     empty: warn('The queue is paused. It has no jobs, so check the spelling of its name.'),
   },
   run: async ({ reach, access, query }, form) => {
