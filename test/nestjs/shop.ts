@@ -84,8 +84,9 @@ export function openShop(): Shop {
   afterEach(async () => {
     await shop.close();
     // A retry that one test has left would become due in a later one.
-    for (const table of ['durable_job_attempt', 'durable_job'])
+    for (const table of ['durable_job_attempt', 'durable_job']) {
       await shop.orm.em.fork().execute(`delete from ${table}`);
+    }
   });
   afterAll(() => dropOrm(shop.orm));
 

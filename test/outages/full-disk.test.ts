@@ -6,7 +6,7 @@ import { latch } from '../executor/support/latch.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { entities, World } from '../executor/support/world.ts';
 import { nodeSqlite } from '../support/node-sqlite.ts';
-import { closeOrm, createOrm, dbNameOf, drivers, mikroOrmMajor, openOrm } from '../support/orm.ts';
+import { closeOrm, createOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 
 const work = defineJob<object>()({ name: 'work', maxAttempts: 1 });
 const full = {
@@ -14,7 +14,7 @@ const full = {
   message: expect.stringMatching(/SQLITE_FULL|is full/),
 };
 
-(drivers.includes('sqlite') ? describe : describe.skip)('on SQLite', () => {
+describe('on SQLite', () => {
   const kinds = [
     { title: 'journal wal', open: () => World.open('sqlite', { file: true }) },
     { title: 'journal delete', open: withJournal },

@@ -1,9 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Pool, PoolClient } from 'pg';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { dropOrm, type TestOrm } from '../support/orm.ts';
 import { aMessage, createWorld, handled, handleOrder, nothingStored, stored } from './world.ts';
 
-(drivers.includes('postgresql') ? describe : describe.skip)('on PostgreSQL', () => {
+describe('on PostgreSQL', () => {
   test('a connection that is cut before the commit leaves nothing but a counted failure, and the next try handles the message', async () => {
     const world = await createWorld('postgresql');
     await giveBackCutConnections(world.orm);

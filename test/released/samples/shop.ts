@@ -13,6 +13,7 @@ import {
   type Transport,
 } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
+import { createTables, type TestOrm } from '../../support/orm.ts';
 
 // The names that samples of released versions use without defining them. Add to them, but change none.
 
@@ -151,7 +152,7 @@ export interface Opened {
 /** A database with the failed jobs that samples about operating refer to. */
 export async function open(): Promise<Opened> {
   const orm = await MikroORM.init({ dbName: ':memory:', entities });
-  await orm.schema.create();
+  await createTables(orm as unknown as TestOrm);
   const jobs = new Jobs({ orm, logger: { info: () => {}, warn: () => {}, error: () => {} } });
 
   for (const scope of ['', 'acme']) {
