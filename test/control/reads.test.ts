@@ -270,6 +270,16 @@ forEachDriver(driver => {
     const other = new Jobs({ orm });
     await other.submit(mail.create({ secret: 1 }, { id: 'a' }));
     statements.length = 0;
+    const columns = new Set<string>();
+    const connection = orm.em.getConnection('write');
+    const execute = connection.execute.bind(connection) as (...args: unknown[]) => Promise<unknown>;
+    Object.assign(connection, {
+      execute: async (...args: unknown[]) => {
+        const rows = await execute(...args);
+        if (Array.isArray(rows)) rows.flatMap(row => Object.keys(row)).forEach(column => columns.add(column));
+        return rows;
+      },
+    });
 
     await other.admin.list();
     await other.admin.counts();
@@ -288,7 +298,9 @@ forEachDriver(driver => {
 
     await dropOrm(orm);
     expect(statements.length).toBeGreaterThan(8);
-    expect(statements.filter(text => /payload(?!_override is not null)|select (j\.)?\*/.test(text))).toEqual([]);
+    expect(statements.filter(text => /payload(?!_override is not null)/.test(text))).toEqual([]);
+    expect([...columns]).toContain('is_repaired');
+    expect([...columns].filter(column => column.startsWith('payload'))).toEqual([]);
     expect(Object.keys(listed[0]!)).not.toContain('payload');
   }); // prettier-ignore
 

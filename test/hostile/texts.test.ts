@@ -232,7 +232,9 @@ forEachStore(kind => {
 
   test('a label whose name no column holds is refused', () => {
     for (const text of unstorableTexts) {
-      expect(() => refused.create(0, { metadata: ownMember(text, 'x') })).toThrow('`metadata`');
+      expect(() => refused.create(0, { metadata: ownMember(text, 'x') })).toThrow(
+        expect.objectContaining({ field: 'metadata', message: expect.stringContaining('well-formed key') }),
+      );
     }
   });
 
