@@ -81,7 +81,12 @@ const suites = {
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
   },
-  ofMikroOrm: { ...everything, testMatch: ofMikroOrm.map(matcherOf) },
+  ofMikroOrm: {
+    ...everything,
+    testMatch: ofMikroOrm.map(matcherOf),
+    // It tests a cancel connection that only MikroORM 7 opens.
+    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, '<rootDir>/test/outages/lost-cancel.test.ts'],
+  },
 };
 
 /**
