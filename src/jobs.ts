@@ -16,6 +16,7 @@ import {
 } from './core/attempts/handler.ts';
 import { EventStream } from './core/events/event-stream.ts';
 import type { JobsEvents } from './core/events/events.ts';
+import { MessagingProblems } from './core/events/messaging-problems.ts';
 import { Tracing } from './core/job/tracing.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 import { inboxControlOf, type InboxControl } from './control/inbox-control.ts';
@@ -96,7 +97,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   readonly #accepted: (value: unknown) => Submission;
   readonly #telemetry: JobsTelemetry | undefined;
   readonly #tracing: Tracing;
-  readonly #executorHost: RunningHost<Em>;
+  readonly #executorHost: RunningHost<Em> & { readonly messagingProblems: MessagingProblems };
   readonly #relays: Relay[] = [];
 
   /**
@@ -156,6 +157,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       events,
       random,
       telemetry,
+      messagingProblems: new MessagingProblems(),
     };
     this.unitOfWork = new UnitOfWork({
       dialect: adapter.dialect,
@@ -174,6 +176,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       logger,
       options: options.unitOfWork,
     });
+    this.#executorHost.messagingProblems.attachTo(this.unitOfWork);
   }
 
   /**
@@ -282,9 +285,9 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   #withStores(more = ''): WithStores<ControlStores & { readonly inbox: InboxQueries; readonly outbox: OutboxQueries }> {
     return async (operation, work) => {
       this.#refuseTransaction(operation, `Call it before or after the transaction.${more}`);
-      const { events, logger } = this.#executorHost;
+      const { events, logger, messagingProblems } = this.#executorHost;
       const checkSchema = () => this.#adapter.check(operation);
-      return work({ ...this.#adapter.storesFor(operation), events, logger, checkSchema });
+      return work({ ...this.#adapter.storesFor(operation), events, logger, checkSchema, messagingProblems });
     };
   }
 

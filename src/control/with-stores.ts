@@ -7,6 +7,7 @@ import type { OutboxQueries } from '../core/contracts/outbox-queries.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { EventEmitter } from '../core/events/emit-job-events.ts';
+import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 
 /** What people's calls read and change, and where they tell of it. */
 export interface ControlStores {
@@ -18,6 +19,7 @@ export interface ControlStores {
   /** The remaining members are absent in memory, which has neither messages nor a schema. */
   readonly outbox?: OutboxQueries;
   readonly inbox?: InboxQueries;
+  readonly messagingProblems?: Pick<MessagingProblems, 'current'>;
   /** Returns the tables that the database role may not read, such as `inbox`. @throws SchemaMissingError */
   readonly checkSchema?: () => Promise<readonly string[]>;
 }

@@ -1,5 +1,6 @@
 import type { Clock } from '../core/basics/clock.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
+import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { Logger } from '../core/basics/logger.ts';
@@ -26,4 +27,5 @@ export interface ExecutorHost<Em> {
 }
 
 /** The same as an executor has it. */
-export type RunningHost<Em> = ExecutorHost<Em> & Required<Pick<ExecutorHost<Em>, 'events'>>;
+export type RunningHost<Em> = ExecutorHost<Em> &
+  Required<Pick<ExecutorHost<Em>, 'events'>> & { readonly messagingProblems?: MessagingProblems };

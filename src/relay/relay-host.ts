@@ -2,6 +2,7 @@ import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { OutboxStore } from '../core/contracts/outbox-store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
+import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
@@ -14,6 +15,7 @@ export interface RelayHost {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: EventStream;
+  readonly messagingProblems: MessagingProblems;
   /** From 0 (inclusive) to 1, such as `Math.random`. */
   readonly random: () => number;
   /** @default none */

@@ -1,0 +1,57 @@
+import type { ExecutorProblem } from '../contracts/executor-problem.ts';
+import { Problems } from './problems.ts';
+
+/** The problems of one consumer or relay. */
+export interface ProblemReporter extends Pick<Problems, 'report' | 'clear'> {
+  /** Clears everything and ignores later reports, because a stopped consumer or relay has no problems. */
+  close(): void;
+}
+
+/** The current problems of the consumers and relays of one `Jobs`. */
+export class MessagingProblems {
+  readonly #sources = new Set<Problems>();
+  readonly #listeners = new Set<() => void>();
+
+  get current(): ExecutorProblem[] {
+    return [...this.#sources].flatMap(({ current }) => current);
+  }
+
+  /** Each consumer and relay has its own reporter, so that it can't clear another one's problem. */
+  reporter(): ProblemReporter {
+    const problems = new Problems(() => this.#changed());
+    this.#sources.add(problems);
+
+    return {
+      report: (code, message) => problems.report(code, message),
+      clear: code => problems.clear(code),
+      close: () => {
+        if (this.#sources.delete(problems) && problems.current.length > 0) {
+          this.#changed();
+        }
+      },
+    };
+  }
+
+  /** @returns a function that removes the listener */
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Lets `messagingProblemsOf()` find this registry. */
+  attachTo(unitOfWork: object): void {
+    Object.defineProperty(unitOfWork, key, { value: this });
+  }
+
+  #changed(): void {
+    this.#listeners.forEach(listener => listener());
+  }
+}
+
+/** A registered symbol, because a transport and `Jobs` may come from different builds of this package. */
+const key = Symbol.for('mikro-orm-jobs.messagingProblems');
+
+/** The registry of the `Jobs` that owns `unitOfWork`. A user's own implementation gets one that nothing reads. */
+export function messagingProblemsOf({ unitOfWork }: { readonly unitOfWork: object }): MessagingProblems {
+  return (unitOfWork as { readonly [key]?: MessagingProblems })[key] ?? new MessagingProblems();
+}
