@@ -1,6 +1,6 @@
 import { Job, type JobState } from '../../src/index.ts';
 import type { TestOrm } from '../support/orm.ts';
-import { jobIdsOf, labelOf } from './shop.ts';
+import { jobIdsOf, labelOf, messageLabelOf } from './shop.ts';
 
 export interface Audit {
   readonly orders: number;
@@ -10,13 +10,17 @@ export interface Audit {
   readonly problems: readonly string[];
 }
 
-/** How many jobs have yet to end; ticks that come again don't count. */
-export async function unfinished(orm: TestOrm): Promise<number> {
-  return orm.em.fork().count(Job, { state: { $in: ['awaiting', 'queued', 'running'] } });
+/** The number of active jobs, plus the orders whose message has not been consumed yet. */
+export async function unfinished(orm: TestOrm, hasBroker: boolean): Promise<number> {
+  const em = orm.em.fork();
+  const [orders] = await em.execute<Array<{ count: number | string }>>('select count(*) as count from placed_order');
+  const unconsumed = hasBroker ? Number(orders!.count) - (await em.count(Job, { name: 'ship' })) : 0;
+
+  return Math.max(0, unconsumed) + (await em.count(Job, { state: { $in: ['awaiting', 'queued', 'running'] } }));
 }
 
 /** Every order has its jobs, every job ended, and each did its booking exactly once or, if it was cancelled, never. */
-export async function audit(orm: TestOrm): Promise<Audit> {
+export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
   const em = orm.em.fork();
   const jobs = new Map((await em.findAll(Job)).map(({ id, name, state }) => [labelOf({ id, name }), { name, state }]));
   const orders = await em.execute<Array<{ id: string }>>('select id from placed_order');
@@ -34,6 +38,12 @@ export async function audit(orm: TestOrm): Promise<Audit> {
     if (first !== 'succeeded' && first !== 'cancelled') problems.push(`${ids.charge} is ${first}`);
     if (second !== first) problems.push(`${ids.receipt} is ${second}, its parent ${first}`);
     if (third !== 'succeeded') problems.push(`${ids.flaky} is ${third}`);
+    if (hasBroker) {
+      const [times, state] = [booked.get(messageLabelOf(id)) ?? 0, jobs.get(ids.ship)?.state];
+      if (times !== 1) problems.push(`the message of ${id} was handled ${times} times`);
+      if (state !== 'succeeded') problems.push(`${ids.ship} is ${state}`);
+      booked.delete(messageLabelOf(id));
+    }
   }
   const promised = await em.execute<Array<{ id: string }>>('select id from promised');
   // One whose answer was lost may be there or not, and of some nothing remains but their booking.

@@ -1,7 +1,9 @@
-// Processes that place orders and run their jobs, killed at random, and what they leave behind in the end.
+// Processes place orders, run their jobs, and relay and consume their messages. They are killed at random; the result is audited.
 //   npm run soak -- [--minutes 10] [--processes 4] [--sqlite] [--freeze] [--restart-database] [--seed 1]
+//                   [--broker nats|rabbitmq|none] [--restart-broker]
 // `--freeze` also stops processes for longer than their lease; `--restart-database` restarts PostgreSQL every ten seconds, in
-// turn in an orderly way and by a kill. The first process is left alone: its heap should stay flat.
+// turn in an orderly way and by a kill; `--restart-broker` kills the broker every 25 seconds.
+// The first process is left alone: its heap should stay flat.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -10,6 +12,7 @@ import { parseArgs } from 'node:util';
 import { createOrm, dbNameOf, dropOrm, type TestOrm } from '../support/orm.ts';
 import { audit, unfinished } from './audit.ts';
 import { Fleet } from './fleet.ts';
+import { RestartableBroker } from './restartable-broker.ts';
 import { RestartablePostgres } from './restartable-postgres.ts';
 import { entities } from './shop.ts';
 
@@ -21,18 +24,21 @@ const { values: options } = parseArgs({
     sqlite: { type: 'boolean', default: false },
     freeze: { type: 'boolean', default: false },
     'restart-database': { type: 'boolean', default: false },
+    broker: { type: 'string', default: 'nats' },
+    'restart-broker': { type: 'boolean', default: false },
     seed: { type: 'string', default: String(Date.now() % 2 ** 32) },
   },
 });
 const driver = options.sqlite ? 'sqlite' : 'postgresql';
 const patienceMs = 180_000;
 
+const broker = options.broker === 'none' ? null : await RestartableBroker.start(options.broker);
 const server = options.sqlite ? null : await RestartablePostgres.start();
 if (server) process.env.TEST_PG_URL = server.url;
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-soak-'));
 const orm = await createOrm(driver, entities, { file: true });
 const fleet = new Fleet({
-  args: [driver, dbNameOf(orm), folder, options.rate],
+  args: [driver, dbNameOf(orm), folder, options.rate, ...(broker ? [broker.url] : [])],
   size: Number(options.processes),
   seed: Number(options.seed),
   freezes: options.freeze,
@@ -45,12 +51,20 @@ try {
   await Promise.all([
     fleet.disturbUntil(over),
     server && options['restart-database'] ? server.restartUntil(over) : null,
+    broker && options['restart-broker'] ? broker.restartUntil(over) : null,
   ]);
   await fleet.placeNoMore();
   await untilAllEnded(orm);
   await fleet.close();
-  const { problems, ...found } = await audit(orm);
-  console.log({ ...fleet.counts, restarts: server?.restarts, ...found, events: fleet.events, heapMiB: fleet.heapMiB });
+  const { problems, ...found } = await audit(orm, broker !== null);
+  console.log({
+    ...fleet.counts,
+    databaseRestarts: server?.restarts,
+    brokerRestarts: broker?.restarts,
+    ...found,
+    events: fleet.events,
+    heapMiB: fleet.heapMiB,
+  });
   [...problems.slice(0, 20), ...fleet.problems].forEach(problem => console.log(`PROBLEM ${problem}`));
   console.log(`${problems.length + fleet.problems.length} problems`);
   process.exitCode = problems.length + fleet.problems.length === 0 ? 0 : 1;
@@ -58,16 +72,17 @@ try {
   await fleet.kill();
   await dropOrm(orm).catch(() => {});
   await server?.stop();
+  await broker?.stop();
   fs.rmSync(folder, { recursive: true, force: true });
 }
 
 async function untilAllEnded(orm: TestOrm): Promise<void> {
   const end = Date.now() + patienceMs;
   for (;;) {
-    const left = await unfinished(orm).catch(() => -1);
+    const left = await unfinished(orm, broker !== null).catch(() => -1);
     if (left === 0) return;
     if (Date.now() > end) {
-      console.log(`PROBLEM ${left} jobs have not ended`);
+      console.log(`PROBLEM ${left} jobs and messages have not finished`);
       return;
     }
     await delay(500);

@@ -42,6 +42,8 @@ export const flaky = defineJob<{ order: string }>()({ name: 'flaky', retry: { ba
 export const refund = defineJob<object>()({ name: 'refund', ...again });
 /** The same, but it books in a statement of its own, and ends in a group. */
 export const notice = defineJob<object>()({ name: 'notice', ...again });
+/** Staged by the consumer of an order's message. */
+export const ship = defineJob<{ order: string }>()({ name: 'ship', ...again });
 /** Comes every second. */
 export const tick = defineJob<object>()({ name: 'tick', ...again });
 
@@ -50,7 +52,14 @@ export const jobIdsOf = (order: string) => ({
   charge: `${order}:charge`,
   receipt: `${order}:receipt`,
   flaky: `${order}:flaky`,
+  ship: `${order}:ship`,
 });
+
+/** The queue, or the subject, stream and durable consumer, that receives one message for each order. */
+export const destination = 'warehouse';
+
+/** The booking that the consumer's callback writes beside the job that it stages. */
+export const messageLabelOf = (order: string) => `message:${order}`;
 
 /** What a job is booked as. The id of a submitted one is the library's, and doesn't say what it was. */
 export function labelOf({ id, name }: { readonly id: string; readonly name: string }): string {

@@ -4,14 +4,35 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Jobs, type LogFields } from '../../src/index.ts';
+import { brokerAt } from '../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver, type TestOrm } from '../support/orm.ts';
 import { LiveJobs } from './live-jobs.ts';
-import { charge, entities, flaky, jobIdsOf, labelOf, notice, receipt, refund, tick } from './shop.ts';
+import {
+  charge,
+  destination,
+  entities,
+  flaky,
+  jobIdsOf,
+  labelOf,
+  messageLabelOf,
+  notice,
+  receipt,
+  refund,
+  ship,
+  tick,
+} from './shop.ts';
 
 class Withdrawn extends Error {}
 
-// Places orders until SIGUSR2 and runs their jobs until SIGTERM. Every line that it writes is JSON.
-const [driver, dbName, folder, ordersPerSecond] = process.argv.slice(2) as [Driver, string, string, string];
+// Places orders until SIGUSR2; runs their jobs, and relays and consumes their messages, until SIGTERM. Every line that it writes is JSON.
+const [driver, dbName, folder, ordersPerSecond, brokerUrl] = process.argv.slice(2) as [
+  Driver,
+  string,
+  string,
+  string,
+  string?,
+];
+const broker = brokerUrl === undefined ? null : brokerAt(brokerUrl);
 const live = new LiveJobs(path.join(folder, 'live'));
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -21,9 +42,14 @@ process.once('SIGUSR2', () => placing.abort());
 process.once('SIGTERM', () => closing.abort());
 process.on('unhandledRejection', error => say({ event: 'unhandled_rejection', error: String(error) }));
 
-const orm = await openOrm(driver, entities, { dbName, pool: { min: 0, max: 8 } });
+const orm = await openOrm(driver, entities, { dbName, pool: { min: 0, max: 12 } });
 if (driver === 'sqlite') await orm.em.execute('pragma busy_timeout = 2000');
-const jobs = new Jobs({ orm, connectionTimeout: '5s', logger: { info: () => {}, warn: tell, error: tell } });
+const jobs = new Jobs({
+  orm,
+  connectionTimeout: '5s',
+  unitOfWork: { lease: '8s' },
+  logger: { info: () => {}, warn: tell, error: tell },
+});
 
 const executor = jobs.executor({
   handlers: [
@@ -47,6 +73,7 @@ const executor = jobs.executor({
     ),
     jobs.handler(refund, job => job.transactional(em => book(em as never, labelOf(job)))),
     jobs.handler(notice, job => book(job.em as never, labelOf(job))),
+    jobs.handler(ship, job => job.transactional(em => book(em as never, job.id))),
     jobs.handler(tick, job => job.transactional(em => book(em as never, job.id))),
   ],
   concurrency: 6,
@@ -59,6 +86,15 @@ const executor = jobs.executor({
 
 await untilItWorks(() => executor.start());
 await untilItWorks(() => jobs.recurring.upsert('tick', { cron: '* * * * * *', job: tick.create({}), missed: 'none' }));
+const relay = broker && jobs.relay({ transport: broker.transport, timeout: '3s', pollInterval: '1s' });
+await untilItWorks(async () => relay?.start());
+const consumer = await untilItWorks(async () =>
+  broker?.consume(jobs, async (unit, { content: order }) => {
+    await book(unit.em as never, messageLabelOf(order));
+    await unit.stage(ship.create({ order }, { id: jobIdsOf(order).ship }));
+    if (Math.random() < 0.05) throw new Error('a transient failure');
+  }),
+);
 say({ event: 'ready' });
 const measuring = setInterval(sayHeap, 15_000);
 while (!placing.signal.aborted) {
@@ -68,7 +104,7 @@ while (!placing.signal.aborted) {
 }
 await jobs.recurring.remove('tick').catch(() => false);
 while (!closing.signal.aborted) await delay(50);
-await executor.stop();
+await Promise.all([consumer?.stop(), relay?.stop(), executor.stop()]);
 await closeOrm(orm);
 clearInterval(measuring);
 
@@ -94,6 +130,10 @@ async function placeOrder(): Promise<void> {
         receipt.create({ order }, { id: ids.receipt, after: [first] }),
         flaky.create({ order }, { id: ids.flaky }),
       ]);
+      if (broker) {
+        const message = { id: order, name: 'order.placed', version: '1', content: order };
+        await jobs.outbox.add(em, message, { destination, key: Math.random() < 0.5 ? order.slice(0, 2) : null });
+      }
       if (Math.random() < 0.1) throw new Withdrawn();
     })
     .catch((error: unknown) => {
@@ -116,11 +156,10 @@ async function alone(jobId: string, work: () => Promise<void>): Promise<void> {
   }
 }
 
-async function untilItWorks(work: () => Promise<unknown>): Promise<void> {
+async function untilItWorks<T>(work: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
-      await work();
-      return;
+      return await work();
     } catch (error) {
       say({ event: 'not_yet', error: String(error) });
       await delay(200);
