@@ -1,56 +1,87 @@
-/** A connection that doesn't connect again by itself. */
+/** A connection that doesn't reconnect by itself. */
 export interface Connection {
-  /** Resolves when nothing more can come or go, with the reason; undefined if it was closed on purpose. */
+  /** Resolves when the connection has ended, with the reason; undefined if it was closed on purpose. */
   readonly closed: Promise<Error | undefined>;
-  /** Cuts it. What is on its way has an unknown fate. Never rejects. */
+  /** Closes it. The outcome of messages in flight is unknown. Never rejects. */
   close(): Promise<void>;
 }
 
-/** Connects when it is first used, and anew with the use after the connection was lost. */
-export class LastingConnection<C extends Connection> {
-  readonly #connect: () => Promise<C>;
-  #opening: Promise<C> | null = null;
+/** One connection, from the start of its connect to its end. */
+interface Session<C> {
+  readonly opening: Promise<C>;
+  readonly connecting: AbortController;
+  /** Rejects the running calls. A `Promise.race` with `closed` would retain each call's result until the close. */
+  readonly calls: Set<(reason: unknown) => void>;
+  connection: C | null;
+}
 
-  constructor(connect: () => Promise<C>) {
+/** Connects on first use, and again on the first use after the connection was lost. */
+export class LastingConnection<C extends Connection> {
+  readonly #connect: (signal: AbortSignal) => Promise<C>;
+  #session: Session<C> | null = null;
+
+  /** @param connect its signal is aborted when the connection is no longer wanted */
+  constructor(connect: (signal: AbortSignal) => Promise<C>) {
     this.#connect = connect;
   }
 
-  /** Rejects if the connection can't be made or is lost meanwhile. It is cut when the signal is aborted. */
+  /** Rejects if the connection can't be opened or is lost meanwhile. Aborting the signal closes the connection. */
   async use<T>(work: (connection: C) => Promise<T>, signal: AbortSignal): Promise<T> {
-    const cut = () => void this.close();
-    // Also while it connects: what comes later than this call is over must not be sent.
+    signal.throwIfAborted();
+    const session = (this.#session ??= this.#open());
+    const { opening, connecting, calls } = session;
+    const cut = () => void this.#end(session);
+    let fail!: (reason: unknown) => void;
     signal.addEventListener('abort', cut, { once: true });
 
     try {
-      const connection = await this.#open();
-      signal.throwIfAborted();
-      return await Promise.race([work(connection), connection.closed.then(refuse)]);
+      return await new Promise<T>((resolve, reject) => {
+        calls.add((fail = reject));
+        opening
+          .then(connection => {
+            // A call that was rejected during the connect must send nothing.
+            connecting.signal.throwIfAborted();
+            return work(connection);
+          })
+          .then(resolve, reject);
+      });
     } finally {
+      calls.delete(fail);
       signal.removeEventListener('abort', cut);
     }
   }
 
+  /** Doesn't wait for a connect in progress. */
   async close(): Promise<void> {
-    const opening = this.#opening;
-    this.#opening = null;
-    await opening?.then(
-      open => open.close(),
-      () => {},
-    );
+    if (this.#session !== null) {
+      await this.#end(this.#session);
+    }
   }
 
-  #open(): Promise<C> {
-    if (this.#opening === null) {
-      const opening = this.#connect();
-      this.#opening = opening;
-      const forget = () => void (this.#opening === opening && (this.#opening = null));
-      opening.then(open => open.closed.then(forget).then(() => open.close()), forget);
+  #open(): Session<C> {
+    const connecting = new AbortController();
+    const opening = this.#connect(connecting.signal);
+    const session: Session<C> = { opening, connecting, calls: new Set(), connection: null };
+    void opening.then(
+      async connection => {
+        session.connection = connection;
+        await (connecting.signal.aborted ? connection.close() : this.#end(session, await connection.closed));
+      },
+      (error: unknown) => this.#end(session, error),
+    );
+
+    return session;
+  }
+
+  async #end(session: Session<C>, reason?: unknown): Promise<void> {
+    if (this.#session !== session) {
+      return;
     }
 
-    return this.#opening;
+    this.#session = null;
+    const error = reason ?? new Error('The connection was closed before all messages were confirmed.');
+    session.calls.forEach(fail => fail(error));
+    session.connecting.abort(error);
+    await session.connection?.close();
   }
-}
-
-function refuse(error: Error | undefined): never {
-  throw error ?? new Error('The connection was closed before all messages were confirmed.');
 }

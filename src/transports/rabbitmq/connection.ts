@@ -1,4 +1,5 @@
-import type { Channel, ChannelModel, ConfirmChannel } from 'amqplib';
+import type { Channel, ChannelModel, SocketOptions } from 'amqplib';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 import { clientOf } from '../missing-package-error.ts';
 import type { Connection } from '../lasting-connection.ts';
@@ -9,48 +10,86 @@ export interface OpenChannel<C extends Channel> extends Connection {
   readonly channel: C;
 }
 
-const patienceMs = 3000;
+export type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
 
-type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
+const connectTimeoutMs = 10_000;
+const closeTimeoutMs = 3000;
 
-export async function openPublishing(options: Connecting): Promise<OpenChannel<ConfirmChannel>> {
-  return open(options, connection => connection.createConfirmChannel());
+/** Aborting the signal rejects a connect in progress. It has no effect once the channel is open. */
+export function openConsuming(options: Connecting, signal?: AbortSignal): Promise<OpenChannel<Channel>> {
+  return openConnection(options, signal, async (client, connection) => {
+    const channel = await client.createChannel();
+    // A channel that the server closes emits its error. One that ends with the connection has the connection's reason.
+    const failed = new Promise<Error>(resolve => channel.on('error', resolve));
+
+    return { ...connection, channel, closed: Promise.race([failed, connection.closed]) };
+  });
 }
 
-export async function openConsuming(options: Connecting): Promise<OpenChannel<Channel>> {
-  return open(options, connection => connection.createChannel());
-}
-
-async function open<C extends Channel>(
+/**
+ * Connects and runs `prepare`, both within `socket.timeout` and until the signal is aborted. amqplib's own timeout is
+ * off by default, and ends with the handshake.
+ */
+export async function openConnection<T>(
   { url, socket }: Connecting,
-  create: (connection: ChannelModel) => Promise<C>,
-): Promise<OpenChannel<C>> {
-  // Loaded when it is needed: without it, the error should say what to do.
+  signal: AbortSignal | undefined,
+  prepare: (client: ChannelModel, connection: Connection) => Promise<T>,
+): Promise<T> {
+  // Imported lazily, so that a missing package gets an error that names it.
   const { connect } = await clientOf('amqplib', () => import('amqplib'));
-  const connection = await connect(url, socket);
-  let reason: Error | undefined;
-  const noteReason = (error: Error) => void (reason ??= error);
-  connection.on('error', noteReason);
+  signal?.throwIfAborted();
+
+  // amqplib passes its options to the socket, which is destroyed when their signal is aborted.
+  const destroy = new AbortController();
+  const given: SocketOptions & { signal?: AbortSignal } = { ...socket };
+  const { timeout = connectTimeoutMs, noDelay = true, signal: usersSignal } = given;
+  const socketOptions = {
+    ...given,
+    // amqplib writes a message above 2 KB in pieces, and Nagle's algorithm delays the last one by 40 ms.
+    noDelay,
+    timeout: undefined,
+    signal: usersSignal ? AbortSignal.any([usersSignal, destroy.signal]) : destroy.signal,
+  };
+  const onAbort = () => destroy.abort(signal!.reason);
+  const timer = timeout > 0 ? setTimeout(() => destroy.abort(timeoutError(timeout)), timeout) : undefined;
+  signal?.addEventListener('abort', onAbort);
+  let connection: Connection | undefined;
 
   try {
-    const channel = await create(connection);
-    channel.on('error', noteReason);
-    const closed = new Promise<Error | undefined>(resolve => {
-      // Before amqplib's own listener, which says of each message that it wasn't confirmed.
-      channel.prependListener('close', () => resolve(reason));
-      connection.on('close', (error?: Error) => resolve(reason ?? error));
-    });
-
-    return { channel, closed, close: () => closeQuietly(connection) };
+    const client = await connect(url, socketOptions);
+    connection = connectionOf(client, destroy);
+    return await prepare(client, connection);
   } catch (error) {
-    await closeQuietly(connection);
-    throw error;
+    const reason: unknown = destroy.signal.aborted ? destroy.signal.reason : error;
+    await connection?.close();
+    throw connection === undefined && typeof url === 'string' && !URL.canParse(url) ? invalidUrlError() : reason;
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', onAbort);
   }
 }
 
-/** It may be closed already, or on its way to it, or the server may be gone without a word. */
-async function closeQuietly(connection: ChannelModel): Promise<void> {
-  // An async function, as `close()` may throw at once.
-  const close = async () => connection.close();
-  await settlesWithin(close(), patienceMs);
+function connectionOf(client: ChannelModel, destroy: AbortController): Connection {
+  const closed = new Promise<Error | undefined>(resolve => {
+    client.on('error', (error: Error) => resolve(destroy.signal.aborted ? undefined : error));
+    client.on('close', resolve);
+  });
+  const close = async () => {
+    // `close()` throws at once if the connection is closing, and never settles if the server has gone silent.
+    await settlesWithin((async () => client.close())(), closeTimeoutMs);
+    destroy.abort();
+  };
+  let closing: Promise<void> | undefined;
+
+  return { closed, close: () => (closing ??= close()) };
+}
+
+function timeoutError(ms: number): Error {
+  const message = `RabbitMQ did not accept the connection within ${ms} ms. Check \`url\`, or raise \`socket.timeout\`.`;
+  return Object.assign(new Error(message), { code: 'ETIMEDOUT' });
+}
+
+/** Without the URL or the parser's error, which would put the password into the log. */
+function invalidUrlError(): Error {
+  return new InvalidOptionError('url', 'be a valid URL, with the user name and password percent-encoded', 'string');
 }

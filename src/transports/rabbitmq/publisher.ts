@@ -1,65 +1,87 @@
-import type { ConfirmChannel, Message as AmqpMessage, Options } from 'amqplib';
+import type { Options } from 'amqplib';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 import { LastingConnection } from '../lasting-connection.ts';
-import { openPublishing, type OpenChannel } from './connection.ts';
+import { ConfirmChannels, type Publication } from './confirm-channels.ts';
+import { openConnection } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
+import { refusalOf } from './refusal.ts';
 
-/** Short texts of the protocol. */
+/** The limit of an AMQP short string. */
 const maxBytes = 255;
 
 /** Publishes with confirms. */
 export class Publisher implements Transport {
   readonly #exchange: string;
-  readonly #connection: LastingConnection<OpenChannel<ConfirmChannel>>;
+  readonly #connection: LastingConnection<ConfirmChannels>;
 
   constructor(options: ResolvedRabbitmqOptions) {
     this.#exchange = options.exchange;
-    this.#connection = new LastingConnection(() => openPublishing(options));
+    this.#connection = new LastingConnection(signal =>
+      openConnection(options, signal, async (client, connection) => new ConfirmChannels(client, connection)),
+    );
   }
 
-  publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[]> {
-    return this.#connection.use(({ channel }) => this.#confirmed(channel, messages), signal);
+  async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[]> {
+    const answers = messages.map((): PublishAnswer => undefined);
+    const unanswered = new Set<Publication>();
+
+    for (const [index, message] of messages.entries()) {
+      const publication: Publication = {
+        routingKey: message.destination ?? message.name,
+        body: Buffer.from(message.document),
+        properties: propertiesOf(message),
+        answer: error => {
+          answers[index] = error;
+          unanswered.delete(publication);
+        },
+      };
+      unanswered.add(publication);
+      if (Buffer.byteLength(publication.routingKey) > maxBytes) {
+        publication.answer(
+          new PermanentError(`The routing key exceeds ${maxBytes} bytes. Use a shorter \`destination\`.`),
+        );
+      }
+    }
+    await this.#connection.use(channels => this.#send(channels, [...unanswered], unanswered), signal);
+
+    return answers;
   }
 
   close(): Promise<void> {
     return this.#connection.close();
   }
 
-  /** An answer for each message, when the broker has confirmed or refused all of them. */
-  #confirmed(channel: ConfirmChannel, messages: readonly OutgoingMessage[]): Promise<PublishAnswer[]> {
-    const unroutable = new Map<string, Error>();
-    const onReturn = ({ fields, properties }: AmqpMessage) => {
-      const { exchange, routingKey } = fields;
-      const why =
-        `No queue is bound to the exchange "${exchange}" for the routing key "${routingKey}". Declare the queue ` +
-        'or its binding.';
-      unroutable.set(properties.messageId as string, new Error(why));
-    };
-    channel.on('return', onReturn);
+  /** Sends the unanswered publications of a group. If the server refuses some of them, resends the others. */
+  async #send(channels: ConfirmChannels, group: Publication[], unanswered: ReadonlySet<Publication>): Promise<void> {
+    const sent = group.filter(publication => unanswered.has(publication));
+    if (sent.length === 0) {
+      return;
+    }
 
-    const answers = messages.map(async (message): Promise<PublishAnswer> => {
-      const routingKey = message.destination ?? message.name;
-      if (Buffer.byteLength(routingKey) > maxBytes) {
-        return new PermanentError(`The routing key exceeds ${maxBytes} bytes. Use a shorter \`destination\`.`);
+    try {
+      await channels.publish(this.#exchange, sent);
+    } catch (error) {
+      const refusal = refusalOf(error);
+      if (refusal === null) {
+        throw error;
       }
 
-      return new Promise<PublishAnswer>(resolve => {
-        const properties = propertiesOf(message);
-        const body = Buffer.from(message.document);
-        // An unroutable message comes back before it is confirmed.
-        channel.publish(this.#exchange, routingKey, body, properties, (error: Error | null) =>
-          resolve(error ?? unroutable.get(properties.messageId!)),
-        );
-      });
-    });
-
-    return Promise.all(answers).finally(() => channel.off('return', onReturn));
+      const refused = sent.length === 1 ? sent : sent.filter(refusal.appliesTo);
+      refused.forEach(({ answer }) => answer(refusal.error));
+      // The server may already have the messages before the first refused one. They are resent separately, so that the
+      // next refusal can't duplicate them again. Halving the others keeps many refusals from costing quadratic traffic.
+      const first = Math.max(0, sent.indexOf(refused[0]!));
+      const middle = Math.ceil((first + sent.length) / 2);
+      for (const part of [sent.slice(0, first), sent.slice(first, middle), sent.slice(middle)]) {
+        await this.#send(channels, part, unanswered);
+      }
+    }
   }
 }
 
-function propertiesOf({ id, name, correlationId, traceParent, traceState }: OutgoingMessage): Options.Publish {
+function propertiesOf({ id, name, key, correlationId, traceParent, traceState }: OutgoingMessage): Options.Publish {
   return {
     persistent: true,
     mandatory: true,
@@ -68,6 +90,7 @@ function propertiesOf({ id, name, correlationId, traceParent, traceState }: Outg
     type: Buffer.byteLength(name) > maxBytes ? undefined : name,
     correlationId: correlationId ?? undefined,
     headers: {
+      ...(typeof key === 'string' && { 'ordering-key': key }),
       ...(traceParent !== null && { traceparent: traceParent }),
       ...(traceState !== null && { tracestate: traceState }),
     },

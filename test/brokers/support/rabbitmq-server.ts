@@ -1,7 +1,8 @@
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { promisify } from 'node:util';
 import { freePort } from '../../../scripts/postgres-server.ts';
 import { folderWith, ServerProcess } from './server-process.ts';
 
@@ -45,9 +46,14 @@ export class RabbitmqServer {
     return folderWith('rabbitmq-server', '/usr/lib/rabbitmq/bin');
   }
 
-  static async start(programs: string): Promise<RabbitmqServer> {
+  /** @param config lines of `rabbitmq.conf` */
+  static async start(programs: string, config: readonly string[] = []): Promise<RabbitmqServer> {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-rabbitmq-'));
     const server = new RabbitmqServer(folder, [await freePort(), await freePort(), await freePort()], programs);
+    if (config.length > 0) {
+      server.#env.RABBITMQ_CONFIG_FILE = path.join(folder, 'rabbitmq.conf');
+      fs.writeFileSync(server.#env.RABBITMQ_CONFIG_FILE, `${config.join('\n')}\n`);
+    }
     await server.start();
 
     return server;
@@ -55,6 +61,11 @@ export class RabbitmqServer {
 
   start(): Promise<void> {
     return this.#process.start();
+  }
+
+  /** Runs `rabbitmqctl`, and resolves with its output. */
+  async control(...args: readonly string[]): Promise<string> {
+    return (await promisify(execFile)('rabbitmqctl', ['-q', ...args], { env: this.#env, cwd: this.#folder })).stdout;
   }
 
   /** As if the power failed. */
