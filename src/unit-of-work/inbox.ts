@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { Session } from '../adapter/sql/session.ts';
+import type { Row, Session } from '../adapter/sql/session.ts';
 import type { Statement } from '../adapter/sql/statement.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import {
@@ -10,20 +10,32 @@ import {
 } from '../core/messages/message.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { InboxState } from '../entities/index.ts';
-import type { Acquired, Receipt } from '../adapter/sql/messages/receipt.ts';
+import { lapsedError, type Acquired, type Receipt } from '../adapter/sql/messages/receipt.ts';
 import { completeReceipt } from '../adapter/sql/messages/complete-receipt.ts';
+import { deadLetterSuspect } from '../adapter/sql/messages/dead-letter-suspect.ts';
 import { failReceipt } from '../adapter/sql/messages/fail-receipt.ts';
 import { insertReceipt } from '../adapter/sql/messages/insert-receipt.ts';
+import { markDiscarded } from '../adapter/sql/messages/mark-discarded.ts';
 import { postponeReceipt } from '../adapter/sql/messages/postpone-receipt.ts';
+import { probeInbox } from '../adapter/sql/messages/probe-inbox.ts';
 import { readReceipt } from '../adapter/sql/messages/read-receipt.ts';
 import { reclaimReceipt } from '../adapter/sql/messages/reclaim-receipt.ts';
 import { renewReceipt } from '../adapter/sql/messages/renew-receipt.ts';
+import { takeOverReceipt } from '../adapter/sql/messages/take-over-receipt.ts';
 
 interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash'> {
   readonly state: InboxState;
+  readonly lastError: string | null;
   /** PostgreSQL's driver gives a bigint as text. */
   readonly busyUntil: number | string | null;
 }
+
+/** The message is due, but may have crashed a process: acquire it with `takeOver()`. */
+interface Suspect {
+  readonly answer: 'suspect';
+}
+
+type Lease = Pick<Receipt, 'token' | 'leaseUntil'>;
 
 const maxTries = 3;
 
@@ -40,7 +52,7 @@ export class Inbox {
   }
 
   /** @throws MessageContractError when the id was received with another contract or content; the receipt is unchanged */
-  async acquire(delivery: Delivery): Promise<Acquired> {
+  async acquire(delivery: Delivery): Promise<Acquired | Suspect> {
     const { read, tables } = this.#session;
 
     // A row that is in the way of the insert and gone from the read was deleted in between.
@@ -52,11 +64,27 @@ export class Inbox {
 
       const [stored] = await read(readReceipt(tables, delivery));
       if (stored !== undefined) {
-        return answerFor(stored as unknown as StoredReceipt, delivery);
+        return answerFor(stored as unknown as StoredReceipt, delivery, this.#clock.now());
       }
     }
 
     throw new MessageRefusedError(delivery.messageId, 'inbox');
+  }
+
+  /** Call it only while no other suspect runs: if this try's lease expires too, the message is taken for the cause. */
+  async takeOver(delivery: Delivery, maxFailures: number): Promise<Acquired> {
+    const { write, tables } = this.#session;
+    if (await this.#move(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {
+      return { answer: 'dead_lettered', error: new Error(lapsedError) };
+    }
+
+    const now = this.#clock.now();
+    const lease = this.#newLease(now);
+    const [taken] = await write(takeOverReceipt(tables, delivery, lease, now));
+
+    return taken === undefined
+      ? { answer: 'busy', until: now }
+      : { answer: 'acquired', receipt: receiptOf(delivery, lease, taken) };
   }
 
   /** Until when the message is held now, or null: it is held no more. */
@@ -82,20 +110,31 @@ export class Inbox {
     return this.#move(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
   }
 
+  async markDiscarded(delivery: Delivery): Promise<void> {
+    await this.#move(markDiscarded(this.#session.tables, delivery, this.#clock.now()));
+  }
+
+  async probe(): Promise<void> {
+    await this.#move(probeInbox(this.#session.tables));
+  }
+
   async #take(delivery: Delivery): Promise<Receipt | null> {
     const { write, tables } = this.#session;
     const now = this.#clock.now();
-    const { messageId, consumer } = delivery;
-    const lease = { token: randomUUID(), leaseUntil: this.#leaseFrom(now) };
+    const lease = this.#newLease(now);
 
     const [inserted] = await write(insertReceipt(tables, delivery, lease, now));
     const [taken] = inserted === undefined ? await write(reclaimReceipt(tables, delivery, lease, now)) : [inserted];
 
-    return taken === undefined ? null : { messageId, consumer, ...lease, failureCount: Number(taken.failure_count) };
+    return taken === undefined ? null : receiptOf(delivery, lease, taken);
   }
 
   async #move(statement: Statement, { write }: Session = this.#session): Promise<boolean> {
     return (await write(statement)).length === 1;
+  }
+
+  #newLease(now: Micros): Lease {
+    return { token: randomUUID(), leaseUntil: this.#leaseFrom(now) };
   }
 
   #leaseFrom(now: Micros): Micros {
@@ -103,7 +142,12 @@ export class Inbox {
   }
 }
 
-function answerFor(stored: StoredReceipt, delivery: Delivery): Acquired {
+function receiptOf({ messageId, consumer }: Delivery, lease: Lease, row: Row): Receipt {
+  const lastError = (row.last_error ?? null) as string | null;
+  return { messageId, consumer, ...lease, failureCount: Number(row.failure_count), lastError };
+}
+
+function answerFor(stored: StoredReceipt, delivery: Delivery, now: Micros): Acquired | Suspect {
   const differences = inboxDifferences(stored, delivery);
   if (differences.length > 0) {
     throw new MessageContractError(delivery.messageId, 'inbox', differences);
@@ -115,7 +159,10 @@ function answerFor(stored: StoredReceipt, delivery: Delivery): Acquired {
     case 'dead_lettered':
       return { answer: 'dead_lettered' };
     case 'processing':
-    case 'failed':
-      return { answer: 'busy', until: Number(stored.busyUntil) };
+    case 'failed': {
+      const until = Number(stored.busyUntil);
+      const isSuspect = stored.state === 'processing' || stored.lastError === lapsedError;
+      return isSuspect && until <= now ? { answer: 'suspect' } : { answer: 'busy', until };
+    }
   }
 }

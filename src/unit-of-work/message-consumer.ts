@@ -4,10 +4,12 @@ import { checkedDelivery, type Delivery, type Message } from '../core/messages/m
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import { allOf } from './unit-transactions.ts';
+import type { BrokerCall, InboxAccess } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
 import { Inbox } from './inbox.ts';
+import { reportFailure } from './report-failure.ts';
 import { ReceiptKeeper } from './receipt-keeper.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
 import type { Acquired, Receipt } from '../adapter/sql/messages/receipt.ts';
@@ -17,15 +19,29 @@ import type { UnitTransactions } from './unit-transactions.ts';
 import { verdictFor, type Verdict } from './verdict.ts';
 
 const operation = 'unitOfWork.consume()';
+/** When a suspect is due again that found another one running. */
+const suspectRetryMs = 250;
 
 type Work<Em> = (unit: Unit<Em>) => Promise<void>;
 
+interface Call<Em> {
+  readonly delivery: Delivery;
+  readonly work: Work<Em>;
+  readonly signal: AbortSignal;
+  readonly broker: BrokerCall | undefined;
+}
+
 /** Takes a message, has it handled in a unit that ends with its receipt's completion, and takes down what became of it. */
 export class MessageConsumer<Em extends EntityManager> {
+  readonly access: InboxAccess = {
+    probe: () => this.#inbox.probe(),
+    markDiscarded: async (message, consumer) => this.#inbox.markDiscarded(checkedDelivery(message, consumer)),
+  };
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #transactions: UnitTransactions<Em>;
   readonly #options: ResolvedUnitOfWorkOptions;
   readonly #inbox: Inbox;
+  #isSuspectRunning = false;
 
   constructor(
     dependencies: UnitOfWorkDependencies<Em>,
@@ -45,44 +61,29 @@ export class MessageConsumer<Em extends EntityManager> {
     work: Work<Em>,
     given: AbortSignal | undefined,
     trace: TraceContext | null,
+    broker: BrokerCall | undefined,
   ): Promise<Consumed> {
     const delivery = checkedDelivery(message, consumer);
     this.#transactions.refuseTransaction(operation);
 
-    const signal = allOf(given);
+    const call = { delivery, work, signal: allOf(given), broker };
     const { telemetry } = this.#dependencies;
     return telemetry === undefined
-      ? this.#handle(delivery, work, signal)
-      : telemetry.receive({ message, consumer, trace }, () => this.#handle(delivery, work, signal));
+      ? this.#handle(call)
+      : telemetry.receive({ message, consumer, trace }, () => this.#handle(call));
   }
 
-  async #handle(delivery: Delivery, work: Work<Em>, signal: AbortSignal): Promise<Consumed> {
-    const acquired = await this.#acquire(delivery, signal);
-
-    switch (acquired?.answer) {
-      case undefined:
-        return { outcome: 'aborted', reply: 'requeue' };
-      case 'already_processed':
-        return { outcome: 'already_processed', reply: 'ack' };
-      case 'dead_lettered':
-        return { outcome: 'dead_lettered', reply: 'reject' };
-      case 'busy':
-        return { outcome: 'busy', reply: 'requeue', retryAt: dateOf(acquired.until) };
-      case 'acquired':
-        return this.#process(acquired.receipt, work, signal);
-    }
-  }
-
-  /** Null: the caller's signal was aborted. */
-  async #acquire(delivery: Delivery, signal: AbortSignal): Promise<Acquired | null> {
+  async #handle(call: Call<Em>): Promise<Consumed> {
+    const { signal, broker } = call;
     const { clock } = this.#dependencies;
     const { busyWaitMs, busyCheckEveryMs } = this.#options;
-    const giveUpAt = clock.now() + microsOfMs(busyWaitMs);
+    const giveUpAt = clock.now() + microsOfMs(broker === undefined ? busyWaitMs : 0);
+    await broker?.onInbox(this.access);
 
     while (!signal.aborted) {
-      const acquired = await this.#inbox.acquire(delivery);
-      if (acquired.answer !== 'busy' || clock.now() + microsOfMs(busyCheckEveryMs) > giveUpAt) {
-        return acquired;
+      const consumed = await this.#attempt(call);
+      if (consumed.outcome !== 'busy' || clock.now() + microsOfMs(busyCheckEveryMs) > giveUpAt) {
+        return consumed;
       }
 
       await this.#dependencies.delay(busyCheckEveryMs, signal).catch((error: unknown) => {
@@ -90,7 +91,46 @@ export class MessageConsumer<Em extends EntityManager> {
       });
     }
 
-    return null;
+    return { outcome: 'aborted', reply: 'requeue' };
+  }
+
+  /** Suspects run one at a time, so that a message that crashes the process doesn't use up the failures of another. */
+  async #attempt(call: Call<Em>): Promise<Consumed> {
+    const acquired = await this.#inbox.acquire(call.delivery);
+    if (acquired.answer !== 'suspect') {
+      return this.#follow(acquired, call);
+    }
+    if (this.#isSuspectRunning) {
+      return this.#follow({ answer: 'busy', until: this.#dependencies.clock.now() + microsOfMs(suspectRetryMs) }, call);
+    }
+
+    this.#isSuspectRunning = true;
+    try {
+      return await this.#follow(await this.#inbox.takeOver(call.delivery, this.#options.maxFailures), call);
+    } finally {
+      this.#isSuspectRunning = false;
+    }
+  }
+
+  async #follow(acquired: Acquired, call: Call<Em>): Promise<Consumed> {
+    const receipt = acquired.answer === 'acquired' ? acquired.receipt : null;
+    const consumed = await this.#outcomeOf(acquired, call);
+    reportFailure(consumed, receipt?.lastError ?? null, call, this.#dependencies.logger);
+
+    return consumed;
+  }
+
+  async #outcomeOf(acquired: Acquired, { work, signal }: Call<Em>): Promise<Consumed> {
+    switch (acquired.answer) {
+      case 'already_processed':
+        return { outcome: 'already_processed', reply: 'ack' };
+      case 'dead_lettered':
+        return { outcome: 'dead_lettered', reply: 'reject', ...(acquired.error && { error: acquired.error }) };
+      case 'busy':
+        return { outcome: 'busy', reply: 'requeue', retryAt: dateOf(acquired.until) };
+      case 'acquired':
+        return this.#process(acquired.receipt, work, signal);
+    }
   }
 
   async #process(receipt: Receipt, work: Work<Em>, signal: AbortSignal): Promise<Consumed> {

@@ -6,6 +6,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { microsOfMs } from '../core/basics/time.ts';
 import { traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
+import { brokerCall, inboxAccess, type BrokerCall } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageConsumer } from './message-consumer.ts';
@@ -49,6 +50,7 @@ export class UnitOfWork<Em extends EntityManager> {
       this.#transactions,
       resolveUnitOfWorkOptions(dependencies.options),
     );
+    Object.defineProperty(this, inboxAccess, { value: this.#consumer.access });
   }
 
   /**
@@ -92,8 +94,9 @@ export class UnitOfWork<Em extends EntityManager> {
   ): Promise<Consumed> {
     checkWork(work);
     const signal = signalOf(options, ['signal', 'trace']);
+    const broker = (options as { readonly [brokerCall]?: BrokerCall } | undefined)?.[brokerCall];
 
-    return this.#consumer.consume(message, consumer, work, signal, traceContextOf(options?.trace));
+    return this.#consumer.consume(message, consumer, work, signal, traceContextOf(options?.trace), broker);
   }
 
   /**

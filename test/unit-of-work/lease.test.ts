@@ -21,7 +21,14 @@ describe('a lease', () => {
         logger: { info: log, warn: log, error: log },
         renew: () => renew(time, ++count),
       },
-      { messageId: 'm', consumer: 'c', token: 't', failureCount: 0, leaseUntil: time.now() + 60_000_000 },
+      {
+        messageId: 'm',
+        consumer: 'c',
+        token: 't',
+        failureCount: 0,
+        lastError: null,
+        leaseUntil: time.now() + 60_000_000,
+      },
     );
     keeper.start();
 

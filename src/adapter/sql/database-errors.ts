@@ -71,6 +71,11 @@ export function isRowRefused(error: unknown): boolean {
   return /^(23|P0|SQLITE_CONSTRAINT)/.test(codeOf(error));
 }
 
+/** Whether PostgreSQL can't store a value, for example a character that the database's encoding lacks. */
+export function isDataException(error: unknown): boolean {
+  return codeOf(error).startsWith('22');
+}
+
 /** MikroORM 6: knex gave up waiting for its pool. Its driver makes another error of it, with the same message. */
 export function isPoolTimeout(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('Knex: Timeout acquiring a connection');

@@ -7,7 +7,7 @@ import type { Receipt } from './receipt.ts';
 export function completeReceipt({ inbox }: Tables, { messageId, consumer, token }: Receipt, now: Micros): Statement {
   return sql`
     update ${inbox}
-    set state = 'processed', token = null, lease_until = null, finished_at = ${now}
+    set state = 'processed', token = null, lease_until = null, next_attempt_at = null, finished_at = ${now}
     where message_id = ${messageId} and consumer = ${consumer}
       and token = ${token} and state = 'processing' and lease_until > ${now}
     returning message_id

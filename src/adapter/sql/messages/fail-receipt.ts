@@ -17,7 +17,7 @@ export function failReceipt(
     update ${inbox}
     set state = ${isDead ? 'dead_lettered' : 'failed'}, token = null, lease_until = null,
       failure_count = failure_count + 1, last_error = ${error},
-      next_attempt_at = ${nextAttemptAt}, finished_at = ${isDead ? now : null}
+      next_attempt_at = ${nextAttemptAt}, finished_at = coalesce(${isDead ? now : null}, finished_at)
     where message_id = ${messageId} and consumer = ${consumer}
       and token = ${token} and state = 'processing' and lease_until > ${now}
     returning message_id

@@ -5,7 +5,10 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
 
-/** Received messages that have failed for good, the last one first. */
+/**
+ * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the last one first. Each state is
+ * read separately, in the order of the index.
+ */
 export function listDeadLettered(
   { inbox }: Tables,
   { consumers, names }: InboxFilter,
@@ -17,22 +20,31 @@ export function listDeadLettered(
       ? sql``
       : sql`and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
 
-  return sql`
-    select message_id, consumer, name, version, failure_count, last_error, received_at, finished_at
+  const newest = (state: Statement) => sql`
+    select message_id, consumer, name, version, state, failure_count, last_error, received_at, finished_at
     from ${inbox}
-    where state = 'dead_lettered' and finished_at is not null
+    where state = ${state} and finished_at is not null
       ${oneOf(sql`consumer`, consumers)} ${oneOf(sql`name`, names)} ${position}
+    order by finished_at desc, message_id desc, consumer desc
+    limit ${limit}
+  `;
+
+  return sql`
+    select * from (${newest(sql`'dead_lettered'`)}) as dead
+    union all select * from (${newest(sql`'failed'`)}) as waiting
+    union all select * from (${newest(sql`'processing'`)}) as running
     order by finished_at desc, message_id desc, consumer desc
     limit ${limit}
   `;
 }
 
-/** As if it had failed once and were due again: the next delivery takes it. No row: it hasn't failed for good. */
+/** Makes a listed message due with no failures, so that the next delivery acquires it. No row: it isn't listed. */
 export function reviveReceipt({ inbox }: Tables, messageId: string, consumer: string, now: Micros): Statement {
   return sql`
     update ${inbox}
-    set state = 'failed', failure_count = 0, next_attempt_at = ${now}, finished_at = null
-    where message_id = ${messageId} and consumer = ${consumer} and state = 'dead_lettered'
+    set state = 'failed', token = null, lease_until = null, failure_count = 0, next_attempt_at = ${now}, finished_at = null
+    where message_id = ${messageId} and consumer = ${consumer}
+      and (state = 'dead_lettered' or (state <> 'processed' and finished_at is not null))
     returning name, version, content_hash as "contentHash"
   `;
 }

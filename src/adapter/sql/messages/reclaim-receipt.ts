@@ -2,9 +2,9 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Receipt } from './receipt.ts';
+import { lapsedError, type Receipt } from './receipt.ts';
 
-/** Takes over a message whose delivery is gone, or whose next try is due. */
+/** Acquires a message whose next try is due, unless it is a suspect. */
 export function reclaimReceipt(
   { inbox }: Tables,
   { messageId, consumer, name, version, contentHash }: Delivery,
@@ -16,7 +16,7 @@ export function reclaimReceipt(
     set state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = null
     where message_id = ${messageId} and consumer = ${consumer}
       and name = ${name} and version = ${version} and content_hash = ${contentHash}
-      and ((state = 'processing' and lease_until <= ${now}) or (state = 'failed' and next_attempt_at <= ${now}))
-    returning failure_count
+      and state = 'failed' and next_attempt_at <= ${now} and coalesce(last_error, '') <> ${lapsedError}
+    returning failure_count, last_error
   `;
 }

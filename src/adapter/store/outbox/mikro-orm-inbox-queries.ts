@@ -9,7 +9,8 @@ import type { MessagePosition } from '../../../core/contracts/message-position.t
 import { contentOf } from '../../../core/messages/message.ts';
 import { listDeadLettered, receiptExists, reviveReceipt, sendAgain } from '../../sql/messages/inbox-lists.ts';
 import { readMessage } from '../../sql/messages/outbox-lists.ts';
-import type { Session } from '../../sql/session.ts';
+import { discardedError } from '../../sql/messages/receipt.ts';
+import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';
 
@@ -39,7 +40,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
         name: row.name as string,
         version: row.version as string,
         failureCount: Number(row.failure_count),
-        lastError: row.last_error as string | null,
+        lastError: listedError(row),
         receivedAt: dateOf(Number(row.received_at)),
         deadLetteredAt: dateOf(Number(row.finished_at)),
       }),
@@ -78,4 +79,13 @@ export class MikroOrmInboxQueries implements InboxQueries {
 
     return answer;
   }
+}
+
+function listedError(row: Row): string | null {
+  const lastError = row.last_error as string | null;
+  if (row.state === 'dead_lettered') {
+    return lastError;
+  }
+
+  return lastError === null ? discardedError : `${discardedError}\nlast error: ${lastError}`;
 }

@@ -1,0 +1,22 @@
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import type { Delivery } from '../../../core/messages/message.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+
+/** Dead-letters a message with no failures left whose lease expired in an isolated try (see `takeOverReceipt`). */
+export function deadLetterSuspect(
+  { inbox }: Tables,
+  { messageId, consumer }: Delivery,
+  maxFailures: number,
+  now: Micros,
+): Statement {
+  return sql`
+    update ${inbox}
+    set state = 'dead_lettered', token = null, lease_until = null, next_attempt_at = null,
+      failure_count = failure_count + 1, finished_at = ${now}
+    where message_id = ${messageId} and consumer = ${consumer}
+      and state = 'processing' and lease_until <= ${now}
+      and next_attempt_at is not null and failure_count >= ${maxFailures}
+    returning message_id
+  `;
+}

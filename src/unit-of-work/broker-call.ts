@@ -1,0 +1,24 @@
+import type { Message } from '../core/messages/message.ts';
+
+/** An internal option of `consume()`. The symbols are registered, as a transport may be loaded in the other module format. */
+export const brokerCall: unique symbol = Symbol.for('mikro-orm-jobs.brokerCall');
+/** The property under which a `UnitOfWork` offers its `InboxAccess`. */
+export const inboxAccess: unique symbol = Symbol.for('mikro-orm-jobs.inboxAccess');
+
+/** Marks a call by a broker consumer, which schedules retries and logs failures itself. It skips `busyWait`. */
+export interface BrokerCall {
+  /** Ends a wait before the callback. Unlike `signal`, it doesn't roll back a running callback. */
+  readonly stopping: AbortSignal;
+  /** The consumer's `concurrency`, if the user has set it. */
+  readonly concurrency: number | null;
+  /** Called first, with the inbox that serves the call: the application may have wrapped `consume()`. */
+  readonly onInbox: (inbox: InboxAccess) => Promise<void>;
+  /** Called for the first failure of a message, and for each one with a different error. */
+  readonly onNewFailure: () => void;
+}
+
+/** What a broker consumer needs of the inbox besides `consume()`. Both methods reject if the database fails. */
+export interface InboxAccess {
+  probe(): Promise<void>;
+  markDiscarded(message: Message, consumer: string): Promise<void>;
+}

@@ -1,0 +1,128 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { isDataException, isRowRefused } from '../adapter/sql/database-errors.ts';
+import { isJobsError } from '../core/basics/errors.ts';
+import type { Message } from '../core/messages/message.ts';
+import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
+import type { Consumed } from './consumed.ts';
+import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
+import type { Unit } from './unit.ts';
+
+/**
+ * The result of one try: an outcome of `consume()`, or what its error means.
+ *
+ * - `invalid`: the message is malformed, or its id was received with other content. No retry can succeed.
+ * - `refused`: the database refused this message's receipt. Other messages may succeed.
+ * - `unavailable`: the inbox can't be reached or written, which says nothing about the message.
+ */
+export type Tried =
+  | Exclude<Consumed, { outcome: 'failed' }>
+  | (Extract<Consumed, { outcome: 'failed' }> & { readonly isNewFailure: boolean })
+  | { readonly outcome: 'invalid'; readonly reply: 'reject'; readonly error: unknown }
+  | { readonly outcome: 'refused' | 'unavailable'; readonly reply: 'requeue'; readonly error: unknown };
+
+export interface BrokerInboxOptions extends Pick<BrokerCall, 'stopping' | 'concurrency'> {
+  readonly consumer: string;
+}
+
+interface HasConsume<Em extends EntityManager> {
+  readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'>;
+}
+
+/** The inbox as one broker consumer uses it. `jobs` is a `Jobs`, or an object of the application. No method rejects. */
+export class BrokerInbox<Em extends EntityManager> {
+  readonly #jobs: HasConsume<Em>;
+  readonly #options: BrokerInboxOptions;
+  /** A wrapper around `consume()` may send each message to another database. */
+  readonly #inboxes = new WeakMap<Message, InboxAccess>();
+  /** Messages that `markDiscarded()` couldn't mark. Their next try does it before the callback runs. */
+  readonly #unmarked = new WeakSet<Message>();
+  #lastUnavailable: InboxAccess | undefined;
+
+  constructor(jobs: HasConsume<Em>, options: BrokerInboxOptions) {
+    this.#jobs = jobs;
+    this.#options = options;
+  }
+
+  /** Calls `consume()` once, without `busyWait`. */
+  async attempt(
+    message: Message,
+    work: (unit: Unit<Em>) => Promise<void>,
+    trace?: ConsumeOptions['trace'],
+  ): Promise<Tried> {
+    const { consumer, stopping, concurrency } = this.#options;
+    let inbox: InboxAccess | undefined;
+    let isNewFailure = false;
+    const call: BrokerCall = {
+      stopping,
+      concurrency,
+      onInbox: given => this.#meet(message, (inbox = given)),
+      onNewFailure: () => (isNewFailure = true),
+    };
+
+    try {
+      const options = { trace, [brokerCall]: call };
+      const consumed = await this.#jobs.unitOfWork.consume(message, consumer, work, options);
+      // A wrapper that drops the options can't tell a repeated failure from a new one.
+      return consumed.outcome === 'failed'
+        ? { ...consumed, isNewFailure: isNewFailure || inbox === undefined }
+        : consumed;
+    } catch (error) {
+      const tried = triedFor(error);
+      if (tried.outcome === 'unavailable') this.#lastUnavailable = inbox;
+      return tried;
+    }
+  }
+
+  /** Whether the inbox accepts a write. Null: `jobs` gives no access to it, so only `attempt()` can tell. */
+  async probe(): Promise<boolean | null> {
+    const inbox = this.#lastUnavailable ?? this.#ownInbox();
+    try {
+      await inbox?.probe();
+      return inbox === undefined ? null : true;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Lists a message that the broker is about to discard in `jobs.inbox`, until it is processed or replayed. It can still
+   * be tried. False: it isn't listed yet, and the next `attempt()` with this object lists it first.
+   */
+  async markDiscarded(message: Message): Promise<boolean> {
+    const inbox = this.#inboxes.get(message) ?? this.#ownInbox();
+    try {
+      this.#unmarked.add(message);
+      if (inbox !== undefined) await this.#mark(message, inbox);
+      return inbox !== undefined;
+    } catch {
+      return false;
+    }
+  }
+
+  async #meet(message: Message, inbox: InboxAccess): Promise<void> {
+    this.#inboxes.set(message, inbox);
+    if (this.#unmarked.has(message)) {
+      await this.#mark(message, inbox);
+    }
+  }
+
+  async #mark(message: Message, inbox: InboxAccess): Promise<void> {
+    await inbox.markDiscarded(message, this.#options.consumer);
+    this.#unmarked.delete(message);
+  }
+
+  #ownInbox(): InboxAccess | undefined {
+    return (this.#jobs.unitOfWork as { readonly [inboxAccess]?: InboxAccess })[inboxAccess];
+  }
+}
+
+/** An unknown error counts as an outage: that pauses the consumer, which loses nothing. */
+function triedFor(error: unknown): Tried {
+  const code = isJobsError(error) ? error.code : null;
+  if (code === 'MESSAGE_CONTRACT' || code === 'INVALID_MESSAGE') {
+    return { outcome: 'invalid', reply: 'reject', error };
+  }
+
+  const isAboutRow = code === 'MESSAGE_REFUSED' || isRowRefused(error) || isDataException(error);
+  return { outcome: isAboutRow ? 'refused' : 'unavailable', reply: 'requeue', error };
+}

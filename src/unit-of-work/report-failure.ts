@@ -1,0 +1,44 @@
+import { errorText } from '../core/basics/error-text.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import type { Delivery } from '../core/messages/message.ts';
+import type { BrokerCall } from './broker-call.ts';
+import type { Consumed } from './consumed.ts';
+
+/**
+ * Logs a first failure, a different error, a lost lease and a dead letter: a direct caller of `consume()` often reads only
+ * `reply`. A broker consumer logs them itself, with its queue.
+ *
+ * @param lastError the receipt's error before this try
+ */
+export function reportFailure(
+  consumed: Consumed,
+  lastError: string | null,
+  { delivery, broker }: { readonly delivery: Delivery; readonly broker: BrokerCall | undefined },
+  logger: Logger,
+): void {
+  const isNewFailure = consumed.outcome === 'failed' && headOf(errorText(consumed.error)) !== headOf(lastError);
+  if (broker !== undefined) {
+    if (isNewFailure) broker.onNewFailure();
+    return;
+  }
+
+  const fields = { messageId: delivery.messageId, consumer: delivery.consumer };
+  if (isNewFailure) {
+    logger.warn(
+      { event: 'message_not_handled', ...fields, error: consumed.error },
+      'the callback of a message failed; the message can be retried',
+    );
+  } else if (consumed.outcome === 'lost') {
+    logger.warn(
+      { event: 'message_not_handled', ...fields },
+      'the lease of a message expired, so its callback was rolled back; the message can be retried',
+    );
+  } else if (consumed.outcome === 'dead_lettered' && 'error' in consumed) {
+    logger.warn({ event: 'message_rejected', ...fields, error: consumed.error }, 'a message was dead-lettered');
+  }
+}
+
+/** The name and message of an error. Its stack differs between tries. */
+function headOf(text: string | null): string | undefined {
+  return text?.split('\n', 1)[0];
+}
