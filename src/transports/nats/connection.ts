@@ -1,31 +1,68 @@
 import type { JetStreamClient } from '@nats-io/jetstream';
-import type { MsgHdrs } from '@nats-io/transport-node';
+import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 import type { Connection } from '../lasting-connection.ts';
 import { clientOf } from '../missing-package-error.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
 export interface OpenJetStream extends Connection {
+  readonly client: NatsConnection;
   readonly jetstream: JetStreamClient;
   readonly headers: () => MsgHdrs;
-  /** Resolves when the server has all that was said, or can't be reached. Never rejects. */
+  /** Creates a unique reply subject under the user's `inboxPrefix`. */
+  readonly createInbox: () => string;
+  /** Resolves when the server has received everything sent so far, or is unreachable. Never rejects. */
   flush(): Promise<void>;
+  /** Closes the connection, with this error as the reason in `closed`. */
+  fail(error: Error): void;
 }
 
-const patienceMs = 3000;
+const connectTimeoutMs = 10_000;
+const closeTimeoutMs = 3000;
 
 export async function openJetStream({ connection }: ResolvedNatsOptions): Promise<OpenJetStream> {
-  // Loaded when they are needed: without them, the error should say what to do.
-  const { connect, headers } = await clientOf('@nats-io/transport-node', () => import('@nats-io/transport-node'));
+  // Imported lazily, so that a missing package gets an error that names the fix.
+  const { connect, createInbox, headers } = await clientOf(
+    '@nats-io/transport-node',
+    () => import('@nats-io/transport-node'),
+  );
   const { jetstream } = await clientOf('@nats-io/jetstream', () => import('@nats-io/jetstream'));
-  // What is on its way when the connection is lost has an unknown fate, and has to be known as such.
-  const open = await connect({ ...connection, reconnect: false, waitOnFirstConnect: false, noAsyncTraces: true });
+  const client = await connect({
+    ...connection,
+    timeout: connection.timeout ?? connectTimeoutMs,
+    // The client's own reconnect would hide that messages in flight have an unknown fate.
+    reconnect: false,
+    waitOnFirstConnect: false,
+    noAsyncTraces: true,
+  }).catch((error: unknown) => {
+    throw withoutCredentials(error);
+  });
+  const close = async () => void (await settlesWithin(client.close(), closeTimeoutMs));
+  let failure: Error | undefined;
 
   return {
-    jetstream: jetstream(open),
+    client,
+    jetstream: jetstream(client),
     headers,
-    closed: open.closed().then(reason => reason ?? undefined),
-    flush: async () => void (await settlesWithin(open.flush(), patienceMs)),
-    close: async () => void (await settlesWithin(open.close(), patienceMs)),
+    createInbox: () => createInbox(connection.inboxPrefix),
+    closed: client.closed().then(reason => reason ?? failure),
+    flush: async () => void (await settlesWithin(client.flush(), closeTimeoutMs)),
+    close,
+    fail(error) {
+      if (!client.isClosed()) failure ??= error;
+      void close();
+    },
   };
+}
+
+/** Node's error for an invalid URL has the whole URL in its `input` field, including a password. */
+function withoutCredentials(error: unknown): unknown {
+  if ((error as { code?: unknown } | undefined)?.code !== 'ERR_INVALID_URL') {
+    return error;
+  }
+
+  const rule = 'hold addresses such as `nats://host:4222`; pass credentials as `user` and `pass`, or as `token`';
+  const message = `Invalid option: \`connection.servers\` must ${rule}.`;
+  return new InvalidOptionError('connection.servers', rule, undefined, { message });
 }

@@ -6,6 +6,7 @@ import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 export interface NatsOptions {
   /**
    * Options for `connect()` of `@nats-io/transport-node`, such as `{ servers: 'nats://host:4222' }`, `user` or `tls`.
+   * The connect `timeout` defaults to 10 s.
    */
   readonly connection: Omit<NodeConnectionOptions, 'reconnect' | 'waitOnFirstConnect'>;
   /** @default warnings and errors go to the console */
@@ -16,10 +17,22 @@ export type ResolvedNatsOptions = Required<NatsOptions>;
 
 /** @throws InvalidOptionError */
 export function resolveNatsOptions(options: NatsOptions): ResolvedNatsOptions {
-  const { connection, logger = consoleLogger } = checkKnown(options, ['connection', 'logger']);
+  const { connection, logger = consoleLogger } = checkedWithoutValues(options);
   if (typeof connection !== 'object' || connection === null) {
-    throw new InvalidOptionError('connection', "be an object such as `{ servers: 'nats://host:4222' }`", connection);
+    const rule = "be an object such as `{ servers: 'nats://host:4222' }`";
+    throw new InvalidOptionError('connection', rule, typeof connection);
   }
 
   return { connection, logger };
+}
+
+/** An InvalidOptionError holds the value that it refuses, and a misplaced URL or `pass` is a credential. */
+function checkedWithoutValues(options: NatsOptions): NatsOptions {
+  const redacted =
+    typeof options === 'object' && options !== null
+      ? Object.fromEntries(Object.entries(options).map(([name, value]) => [name, typeof value]))
+      : typeof options;
+  checkKnown(redacted as object, ['connection', 'logger']);
+
+  return options;
 }

@@ -1,22 +1,41 @@
 import type { MsgHdrs } from '@nats-io/transport-node';
-import { longestTimerMs } from '../../core/basics/duration.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 import { LastingConnection } from '../lasting-connection.ts';
 import { openJetStream, type OpenJetStream } from './connection.ts';
 import type { ResolvedNatsOptions } from './options.ts';
+import { isPublishDenied, PublishRequests, type PublishRequest } from './publish-requests.ts';
+
+interface Publishing extends OpenJetStream {
+  readonly requests: PublishRequests;
+}
+
+/** Whether a stream matches a subject. `forbidden`: the user may not ask. `unknown`: JetStream didn't answer. */
+type StreamLookup = 'found' | 'none' | 'forbidden' | 'unknown';
+type LookUpStream = (subject: string) => Promise<StreamLookup>;
+
+/** A plain subscriber suppresses the server's "no responders", so silence may mean that there is no stream. */
+const silenceMs = 1000;
+/** How long to wait for a confirmation if the user may not look streams up. */
+const blindSilenceMs = 3000;
+
+/** Not stored, because the subject's stream is down. */
+class StreamUnavailableError extends Error {}
 
 /** Publishes to streams, which confirm each message. */
 export class Publisher implements Transport {
-  readonly #connection: LastingConnection<OpenJetStream>;
+  readonly #connection: LastingConnection<Publishing>;
 
   constructor(options: ResolvedNatsOptions) {
-    this.#connection = new LastingConnection(() => openJetStream(options));
+    this.#connection = new LastingConnection(async () => {
+      const open = await openJetStream(options);
+      return { ...open, requests: new PublishRequests(open) };
+    });
   }
 
   publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[]> {
-    return this.#connection.use(open => Promise.all(messages.map(message => answerOf(open, message))), signal);
+    return this.#connection.use(open => publishAll(open, messages), signal);
   }
 
   close(): Promise<void> {
@@ -24,8 +43,29 @@ export class Publisher implements Transport {
   }
 }
 
-/** @throws what leaves the fate of the message unknown */
-async function answerOf(open: OpenJetStream, message: OutgoingMessage): Promise<PublishAnswer> {
+/** @throws if the fate of a message is unknown, or JetStream is down */
+async function publishAll(open: Publishing, messages: readonly OutgoingMessage[]): Promise<PublishAnswer[]> {
+  const sent = messages.map(message => send(open, message));
+  const lookUp = cachedLookup(open);
+  let silentMs = 0;
+  const timer = setInterval(() => {
+    silentMs += silenceMs;
+    for (const request of sent) {
+      if (!(request instanceof Error) && request.isPending()) void refuseIfStreamless(request, lookUp, silentMs);
+    }
+  }, silenceMs);
+
+  const answers = await Promise.all(sent.map(request => answerOf(request, lookUp))).finally(() => clearInterval(timer));
+
+  // An outage must not count against the messages, but one stream that is down must not hold up the others.
+  const outage = answers.find(answer => answer instanceof StreamUnavailableError);
+  if (outage !== undefined && answers.every(answer => answer instanceof Error)) {
+    throw outage;
+  }
+  return answers;
+}
+
+function send(open: Publishing, message: OutgoingMessage): PublishRequest | PermanentError {
   const subject = message.destination ?? message.name;
   if (!isSubject(subject)) {
     return new PermanentError(
@@ -34,37 +74,70 @@ async function answerOf(open: OpenJetStream, message: OutgoingMessage): Promise<
     );
   }
 
+  const headers = headersOf(message, open.headers());
+  headers.set('Nats-Msg-Id', messageIdOf(message));
   try {
-    const { stream, seq } = await open.jetstream.publish(subject, message.document, {
-      msgID: messageIdOf(message),
-      headers: headersOf(message, open.headers()),
-      // The relay cuts the connection when the time is over.
-      timeout: longestTimerMs,
-    });
-    return `${stream}:${seq}`;
+    return open.requests.send(subject, message.document, headers);
   } catch (error) {
-    switch ((error as Error).name) {
-      case 'JetStreamApiError':
-        return error as Error;
-      case 'InvalidArgumentError':
-        return new PermanentError(`The message is too large for the server: ${(error as Error).message}`);
-      case 'JetStreamNotEnabled':
-        // Nobody has answered: either no stream wants the message, or its stream is away.
-        if (await isUnwanted(open, subject)) {
-          return new Error(`No stream matches the subject "${subject}". Create one, or add the subject to a stream.`);
-        }
-    }
-    throw error;
+    if ((error as Error).name !== 'InvalidArgumentError') throw error;
+    return new PermanentError(`The message is too large for the server: ${(error as Error).message}`);
   }
 }
 
-async function isUnwanted({ jetstream }: OpenJetStream, subject: string): Promise<boolean> {
-  try {
-    const { streams } = await jetstream.jetstreamManager(false);
-    await streams.find(subject);
-    return false;
-  } catch (error) {
-    return (error as Error).name === 'StreamNotFoundError';
+/** Asks once per subject, and again only if JetStream didn't answer. */
+function cachedLookup({ jetstream }: OpenJetStream): LookUpStream {
+  const lookups = new Map<string, Promise<StreamLookup>>();
+  const ask: LookUpStream = async subject => {
+    try {
+      const { streams } = await jetstream.jetstreamManager(false);
+      await streams.find(subject);
+      return 'found';
+    } catch (error) {
+      if ((error as Error).name === 'StreamNotFoundError') return 'none';
+      if (isPublishDenied((error as Error).cause)) return 'forbidden';
+      lookups.delete(subject);
+      return 'unknown';
+    }
+  };
+
+  return subject => lookups.get(subject) ?? lookups.set(subject, ask(subject)).get(subject)!;
+}
+
+async function refuseIfStreamless(request: PublishRequest, lookUp: LookUpStream, silentMs: number): Promise<void> {
+  const lookup = await lookUp(request.subject);
+  if (lookup === 'none' || (lookup === 'forbidden' && silentMs >= blindSilenceMs)) {
+    request.settle({ kind: 'refused', error: errorFor(lookup, request.subject) });
+  }
+}
+
+async function answerOf(request: PublishRequest | Error, lookUp: LookUpStream): Promise<PublishAnswer> {
+  if (request instanceof Error) {
+    return request;
+  }
+
+  const reply = await request.reply;
+  switch (reply.kind) {
+    case 'stored':
+      return reply.receipt;
+    case 'refused':
+      return reply.error;
+    case 'unheard':
+      return errorFor(await lookUp(request.subject), request.subject);
+    case 'lost':
+      throw reply.error;
+  }
+}
+
+function errorFor(lookup: StreamLookup, subject: string): Error {
+  switch (lookup) {
+    case 'none':
+      return new Error(`No stream matches the subject "${subject}". Create one, or add the subject to a stream.`);
+    case 'forbidden':
+      return new Error(`No stream confirmed the message to "${subject}". Check that a running stream matches it.`);
+    case 'found':
+      return new StreamUnavailableError(`The stream for the subject "${subject}" is unavailable.`);
+    case 'unknown':
+      return new StreamUnavailableError('JetStream is unavailable, or not enabled for this account.');
   }
 }
 
