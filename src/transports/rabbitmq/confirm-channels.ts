@@ -24,15 +24,15 @@ interface PooledChannel {
  */
 export class ConfirmChannels implements Connection {
   readonly closed: Connection['closed'];
-  readonly close: Connection['close'];
   readonly #client: ChannelModel;
+  readonly #connection: Connection;
   readonly #idle = new Set<PooledChannel>();
   readonly #calls = new Set<(error: Error) => void>();
   #blocked: Error | null = null;
 
-  constructor(client: ChannelModel, { closed, close }: Connection) {
-    this.closed = closed;
-    this.close = close;
+  constructor(client: ChannelModel, connection: Connection) {
+    this.closed = connection.closed;
+    this.#connection = connection;
     this.#client = client;
     // In an alarm the server stops reading, so it wouldn't see a close either. The connection stays open, because each
     // new one would leave another copy of the batch for the server to read afterwards.
@@ -62,6 +62,10 @@ export class ConfirmChannels implements Connection {
     } finally {
       this.#calls.delete(fail);
     }
+  }
+
+  close(): Promise<void> {
+    return this.#connection.close();
   }
 
   async #publish(exchange: string, publications: readonly Publication[], fail: (error: Error) => void): Promise<void> {
