@@ -1,21 +1,34 @@
+import { setMaxListeners } from 'node:events';
 import type { EntityManager } from '@mikro-orm/core';
-import type { Logger } from '../core/basics/logger.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { messagingProblemsOf } from '../core/events/messaging-problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import type { TraceContext } from '../core/job/trace-context.ts';
 import { BackOff } from '../core/loops/back-off.ts';
 import { outside } from '../core/loops/outside.ts';
 import { sleep } from '../core/loops/sleep.ts';
 import type { Message } from '../core/messages/message.ts';
-import type { Connection } from './lasting-connection.ts';
-import { replyOf, type HandleMessage, type HandlesMessages, type Reply } from './reply-of.ts';
+import { ConsumerStatus } from './held/consumer-status.ts';
+import { HeldMessages, type Received } from './held/held-messages.ts';
+import { replyOf, type HandleMessage, type HandlesMessages } from './reply-of.ts';
+import type { Deliveries, DeliveryHandle, Source } from './source.ts';
 
 export interface ConsumerOptions<Delivery> {
   /** The consumer name under which the inbox stores receipts. @default the name of the queue */
   readonly consumer?: string;
-  /** The maximum number of callbacks that run concurrently, 1 to 1,000. @default 10 */
+  /** The maximum number of callbacks that run concurrently, 1 to 1,000. The connection pool caps it. @default 10 */
   readonly concurrency?: number;
   /** Converts a delivery that wasn't sent by a relay into a message. If it throws, the delivery is rejected. */
   readonly read?: (delivery: Delivery) => Message;
+  /**
+   * Returns the ordering key of a delivery, or null for none. Messages with the same key are handled one at a time, in
+   * order of arrival. If it throws, the delivery is rejected.
+   * @default the message's `key`, which a relay sends in the `ordering-key` header
+   */
+  readonly key?: (delivery: Delivery) => string | null;
+}
+
+export interface ResolvedConsumerOptions<Delivery> extends Required<ConsumerOptions<Delivery>> {
+  readonly isConcurrencyExplicit: boolean;
 }
 
 /** A consumer that receives deliveries from a queue until it is stopped. */
@@ -27,81 +40,65 @@ export interface RunningConsumer {
   stop(): Promise<void>;
 }
 
-/** What a broker is told about a delivery. `afterMs`: when it is to come again. */
-export type Answer = { readonly kind: 'ack' | 'reject' } | { readonly kind: 'requeue'; readonly afterMs: number };
-
-/** Hands a delivery over; resolves when it is answered. An answer that throws is lost with its connection. */
-export type Take<Delivery> = (delivery: Delivery, answer: (answer: Answer) => Promise<void>) => Promise<void>;
-
-/** A connection on which deliveries come. */
-export interface Deliveries extends Connection {
-  /** No more deliveries. Never rejects. */
-  end(): Promise<void>;
-}
-
-/** What differs from one broker to another. */
-export interface Source<Delivery> {
-  readonly broker: string;
-  readonly queue: string;
-  readonly logger: Logger;
-  readonly idOf: (delivery: Delivery) => unknown;
-  /** What its headers say; nothing of it is checked. */
-  readonly traceOf: (delivery: Delivery) => Partial<TraceContext>;
-  readonly open: (take: Take<Delivery>, concurrency: number, stopping: AbortSignal) => Promise<Deliveries>;
-}
-
-/** The trace context in a delivery's headers, as a relay sends it. */
-export function traceIn(header: (name: 'traceparent' | 'tracestate') => unknown): Partial<TraceContext> {
-  return { traceParent: header('traceparent') as string, traceState: header('tracestate') as string };
-}
-
-const firstRestMs = 1000;
-const longestRestMs = 60_000;
+/** A connection that ends sooner counts as a failed connect, so the backoff continues. */
+const stableMs = 5000;
 
 /** @throws InvalidOptionError */
 export function resolveConsumerOptions<Delivery>(
-  { consumer, concurrency = 10, read }: ConsumerOptions<Delivery>,
+  { consumer, concurrency, read, key }: ConsumerOptions<Delivery>,
   queue: string,
-  readUsual: (delivery: Delivery) => Message,
-): Required<ConsumerOptions<Delivery>> {
+  defaults: Required<Pick<ConsumerOptions<Delivery>, 'read' | 'key'>>,
+): ResolvedConsumerOptions<Delivery> {
+  if (key !== undefined && typeof key !== 'function') {
+    throw new InvalidOptionError('key', 'be a function (for no order, pass `() => null`)', key);
+  }
+
   return {
     consumer: checkedText('consumer', consumer ?? queue),
-    concurrency: checkedInteger('concurrency', concurrency, 1, 1000),
-    read: read ?? readUsual,
+    concurrency: checkedInteger('concurrency', concurrency === undefined ? 10 : concurrency, 1, 1000),
+    isConcurrencyExplicit: concurrency !== undefined,
+    read: read ?? defaults.read,
+    key: key ?? defaults.key,
   };
 }
 
-/** Has a unit of work handle what comes from a queue, and connects anew when the connection is lost. */
+/** Handles the deliveries of a source in units of work, and reconnects when the connection is lost. */
 export class Consumer<Em extends EntityManager, Delivery> implements RunningConsumer {
   readonly #source: Source<Delivery>;
   readonly #jobs: HandlesMessages<Em>;
   readonly #handle: HandleMessage<Em>;
-  readonly #options: Required<ConsumerOptions<Delivery>>;
+  readonly #options: ResolvedConsumerOptions<Delivery>;
+  readonly #status: ConsumerStatus;
+  readonly #held: HeldMessages;
   readonly #stopping = new AbortController();
-  readonly #running = new Set<Promise<void>>();
-  readonly #waiting: Array<() => void> = [];
-  readonly #failures = new BackOff(firstRestMs, longestRestMs);
-  #free: number;
+  readonly #delays = new BackOff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
 
   constructor(
     source: Source<Delivery>,
     jobs: HandlesMessages<Em>,
-    options: Required<ConsumerOptions<Delivery>>,
+    options: ResolvedConsumerOptions<Delivery>,
     handle: HandleMessage<Em>,
   ) {
     this.#source = source;
     this.#jobs = jobs;
     this.#handle = handle;
     this.#options = options;
-    this.#free = options.concurrency;
+    this.#status = new ConsumerStatus(source, messagingProblemsOf(jobs).reporter());
+    this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, probe: async () => {} });
+    // Each try that waits for a connection listens to it.
+    setMaxListeners(0, this.#stopping.signal);
   }
 
   /** Rejects if the first connection fails, or there is no such queue. */
   async start(): Promise<this> {
-    // Deliveries come in the context in which the connection was opened.
-    const first = await outside(() => this.#open());
+    // Deliveries arrive in the async context in which the connection was opened.
+    const first = outside(() => this.#open());
     this.#done = outside(() => this.#run(first));
+    await first.catch(async (error: unknown) => {
+      await this.stop();
+      throw error;
+    });
 
     return this;
   }
@@ -111,116 +108,126 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     await this.#done;
   }
 
-  async #run(first: Deliveries): Promise<void> {
+  async #run(first: Promise<Link>): Promise<void> {
     const { signal } = this.#stopping;
-    const { broker, queue, logger } = this.#source;
-    let open: Deliveries | null = first;
+    // Synchronously, so that no callback starts after stop() was called.
+    const drained = new Promise(resolve => signal.addEventListener('abort', () => resolve(this.#held.stop())));
+    let link = await first.catch(() => null);
+
+    while (link !== null && (await this.#outlive(link))) {
+      link = await this.#reopen();
+    }
+
+    await link?.deliveries.end();
+    await drained;
+    await link?.deliveries.giveBack(this.#held.unanswered());
+    this.#status.close();
+  }
+
+  /** Resolves when the connection has ended, or with false when the consumer stops first. */
+  async #outlive({ deliveries, replaced }: Link): Promise<boolean> {
+    const { signal } = this.#stopping;
+    const since = performance.now();
+    const ended = Promise.race([deliveries.closed, replaced]);
+    await sleep(null, signal, wake => void ended.then(wake));
+    if (signal.aborted) {
+      return false;
+    }
+
+    const reason = await ended;
+    this.#status.full('broker', null, 0);
+    if (reason === 'replaced') {
+      await deliveries.end();
+      await deliveries.giveBack([]);
+      return true;
+    }
+
+    this.#status.disconnected(reason);
+    await deliveries.close();
+    if (performance.now() - since < stableMs) {
+      await sleep(this.#delays.next(), signal);
+    } else {
+      this.#delays.reset();
+    }
+    return true;
+  }
+
+  /** Null: the consumer was stopped, which doesn't wait for a connect. */
+  async #reopen(): Promise<Link | null> {
+    const { signal } = this.#stopping;
 
     while (!signal.aborted) {
-      if (open !== null) {
-        const stopped = new Promise<'stopped'>(resolve => {
-          signal.addEventListener('abort', () => resolve('stopped'), { once: true });
-        });
-        const reason = await Promise.race([open.closed, stopped]);
-        if (reason === 'stopped') {
-          break;
-        }
-        logger.warn(
-          { event: 'consumer_disconnected', queue, error: reason },
-          `lost the connection to ${broker}; reconnecting`,
-        );
-        await open.close();
+      // Deliveries that can't be handled would only count towards the queue's delivery limit.
+      if (this.#held.isPaused) {
+        await sleep(null, signal, wake => (this.#held.onChange = wake));
+        continue;
       }
-      open = await this.#reopen();
-    }
 
-    await open?.end();
-    await Promise.all(this.#running);
-    await open?.close();
-  }
-
-  /** Null: not yet, or never again. */
-  async #reopen(): Promise<Deliveries | null> {
-    const { broker, queue, logger } = this.#source;
-    try {
-      const open = await this.#open();
-      this.#failures.reset();
-      logger.info({ event: 'consumer_connected', queue }, `reconnected to ${broker}`);
-      return open;
-    } catch {
-      await sleep(this.#failures.next(), this.#stopping.signal);
-      return null;
-    }
-  }
-
-  #open(): Promise<Deliveries> {
-    const take: Take<Delivery> = (delivery, answer) => {
-      const taken = this.#answer(delivery, answer).finally(() => this.#running.delete(taken));
-      this.#running.add(taken);
-      return taken;
-    };
-
-    return this.#source.open(take, this.#options.concurrency, this.#stopping.signal);
-  }
-
-  async #answer(delivery: Delivery, answer: (answer: Answer) => Promise<void>): Promise<void> {
-    const reply = await this.#inTurn(() => this.#replyTo(delivery));
-
-    if (reply.kind === 'requeue') {
-      if (reply.error !== null) {
-        this.#say('message_not_handled', 'could not handle a message; it will be redelivered', delivery, reply.error);
+      const opening = this.#open();
+      await sleep(null, signal, wake => void opening.then(wake, wake));
+      if (signal.aborted) {
+        opening.then(({ deliveries }) => deliveries.close()).catch(() => {});
+        break;
       }
-    } else if (reply.kind === 'reject') {
-      this.#say('message_rejected', "rejected a message; the broker won't redeliver it", delivery, reply.error);
-    } else {
-      this.#failures.reset();
+      try {
+        const link = await opening;
+        this.#status.reconnected();
+        return link;
+      } catch (error) {
+        this.#status.connectFailed(error);
+        await sleep(this.#delays.next(), signal);
+      }
     }
 
-    try {
-      await answer(
-        reply.kind === 'requeue' ? { kind: 'requeue', afterMs: reply.afterMs ?? this.#failures.next() } : reply,
-      );
-    } catch {
-      // The connection is closed: it is delivered again, and recognised.
-    }
+    return null;
   }
 
-  async #replyTo(delivery: Delivery): Promise<Reply> {
-    if (this.#stopping.signal.aborted) {
-      return { kind: 'requeue', afterMs: 0, error: null };
-    }
+  async #open(): Promise<Link> {
+    const held = this.#held;
+    let reconnect = () => {};
+    const replaced = new Promise<'replaced'>(resolve => (reconnect = () => resolve('replaced')));
+    const deliveries = await this.#source.open({
+      concurrency: this.#options.concurrency,
+      room: () => held.room,
+      isPaused: () => held.isPaused,
+      onChange: listener => (held.onChange = listener),
+      take: (delivery, handle) => this.#take(delivery, handle),
+      setFull: reason => this.#status.full('broker', reason, held.size),
+      checkInbox: () => held.checkInbox(),
+      reconnect,
+    });
 
-    let message: Message;
+    return { deliveries, replaced };
+  }
+
+  #take(delivery: Delivery, handle: DeliveryHandle): void {
+    let received: Received;
     try {
-      message = this.#options.read(delivery);
+      received = this.#read(delivery);
     } catch (error) {
-      return { kind: 'reject', error };
+      this.#status.rejected(this.#source.idOf(delivery), error);
+      return handle.answer({ kind: 'reject' });
     }
-    return replyOf(this.#jobs, message, this.#options.consumer, this.#handle, this.#source.traceOf(delivery));
+    this.#held.add(received, handle);
   }
 
-  /** So many callbacks at once, and the others in the order of their delivery. */
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#free === 0) {
-      await new Promise<void>(resolve => this.#waiting.push(resolve));
-    } else {
-      this.#free--;
-    }
+  #read(delivery: Delivery): Received {
+    const { read, key, consumer } = this.#options;
+    const message = read(delivery);
+    const options = { trace: this.#source.traceOf(delivery) };
 
-    try {
-      return await work();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) {
-        this.#free++;
-      } else {
-        next();
-      }
-    }
+    return {
+      message,
+      key: key(delivery) ?? null,
+      attempt: () =>
+        this.#jobs.unitOfWork.consume(message, consumer, unit => this.#handle(unit, message), options).catch(replyOf),
+      flag: async () => true,
+    };
   }
+}
 
-  #say(event: string, what: string, delivery: Delivery, error: unknown): void {
-    const { queue, logger, idOf } = this.#source;
-    logger.warn({ event, queue, messageId: idOf(delivery), error }, what);
-  }
+interface Link {
+  readonly deliveries: Deliveries;
+  /** Resolves when the source asks for a new connection. */
+  readonly replaced: Promise<'replaced'>;
 }

@@ -15,6 +15,7 @@ const ofBrokers = [
   'transports/read-document.ts',
   'transports/missing-package-error.ts',
   'transports/lasting-connection.ts',
+  'transports/source.ts',
   'transports/consumer.ts',
   'transports/broker.ts',
 ];
@@ -94,10 +95,12 @@ export const layers: readonly Layer[] = [
   file('transports/read-document.ts', ['core'], []),
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lasting-connection.ts', [], []),
+  file('transports/source.ts', ['core', 'transports/lasting-connection.ts'], []),
+  room('transports/held', ['core', 'transports/reply-of.ts', 'transports/source.ts'], []),
   file(
     'transports/consumer.ts',
-    ['core', 'transports/reply-of.ts', 'transports/lasting-connection.ts'],
-    ['type @mikro-orm/core'],
+    ['core', 'unit-of-work', 'transports/reply-of.ts', 'transports/source.ts', 'transports/held'],
+    ['type @mikro-orm/core', 'node:events'],
   ),
   file('transports/broker.ts', ['core', 'transports/reply-of.ts', 'transports/consumer.ts'], ['type @mikro-orm/core']),
   room('transports/rabbitmq', ['core', ...ofBrokers], ['type @mikro-orm/core', 'amqplib']),

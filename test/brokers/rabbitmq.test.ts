@@ -228,7 +228,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
 
   test('a consumer needs its queue', async () => {
     await expect(consume(() => {}, { queue: 'missing' })).rejects.toThrow("no queue 'missing'");
-    await expect(consume(() => {}, { prefetch: 5 })).rejects.toMatchObject({
+    await expect(consume(() => {}, { prefetch: 0 })).rejects.toMatchObject({
       code: 'INVALID_OPTION',
       option: 'prefetch',
     });

@@ -4,17 +4,10 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedText } from '../../core/job/option-checks.ts';
 import type { Message } from '../../core/messages/message.ts';
-import {
-  Consumer,
-  resolveConsumerOptions,
-  type Answer,
-  type ConsumerOptions,
-  type Deliveries,
-  type Take,
-  traceIn,
-} from '../consumer.ts';
-import { readDocument } from '../read-document.ts';
+import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
+import { keyHeader, readDocument } from '../read-document.ts';
 import type { HandleMessage, HandlesMessages } from '../reply-of.ts';
+import { traceIn, type Answer, type Deliveries, type Intake } from '../source.ts';
 import { openJetStream } from './connection.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
@@ -32,7 +25,7 @@ export function natsConsumer<Em extends EntityManager>(
   options: NatsConsumerOptions,
   handle: HandleMessage<Em>,
 ): Consumer<Em, JsMsg> {
-  const known = ['stream', 'durable', 'consumer', 'concurrency', 'read'];
+  const known = ['stream', 'durable', 'consumer', 'concurrency', 'read', 'key'];
   const stream = checkedText('stream', checkKnown(options, known).stream);
   const durable = checkedText('durable', options.durable);
   const source = {
@@ -41,21 +34,21 @@ export function natsConsumer<Em extends EntityManager>(
     logger: connecting.logger,
     idOf: ({ headers }: JsMsg) => headers?.get('Nats-Msg-Id'),
     traceOf: ({ headers }: JsMsg) => traceIn(name => headers?.get(name)),
-    open: (take: Take<JsMsg>, concurrency: number) => openDurable(connecting, stream, durable, take, concurrency),
+    open: (intake: Intake<JsMsg>) => openDurable(connecting, stream, durable, intake),
   };
 
-  return new Consumer(source, jobs, resolveConsumerOptions(options, durable, readDelivery), handle);
+  return new Consumer(source, jobs, resolveConsumerOptions(options, durable, { read, key }), handle);
 }
 
 async function openDurable(
   connecting: ResolvedNatsOptions,
   stream: string,
   durable: string,
-  take: Take<JsMsg>,
-  concurrency: number,
+  intake: Intake<JsMsg>,
 ): Promise<Deliveries> {
   const open = await openJetStream(connecting);
   let messages: ConsumerMessages | null = null;
+  const unanswered = new Set<JsMsg>();
   let hasEnded = false;
   let reason: Error | undefined;
 
@@ -66,21 +59,33 @@ async function openDurable(
       throw new InvalidOptionError('durable', 'be a consumer whose `ack_policy` is `explicit`', durable);
     }
 
-    const inHand = new Set<Promise<void>>();
     const pull = async () => {
       while (!hasEnded) {
-        if (inHand.size > concurrency) {
-          await Promise.race(inHand);
+        if (intake.room() === 0) {
+          await new Promise<void>(resolve => intake.onChange(resolve));
           continue;
         }
-        // As many as run, and as many again, so that none of the callbacks has to wait for the server.
-        messages = await consumer.fetch({ max_messages: 2 * concurrency - inHand.size });
+        messages = await consumer.fetch({ max_messages: intake.room() });
         for await (const message of messages) {
-          const taken = handed(message, take, ackWaitNs / 1e6).finally(() => inHand.delete(taken));
-          inHand.add(taken);
+          unanswered.add(message);
+          intake.take(message, {
+            get isOpen() {
+              return unanswered.has(message);
+            },
+            isRedelivery: message.redelivered,
+            canDelay: true,
+            isNearLimit: false,
+            isLast: false,
+            answer: answer => void (unanswered.delete(message) && quietly(() => tell(message, answer))),
+          });
         }
       }
     };
+    const working = setInterval(() => unanswered.forEach(each => quietly(() => each.working())), ackWaitNs / 3e6);
+    void open.closed.then(() => {
+      clearInterval(working);
+      unanswered.clear();
+    });
     pull().catch((error: Error) => {
       reason = error;
       return open.close();
@@ -96,25 +101,21 @@ async function openDurable(
       hasEnded = true;
       await messages?.close();
     },
-    close: async () => {
+    close: () => open.close(),
+    giveBack: async handles => {
+      handles.forEach(handle => handle.answer({ kind: 'requeue', afterMs: 0 }));
       await open.flush();
       await open.close();
     },
   };
 }
 
-/** Until it is answered, also while it waits for its turn, the server hears that it is worked on. */
-async function handed(message: JsMsg, take: Take<JsMsg>, ackWaitMs: number): Promise<void> {
-  const working = setInterval(() => {
-    try {
-      message.working();
-    } catch {
-      // The connection is closed: it is delivered again.
-    }
-  }, ackWaitMs / 3);
-
-  await take(message, async answer => tell(message, answer));
-  clearInterval(working);
+function quietly(send: () => void): void {
+  try {
+    send();
+  } catch {
+    // The connection is closed: the message is redelivered.
+  }
 }
 
 function tell(message: JsMsg, answer: Answer): void {
@@ -128,6 +129,10 @@ function tell(message: JsMsg, answer: Answer): void {
   }
 }
 
-function readDelivery(delivery: JsMsg): Message {
+function read(delivery: JsMsg): Message {
   return readDocument(delivery.string());
+}
+
+function key({ headers }: JsMsg): string | null {
+  return headers?.get(keyHeader) || null;
 }

@@ -1,0 +1,101 @@
+import { guardedLogger } from '../../core/basics/guarded-logger.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import type { ProblemReporter } from '../../core/events/messaging-problems.ts';
+
+/** Logs what happens to a consumer, and keeps `health()` degraded while it is paused, full or disconnected. */
+export class ConsumerStatus {
+  readonly #broker: string;
+  readonly #queue: string;
+  readonly #logger: Logger;
+  readonly #problems: ProblemReporter;
+  readonly #fullReasons = new Map<'consumer' | 'broker', string>();
+  #connectError: string | null = null;
+
+  constructor(source: { broker: string; queue: string; logger: Logger }, problems: ProblemReporter) {
+    this.#broker = source.broker;
+    this.#queue = source.queue;
+    this.#logger = guardedLogger(source.logger);
+    this.#problems = problems;
+  }
+
+  notHandled(messageId: unknown, why: string, error?: unknown): void {
+    this.#warn('message_not_handled', `${why}; the message will be retried`, { messageId, error });
+  }
+
+  rejected(messageId: unknown, error: unknown): void {
+    this.#warn('message_rejected', "rejected a message; the broker won't redeliver it", { messageId, error });
+  }
+
+  orderAbandoned(messageId: string): void {
+    const text = "a message no longer waits for earlier ones with its key, because the queue's delivery limit is near";
+    this.#warn('message_order_abandoned', text, { messageId });
+  }
+
+  nearLimit(messageId: string): void {
+    this.#logger.error(
+      { event: 'message_near_delivery_limit', queue: this.#queue, messageId },
+      `${this.#broker} is about to discard or dead-letter a message that was delivered too often`,
+    );
+  }
+
+  paused(messageId: string | undefined, error: unknown): void {
+    this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', { messageId, error });
+    this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
+  }
+
+  resumed(): void {
+    this.#logger.info({ event: 'consumer_resumed', queue: this.#queue }, 'the inbox is reachable again');
+    this.#problems.clear('consumer_paused');
+  }
+
+  /** `reason` is null when that limit is no longer reached. */
+  full(limitOf: 'consumer' | 'broker', reason: string | null, held: number): void {
+    if (reason === (this.#fullReasons.get(limitOf) ?? null)) {
+      return;
+    }
+    if (reason === null) {
+      this.#fullReasons.delete(limitOf);
+    } else {
+      this.#fullReasons.set(limitOf, reason);
+      this.#warn('consumer_full', `the consumer receives no new messages: ${reason}`, { held });
+    }
+
+    const [remaining] = this.#fullReasons.values();
+    if (remaining === undefined) {
+      this.#problems.clear('consumer_full');
+    } else {
+      this.#report('consumer_full', `receives no new messages: ${remaining}`);
+    }
+  }
+
+  disconnected(error: unknown): void {
+    this.#warn('consumer_disconnected', `lost the connection to ${this.#broker}; reconnecting`, { error });
+    this.#report('consumer_disconnected', `is disconnected from ${this.#broker}`);
+  }
+
+  connectFailed(error: unknown): void {
+    if (String(error) !== this.#connectError) {
+      this.#connectError = String(error);
+      this.#warn('consumer_connect_failed', `could not reconnect to ${this.#broker}; retrying`, { error });
+    }
+    this.#report('consumer_disconnected', `is disconnected from ${this.#broker}`);
+  }
+
+  reconnected(): void {
+    this.#connectError = null;
+    this.#logger.info({ event: 'consumer_connected', queue: this.#queue }, `reconnected to ${this.#broker}`);
+    this.#problems.clear('consumer_disconnected');
+  }
+
+  close(): void {
+    this.#problems.close();
+  }
+
+  #warn(event: string, text: string, fields: object): void {
+    this.#logger.warn({ event, queue: this.#queue, ...fields }, text);
+  }
+
+  #report(code: string, state: string): void {
+    this.#problems.report(code, `The consumer of "${this.#queue}" ${state}.`);
+  }
+}

@@ -1,0 +1,275 @@
+import { BackOff } from '../../core/loops/back-off.ts';
+import type { Message } from '../../core/messages/message.ts';
+import type { ConsumerStatus } from './consumer-status.ts';
+import { InboxOutage } from './inbox-outage.ts';
+import type { Reply } from '../reply-of.ts';
+import { Slots } from './slots.ts';
+import type { Answer, DeliveryHandle } from '../source.ts';
+
+export interface Received {
+  readonly message: Message;
+  readonly key: string | null;
+  /** Tries to handle the message once. Never rejects. */
+  attempt(): Promise<Reply>;
+  /** Lists the message in the inbox as needing attention. False if that failed. Never rejects. */
+  flag(): Promise<boolean>;
+}
+
+export interface HeldMessagesParts {
+  readonly concurrency: number;
+  readonly status: ConsumerStatus;
+  /** Rejects if the inbox is unreachable. */
+  readonly probe: () => Promise<unknown>;
+}
+
+interface Held {
+  readonly received: Received;
+  handles: DeliveryHandle[];
+  /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
+  weight: number;
+  waitsForKey: boolean;
+  /** Set when the broker may discard the message: whether the inbox lists it yet. */
+  flagged: Promise<boolean> | null;
+  polls: BackOff | null;
+  timer: NodeJS.Timeout | undefined;
+}
+
+/** Equal to JetStream's default `max_ack_pending`. */
+const maxHeld = 1000;
+const maxHeldChars = 64 * 2 ** 20;
+const longestWaitMs = 600_000;
+
+/**
+ * The messages that a consumer has received and not finished. One that waits for a retry, its key or the database takes
+ * no slot. A message outlives its delivery, so a redelivery takes the old position in its key.
+ */
+export class HeldMessages {
+  readonly #concurrency: number;
+  readonly #status: ConsumerStatus;
+  readonly #slots: Slots<Held>;
+  readonly #outage: InboxOutage;
+  /** In order of arrival, like the sets of `#byKey`. */
+  readonly #all = new Set<Held>();
+  readonly #byId = new Map<string, Held>();
+  readonly #byKey = new Map<string, Set<Held>>();
+  #weight = 0;
+  #chars = 0;
+  #onIdle: (() => void) | null = null;
+  /** Called when `room` or `isPaused` may have changed. */
+  onChange: () => void = () => {};
+
+  constructor({ concurrency, status, probe }: HeldMessagesParts) {
+    this.#concurrency = concurrency;
+    this.#status = status;
+    this.#slots = new Slots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
+    this.#outage = new InboxOutage(status, probe, () => this.#advance());
+  }
+
+  get size(): number {
+    return this.#weight;
+  }
+
+  /** How many more deliveries to fetch. Waiting messages count only against the bound. */
+  get room(): number {
+    const { firstTries } = this.#slots;
+    const isBusy = firstTries > this.#concurrency || this.isPaused || this.#load >= 1 || this.#isStopping;
+    return isBusy ? 0 : Math.min(2 * this.#concurrency - firstTries, maxHeld - this.#weight);
+  }
+
+  get isPaused(): boolean {
+    return this.#outage.isPaused;
+  }
+
+  get #load(): number {
+    return Math.max(this.#weight / maxHeld, this.#chars / maxHeldChars);
+  }
+
+  get #isStopping(): boolean {
+    return this.#onIdle !== null;
+  }
+
+  checkInbox(): Promise<void> {
+    return this.#outage.check();
+  }
+
+  add(received: Received, handle: DeliveryHandle): void {
+    const known = this.#byId.get(received.message.id);
+    const isKnown = known !== undefined && isSame(known.received.message, received.message);
+    const held = isKnown ? known : this.#hold(received, handle);
+    if (isKnown) {
+      held.handles = [...held.handles.filter(({ isOpen }) => isOpen), handle];
+      this.#weigh(held, held.handles.length);
+    }
+
+    if (handle.isNearLimit && !this.#isStopping) {
+      void this.#flag(held);
+      if (held.waitsForKey) this.#status.orderAbandoned(received.message.id);
+      this.#admit(held);
+    }
+    this.#advance();
+  }
+
+  /** Starts no more tries. Resolves when none runs. */
+  async stop(): Promise<void> {
+    this.#outage.stop();
+    this.#all.forEach(({ timer }) => clearTimeout(timer));
+    await new Promise<void>(resolve => {
+      this.#onIdle = resolve;
+      this.#advance();
+    });
+    await Promise.all([...this.#all].map(async held => (isOnLastDelivery(held) ? this.#flag(held) : held.flagged)));
+  }
+
+  /** The unanswered deliveries, in the order in which their messages first arrived. */
+  unanswered(): DeliveryHandle[] {
+    return [...this.#all].flatMap(({ handles }) => handles.filter(({ isOpen }) => isOpen));
+  }
+
+  #hold(received: Received, handle: DeliveryHandle): Held {
+    const { message, key } = received;
+    const held: Held = { received, handles: [handle], weight: 0, waitsForKey: true, flagged: null, polls: null, timer: undefined }; // prettier-ignore
+    this.#all.add(held);
+    this.#weigh(held, 1);
+    if (!this.#byId.has(message.id)) this.#byId.set(message.id, held);
+
+    const earlier = key === null ? undefined : this.#byKey.get(key);
+    if (key !== null) this.#byKey.set(key, (earlier ?? new Set<Held>()).add(held));
+    if (earlier === undefined) this.#admit(held);
+
+    return held;
+  }
+
+  #admit(held: Held): void {
+    if (held.waitsForKey) {
+      held.waitsForKey = false;
+      // A redelivery may be a slow failure that comes again, so it counts as a retry.
+      this.#slots.enqueue(held, held.handles[0]!.isRedelivery);
+    }
+  }
+
+  #advance(): void {
+    if (this.#onIdle !== null) {
+      if (this.#slots.running === 0) this.#onIdle();
+      return;
+    }
+    if (this.#outage.allowsTries) this.#slots.fill();
+
+    // The margin keeps a consumer that stays at its bound from logging that for each message.
+    if (this.#load >= 1) {
+      this.#status.full('consumer', 'too many messages wait for a retry or for their key', this.#weight);
+    } else if (this.#load < 0.9) {
+      this.#status.full('consumer', null, this.#weight);
+    }
+    this.onChange();
+  }
+
+  async #run(held: Held, isRetry: boolean): Promise<void> {
+    // The try may crash the process, so the inbox has to list the message first.
+    if (held.flagged !== null && !(await held.flagged)) await (held.flagged = held.received.flag());
+    const reply = await held.received.attempt();
+    if (reply.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
+
+    this.#slots.release(isRetry);
+    this.#follow(held, reply);
+    this.#advance();
+  }
+
+  #follow(held: Held, reply: Reply): void {
+    const { id } = held.received.message;
+    if (reply.outcome === 'unavailable') {
+      this.#outage.tryFailed(id, reply.error);
+      return this.#slots.enqueue(held, true);
+    }
+    // Neither of these has necessarily reached the database.
+    if (reply.outcome !== 'invalid' && reply.outcome !== 'aborted') this.#outage.end();
+
+    if (reply.reply !== 'requeue') {
+      if (reply.reply === 'reject') this.#status.rejected(id, reply.error);
+      return this.#finish(held, { kind: reply.reply });
+    }
+    if (reply.outcome === 'lost') {
+      this.#status.notHandled(id, 'the lease of a message expired, and its transaction was rolled back');
+    } else if (reply.outcome === 'refused' && held.polls === null) {
+      this.#status.notHandled(id, 'the database refused the receipt of a message', reply.error);
+    }
+    this.#retryLater(held, reply);
+  }
+
+  #retryLater(held: Held, reply: Reply): void {
+    // Timers can fire a little early.
+    const dueMs = 'retryAt' in reply ? Math.max(reply.retryAt.getTime() - Date.now(), 0) + 5 : 0;
+    const isScheduled = reply.outcome === 'failed' || reply.outcome === 'snoozed';
+    const open = held.handles.find(({ isOpen }) => isOpen);
+    const isUnordered = held.received.key === null;
+
+    // Without a key there is no position to keep, so the broker can hold the message.
+    if (
+      isUnordered &&
+      (open === undefined || (isScheduled && open.canDelay && (reply.outcome === 'failed' || !open.isLast)))
+    ) {
+      return this.#finish(held, { kind: 'requeue', afterMs: dueMs });
+    }
+    if (this.#isStopping) {
+      return;
+    }
+
+    held.polls = isScheduled ? null : (held.polls ?? new BackOff(1000, 30_000));
+    // Another process may finish a busy message long before its lease ends.
+    const waitMs = Math.min(held.polls?.next() ?? longestWaitMs, 'retryAt' in reply ? dueMs : Infinity);
+    const isRequeued = isUnordered && reply.outcome === 'failed';
+    held.timer = setTimeout(
+      () => this.#wake(held, isRequeued),
+      reply.outcome === 'busy' ? Math.max(waitMs, 250) : waitMs,
+    );
+  }
+
+  /** A failed message without a key is retried by a redelivery, which counts towards the queue's delivery limit. */
+  #wake(held: Held, isRequeued: boolean): void {
+    if (isRequeued && !this.isPaused) {
+      this.#finish(held, { kind: 'requeue', afterMs: 0 });
+    } else {
+      this.#slots.enqueue(held, true);
+    }
+    this.#advance();
+  }
+
+  #flag(held: Held): Promise<boolean> {
+    if (held.flagged === null) this.#status.nearLimit(held.received.message.id);
+    return (held.flagged = held.received.flag());
+  }
+
+  #finish(held: Held, answer: Answer): void {
+    const { message, key } = held.received;
+    for (const handle of held.handles) handle.answer(answer);
+    this.#all.delete(held);
+    this.#weigh(held, 0);
+    if (this.#byId.get(message.id) === held) this.#byId.delete(message.id);
+
+    if (key !== null) {
+      const sameKey = this.#byKey.get(key)!;
+      sameKey.delete(held);
+      const [next] = sameKey;
+      if (next === undefined) {
+        this.#byKey.delete(key);
+      } else {
+        this.#admit(next);
+      }
+    }
+  }
+
+  #weigh(held: Held, weight: number): void {
+    const { content } = held.received.message;
+    this.#weight += weight - held.weight;
+    // The message isn't validated yet.
+    this.#chars += (weight - held.weight) * (typeof content === 'string' ? content.length : 0);
+    held.weight = weight;
+  }
+}
+
+function isSame(a: Message, b: Message): boolean {
+  return a.name === b.name && a.version === b.version && a.content === b.content;
+}
+
+function isOnLastDelivery({ handles }: Held): boolean {
+  return handles.some(({ isOpen, isLast }) => isOpen && isLast);
+}

@@ -1,0 +1,94 @@
+import { BackOff } from '../../core/loops/back-off.ts';
+import { settlesWithin } from '../../core/loops/sleep.ts';
+import type { ConsumerStatus } from './consumer-status.ts';
+
+const probeTimeoutMs = 30_000;
+
+/**
+ * Pauses a consumer while its inbox is unreachable. A probe that succeeds only lets the held messages try again: a
+ * database that is read-only or full may answer it, so the pause lasts until a try gets through.
+ */
+export class InboxOutage {
+  readonly #status: ConsumerStatus;
+  readonly #probe: () => Promise<unknown>;
+  readonly #onChange: () => void;
+  readonly #delays = new BackOff(1000, 30_000);
+  /** `waiting`: for the next probe. `trying`: the probe has succeeded, and no try has ended since. */
+  #state: 'none' | 'waiting' | 'trying' = 'none';
+  #hasFailedTry = false;
+  #timer: NodeJS.Timeout | undefined;
+  #checking: Promise<void> | null = null;
+  #isStopped = false;
+
+  constructor(status: ConsumerStatus, probe: () => Promise<unknown>, onChange: () => void) {
+    this.#status = status;
+    this.#probe = probe;
+    this.#onChange = onChange;
+  }
+
+  get isPaused(): boolean {
+    return this.#state !== 'none';
+  }
+
+  get allowsTries(): boolean {
+    return this.#state !== 'waiting';
+  }
+
+  /** The caller keeps the message ready, as its next try ends the pause. */
+  tryFailed(messageId: string, error: unknown): void {
+    this.#hasFailedTry = true;
+    if (this.#state !== 'waiting') this.#wait(messageId, error);
+  }
+
+  /** Detects an outage that no try reports, because the tries hang or none is due. Never rejects. */
+  async check(): Promise<void> {
+    if (this.#state === 'none') await this.#probeOnce();
+  }
+
+  end(): void {
+    if (this.#state !== 'none') {
+      clearTimeout(this.#timer);
+      this.#state = 'none';
+      this.#hasFailedTry = false;
+      this.#delays.reset();
+      this.#status.resumed();
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+  }
+
+  #wait(messageId: string | undefined, error: unknown): void {
+    if (this.#state === 'none') this.#status.paused(messageId, error);
+    this.#state = 'waiting';
+    clearTimeout(this.#timer);
+    if (!this.#isStopped) this.#timer = setTimeout(() => void this.#probeOnce(), this.#delays.next());
+  }
+
+  #probeOnce(): Promise<void> {
+    return (this.#checking ??= this.#followProbe().finally(() => (this.#checking = null)));
+  }
+
+  async #followProbe(): Promise<void> {
+    let failure: unknown = null;
+    const probing = this.#probe().catch((error: unknown) => (failure = error));
+    if (!(await settlesWithin(probing, probeTimeoutMs))) {
+      failure = new Error(`The database did not answer within ${probeTimeoutMs / 1000} s.`);
+    }
+
+    if (this.#isStopped) {
+      return;
+    }
+    if (failure !== null) {
+      this.#wait(undefined, failure);
+    } else if (this.#hasFailedTry) {
+      clearTimeout(this.#timer);
+      this.#state = 'trying';
+    } else {
+      this.end();
+    }
+    this.#onChange();
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Starts tries in the order in which they became ready, at most `size` at once. Retries get at most half of the slots,
+ * so that slow failures don't starve new messages.
+ */
+export class Slots<Item> {
+  readonly #size: number;
+  readonly #start: (item: Item, isRetry: boolean) => void;
+  /** Each ready item with its position in the common order. */
+  readonly #firstTries = new Map<Item, number>();
+  readonly #retries = new Map<Item, number>();
+  #position = 0;
+  #running = 0;
+  #runningRetries = 0;
+
+  /** Each call of `start` must be followed by a `release()`. */
+  constructor(size: number, start: (item: Item, isRetry: boolean) => void) {
+    this.#size = size;
+    this.#start = start;
+  }
+
+  get running(): number {
+    return this.#running;
+  }
+
+  /** How many first tries run or wait for a slot. */
+  get firstTries(): number {
+    return this.#firstTries.size + this.#running - this.#runningRetries;
+  }
+
+  enqueue(item: Item, isRetry: boolean): void {
+    (isRetry ? this.#retries : this.#firstTries).set(item, this.#position++);
+  }
+
+  release(isRetry: boolean): void {
+    this.#running--;
+    if (isRetry) this.#runningRetries--;
+  }
+
+  /** Starts ready items until no slot is free. */
+  fill(): void {
+    while (this.#running < this.#size) {
+      const [first] = this.#firstTries;
+      const [retry] = this.#runningRetries < this.#size / 2 ? this.#retries : [];
+      const isRetry = retry !== undefined && (first === undefined || retry[1] < first[1]);
+      const next = isRetry ? retry : first;
+      if (next === undefined) {
+        return;
+      }
+
+      (isRetry ? this.#retries : this.#firstTries).delete(next[0]);
+      this.#running++;
+      if (isRetry) this.#runningRetries++;
+      this.#start(next[0], isRetry);
+    }
+  }
+}

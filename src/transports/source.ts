@@ -1,0 +1,65 @@
+import type { Logger } from '../core/basics/logger.ts';
+import type { TraceContext } from '../core/job/trace-context.ts';
+import type { Connection } from './lasting-connection.ts';
+
+/** The broker-specific half of a consumer. */
+export interface Source<Delivery> {
+  readonly broker: string;
+  readonly queue: string;
+  readonly logger: Logger;
+  readonly idOf: (delivery: Delivery) => unknown;
+  /** The trace context in the delivery's headers, unvalidated. */
+  readonly traceOf: (delivery: Delivery) => Partial<TraceContext>;
+  /** Connects and subscribes. A consumer has one open connection at a time. */
+  readonly open: (intake: Intake<Delivery>) => Promise<Deliveries>;
+}
+
+/** The consumer as one connection sees it. */
+export interface Intake<Delivery> {
+  readonly concurrency: number;
+  /** How many more deliveries to fetch now. 0 while the consumer is busy, full, paused or stopping. */
+  room(): number;
+  /** Whether the inbox is unreachable. */
+  isPaused(): boolean;
+  /** Sets the one listener that is called, often, when `room()` or `isPaused()` may have changed. */
+  onChange(listener: () => void): void;
+  /** Never throws. A delivery that is taken during a stop stays unanswered, and is passed to `giveBack()`. */
+  take(delivery: Delivery, handle: DeliveryHandle): void;
+  /** Reports that a limit of the broker stops deliveries (`consumer_full`), or with null that it no longer does. */
+  setFull(reason: string | null): void;
+  /** Pauses the consumer unless the inbox answers in time. Never rejects. */
+  checkInbox(): Promise<void>;
+  /** Ends this connection with `end()` and `giveBack([])`, and opens another once the consumer isn't paused. */
+  reconnect(): void;
+}
+
+/** A connection that receives deliveries. */
+export interface Deliveries extends Connection {
+  /** The first step of a stop, while callbacks still run. Never rejects. */
+  end(): Promise<void>;
+  /** The last step: returns the unanswered deliveries, given in order of arrival, and closes. Never rejects. */
+  giveBack(handles: readonly DeliveryHandle[]): Promise<void>;
+}
+
+/** One delivery of a message. */
+export interface DeliveryHandle {
+  /** False once it was answered, returned to the broker by the source, or lost with its connection. */
+  readonly isOpen: boolean;
+  readonly isRedelivery: boolean;
+  /** Whether the broker honours `afterMs`. Otherwise the consumer waits, and requeues when the retry is due. */
+  readonly canDelay: boolean;
+  /** Whether the broker may discard the message soon, even if the consumer only holds it. */
+  readonly isNearLimit: boolean;
+  /** Whether the broker discards the message if this delivery is requeued. */
+  readonly isLast: boolean;
+  /** Has no effect unless the delivery is open. Never throws. */
+  answer(answer: Answer): void;
+}
+
+/** The reply to the broker. `afterMs` is the delay before the redelivery. */
+export type Answer = { readonly kind: 'ack' | 'reject' } | { readonly kind: 'requeue'; readonly afterMs: number };
+
+/** The trace context in a delivery's headers, as a relay sends it. */
+export function traceIn(header: (name: 'traceparent' | 'tracestate') => unknown): Partial<TraceContext> {
+  return { traceParent: header('traceparent') as string, traceState: header('tracestate') as string };
+}
