@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Jobs } from '../../src/jobs.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
-import { aMessage, entities, handled, handleOrder, nothingStored, stored, type Em } from './world.ts';
+import { aMessage, entities, handled, handleOrder, nothingStored, receiptOf, stored, type Em } from './world.ts';
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -34,6 +34,34 @@ forEachDriver(driver => {
       expect(await consumeIn(61_000)).toBe('already_processed');
       expect(await stored({ orm })).toEqual(handled);
     },
+  );
+
+  test.each([
+    { maxFailures: 0, poison: ['poison-1', 'poison-2'], crashes: 3, failures: 2 },
+    { maxFailures: 2, poison: ['poison-1'], crashes: 3, failures: 3 },
+  ])(
+    'messages that kill their process are dead-lettered, and their neighbours are not (maxFailures: $maxFailures)',
+    async ({ maxFailures, poison, crashes, failures }) => {
+      const neighbours = ['a', 'b', 'c'];
+      const exits: Array<string | number | null> = [];
+
+      for (let run = 0; run <= crashes; run++) {
+        const args = [driver, dbNameOf(orm), run, maxFailures, ...poison, ...neighbours].map(String);
+        child = spawnNode('test/unit-of-work/poison-child.ts', args);
+        const { signal, code } = await child.exited;
+        exits.push(signal ?? code);
+      }
+
+      expect(exits).toEqual([...Array<string>(crashes).fill('SIGKILL'), 0]);
+      expect((await stored({ orm })).payments).toEqual(neighbours);
+      for (const id of neighbours) {
+        expect(await receiptOf({ orm }, id)).toMatchObject({ state: 'processed' });
+      }
+      for (const id of poison) {
+        expect(await receiptOf({ orm }, id)).toMatchObject({ state: 'dead_lettered', failureCount: failures });
+      }
+    },
+    120_000,
   );
 
   test('a process killed after the commit, before it acknowledged, has left everything, and the redelivery adds nothing', async () => {

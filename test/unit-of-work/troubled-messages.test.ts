@@ -1,0 +1,294 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { discardedError, lapsedError } from '../../src/adapter/sql/messages/receipt.ts';
+import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
+import { Jobs } from '../../src/jobs.ts';
+import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
+import type { UnitOfWork } from '../../src/unit-of-work/unit-of-work.ts';
+import type { Unit } from '../../src/unit-of-work/unit.ts';
+import { dropOrm, forEachDriver } from '../support/orm.ts';
+import {
+  aMessage,
+  createWorld,
+  gate,
+  handled,
+  handleOrder,
+  inMs,
+  receiptOf,
+  refresh,
+  stored,
+  type Em,
+  type World,
+} from './world.ts';
+
+type Work = (unit: Unit<Em>) => Promise<void>;
+type Consume = UnitOfWork<Em>['consume'];
+
+const succeed: Work = async () => {};
+const uncalled: Work = () => Promise.reject(new Error('called'));
+const throwing = (error: Error) => () => Promise.reject(error);
+
+forEachDriver(driver => {
+  let world: World;
+
+  beforeAll(async () => {
+    world = await createWorld(driver);
+  });
+
+  beforeEach(async () => {
+    world = await refresh(world);
+  });
+
+  afterAll(() => dropOrm(world.orm));
+
+  const execute = (statement: string, values: unknown[] = []) => world.orm.em.fork().execute(statement, values);
+  const consume = (work = succeed, id = 'm-1') => world.unitOfWork.consume(aMessage({ id }), 'billing', work);
+  const operator = () => new Jobs<Em>({ orm: world.orm, clock: world.time }).inbox;
+  const listed = async () => (await operator().list()).messages;
+  const brokerInbox = (unitOfWork: { consume: Consume } = world.unitOfWork) =>
+    new BrokerInbox<Em>(
+      { unitOfWork },
+      { consumer: 'billing', stopping: new AbortController().signal, concurrency: null },
+    );
+  const forwarding = () => brokerInbox({ consume: (...given) => world.unitOfWork.consume(...given) });
+
+  /** The callback outlasts its lease, which leaves the receipt as a crash does. */
+  async function lapse(id = 'm-1'): Promise<void> {
+    const consumed = await consume(async () => world.time.advance(60_000), id);
+    expect(consumed.outcome).toBe('lost');
+  }
+
+  async function withoutInbox<T>(work: () => Promise<T>): Promise<T> {
+    await execute('alter table durable_inbox_message rename to moved_inbox');
+    return work().finally(() => execute('alter table moved_inbox rename to durable_inbox_message'));
+  }
+
+  describe('an expired lease', () => {
+    test('counts as a failure, but the first one never dead-letters a message', async () => {
+      world = await refresh(world, { maxFailures: 0 });
+      await lapse();
+
+      expect(await consume(handleOrder)).toMatchObject({ outcome: 'processed' });
+      expect(await receiptOf(world)).toMatchObject({ failureCount: 1, lastError: lapsedError, nextAttemptAt: null });
+    });
+
+    test('dead-letters a suspect with no failures left, without a call, until it is replayed', async () => {
+      world = await refresh(world, { maxFailures: 2 });
+      for (let lapses = 0; lapses < 3; lapses++) await lapse();
+
+      expect(await consume(uncalled)).toEqual({
+        outcome: 'dead_lettered',
+        reply: 'reject',
+        error: new Error(lapsedError),
+      });
+      expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 3, lastError: lapsedError }]);
+
+      await operator().replay('m-1', 'billing');
+      expect(await consume()).toMatchObject({ outcome: 'processed' });
+    });
+
+    test('does not dead-letter a suspect that version 0.2 ran, as it runs suspects side by side', async () => {
+      world = await refresh(world, { maxFailures: 0 });
+      await lapse();
+      await lapse();
+      // The takeover of that version, followed by a crash.
+      await execute(
+        "update durable_inbox_message set state = 'processing', token = 'other', lease_until = ?, next_attempt_at = null",
+        [inMs(world.time, 0)],
+      );
+
+      expect(await consume()).toMatchObject({ outcome: 'processed' });
+    });
+
+    test('is not counted again when the suspect snoozes, and it stays a suspect', async () => {
+      world = await refresh(world, { maxFailures: 0 });
+      await lapse();
+      await consume(throwing(new SnoozeError(1000)));
+      world.time.advance(1000);
+      await lapse();
+
+      expect(await consume(uncalled)).toMatchObject({ outcome: 'dead_lettered' });
+      expect(await receiptOf(world)).toMatchObject({ failureCount: 2 });
+    });
+
+    if (driver === 'postgresql') {
+      test('makes a message wait for another suspect, while other messages run', async () => {
+        await lapse('first');
+        await lapse('second');
+        const [started, released] = [gate(), gate()];
+        const first = consume(() => (started.resolve(), released.promise), 'first');
+        await started.promise;
+
+        const beside = [await consume(uncalled, 'second'), await consume(succeed, 'healthy')];
+        const waiting = await receiptOf(world, 'second');
+        released.resolve();
+        await first;
+
+        expect(beside).toMatchObject([{ outcome: 'busy' }, { outcome: 'processed' }]);
+        expect(waiting.failureCount).toBe(0);
+        expect(await consume(succeed, 'second')).toMatchObject({ outcome: 'processed' });
+      });
+    }
+  });
+
+  describe('a direct call', () => {
+    test('logs the first failure, a different error, a lost lease and the dead letter, each once', async () => {
+      const errors = [new TypeError('a'), new TypeError('a'), new TypeError('b')];
+      const permanent = new PermanentError('c');
+
+      for (const error of errors) {
+        await consume(throwing(error));
+        world.time.advance(60_000);
+      }
+      await lapse();
+      await consume(throwing(permanent));
+      await consume(uncalled);
+
+      const about = { messageId: 'm-1', consumer: 'billing' };
+      expect(world.logged.filter(({ event }) => /^message_(not_handled|rejected)$/.test(String(event)))).toEqual([
+        { event: 'message_not_handled', ...about, error: errors[0] },
+        { event: 'message_not_handled', ...about, error: errors[2] },
+        { event: 'message_not_handled', ...about },
+        { event: 'message_rejected', ...about, error: permanent },
+      ]);
+    });
+  });
+
+  describe('a call by a broker consumer', () => {
+    test('skips busyWait, and reports new failures instead of logging them', async () => {
+      world = await refresh(world, { busyWait: '5s' });
+      const attempt = (text: string) => brokerInbox().attempt(aMessage(), throwing(new Error(text)));
+
+      expect(await attempt('a')).toMatchObject({ outcome: 'failed', isNewFailure: true });
+      expect(await attempt('a')).toMatchObject({ outcome: 'busy' });
+      world.time.advance(60_000);
+      expect(await attempt('a')).toMatchObject({ outcome: 'failed', isNewFailure: false });
+      world.time.advance(60_000);
+      expect(await attempt('b')).toMatchObject({ outcome: 'failed', isNewFailure: true });
+      expect(world.logged).toEqual([]);
+    });
+
+    test("tells an invalid message and a callback's database error from an outage", async () => {
+      const inbox = brokerInbox();
+      const failed = await inbox.attempt(aMessage(), async ({ em }) => void (await em.execute('select * from absent')));
+
+      expect(failed).toMatchObject({ outcome: 'failed' });
+      expect(await inbox.attempt(aMessage({ content: 'other' }), uncalled)).toMatchObject({ outcome: 'invalid' });
+      expect(await inbox.attempt(aMessage({ id: '' }), uncalled)).toMatchObject({ outcome: 'invalid' });
+    });
+
+    test('tells a refused receipt from an outage', async () => {
+      const inbox = brokerInbox();
+      await inbox.attempt(aMessage(), succeed);
+      await execute('create unique index one_per_name on durable_inbox_message (name)');
+      const skipped = await inbox.attempt(aMessage({ id: 'm-2' }), uncalled);
+      await execute('drop index one_per_name');
+
+      const [add, drop] = {
+        postgresql: [
+          "alter table durable_inbox_message add constraint refuse check (message_id <> 'm-2')",
+          'alter table durable_inbox_message drop constraint refuse',
+        ],
+        sqlite: [
+          "create trigger refuse before insert on durable_inbox_message begin select raise(abort, 'no'); end",
+          'drop trigger refuse',
+        ],
+      }[driver] as [string, string];
+      await execute(add);
+      const refused = await inbox.attempt(aMessage({ id: 'm-2' }), uncalled);
+      await execute(drop);
+
+      expect([skipped.outcome, refused.outcome]).toEqual(['refused', 'refused']);
+    });
+
+    test.each([
+      ['`Jobs`', () => brokerInbox()],
+      ['a wrapper', forwarding],
+    ])('finds the inbox unavailable, and probes it through %s', async (_, create) => {
+      const inbox = create();
+
+      const during = await withoutInbox(async () => [await inbox.attempt(aMessage(), uncalled), await inbox.probe()]);
+
+      expect(during).toMatchObject([{ outcome: 'unavailable', error: expect.any(Error) }, false]);
+      expect(await inbox.probe()).toBe(true);
+    });
+
+    test('works through a wrapper that drops the options', async () => {
+      const inbox = brokerInbox({ consume: (message, name, work) => world.unitOfWork.consume(message, name, work) });
+
+      expect(await inbox.attempt(aMessage(), throwing(new Error('a')))).toMatchObject({ isNewFailure: true });
+      expect(await inbox.probe()).toBeNull();
+      expect(await inbox.markDiscarded(aMessage())).toBe(false);
+    });
+  });
+
+  describe('a message that its broker is about to discard', () => {
+    test('is listed before its first try, and until a later delivery is processed', async () => {
+      expect(await brokerInbox().markDiscarded(aMessage())).toBe(true);
+      expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 0, lastError: discardedError }]);
+
+      await consume(throwing(new Error('no')));
+      expect(await listed()).toMatchObject([{ lastError: expect.stringMatching(/delivery limit.*Error: no/s) }]);
+
+      world.time.advance(60_000);
+      await consume(handleOrder);
+      expect(await stored(world)).toEqual(handled);
+      expect(await listed()).toEqual([]);
+    });
+
+    test('stays listed when its last try crashes, and can be replayed', async () => {
+      await lapse();
+      await brokerInbox().markDiscarded(aMessage());
+      await lapse();
+      expect(await listed()).toMatchObject([{ lastError: `${discardedError}\nlast error: ${lapsedError}` }]);
+
+      expect(await operator().replay('m-1', 'billing')).toBe('waits_for_delivery');
+      expect(await listed()).toEqual([]);
+      await consume(handleOrder);
+      expect(await stored(world)).toEqual(handled);
+    });
+
+    test('keeps its snooze and is not pruned', async () => {
+      await consume(throwing(new SnoozeError('5h')));
+      await brokerInbox().markDiscarded(aMessage());
+      world.time.advance(1000);
+
+      expect(await world.unitOfWork.prune({ olderThan: 0 })).toBe(0);
+      expect(await consume(uncalled)).toMatchObject({ outcome: 'busy' });
+      expect(await listed()).toHaveLength(1);
+    });
+
+    test('is not listed or replayed if it was processed', async () => {
+      await consume();
+      await brokerInbox().markDiscarded(aMessage());
+
+      expect(await listed()).toEqual([]);
+      expect(await operator().replay('m-1', 'billing')).toBe('not_dead_lettered');
+    });
+
+    test('is listed by its next try if that was impossible before', async () => {
+      const [inOutage, wrapped] = [brokerInbox(), forwarding()];
+      const [first, second] = [aMessage({ id: 'a' }), aMessage({ id: 'b' })];
+      expect(await withoutInbox(() => inOutage.markDiscarded(first))).toBe(false);
+      expect(await wrapped.markDiscarded(second)).toBe(false);
+
+      await inOutage.attempt(first, throwing(new SnoozeError('5h')));
+      await wrapped.attempt(second, throwing(new SnoozeError('5h')));
+
+      expect(await listed()).toMatchObject([{ id: 'b' }, { id: 'a' }]);
+    });
+
+    test('is paged in one order with dead-lettered messages', async () => {
+      for (const id of ['a', 'b', 'c', 'd']) {
+        await (id === 'a' || id === 'c'
+          ? brokerInbox().markDiscarded(aMessage({ id }))
+          : consume(throwing(new PermanentError('no')), id));
+        world.time.advance(1);
+      }
+
+      const first = await operator().list({}, { limit: 3 });
+      const second = await operator().list({}, { limit: 3, cursor: first.next! });
+
+      expect([first, second].map(({ messages }) => messages.map(({ id }) => id))).toEqual([['d', 'c', 'b'], ['a']]);
+    });
+  });
+});
