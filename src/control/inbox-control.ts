@@ -15,7 +15,7 @@ export interface InboxPage {
 
 /** Lets operators manage received messages that failed permanently. */
 export interface InboxControl {
-  /** Lists dead-lettered messages in pages. */
+  /** Lists dead-lettered messages, and unprocessed ones that reached their broker's delivery limit, in pages. */
   list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
   /**
    * Resets a message so that its next delivery is handled like the first. If it was sent from this database, it is also

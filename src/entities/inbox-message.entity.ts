@@ -41,7 +41,10 @@ class DurableInboxMessage {
   lastError!: string | null;
   /** When the message was first received, in microseconds since the Unix epoch. */
   receivedAt!: number;
-  /** When it was processed or dead-lettered, in microseconds since the Unix epoch. */
+  /**
+   * When it was processed or dead-lettered, in microseconds since the Unix epoch. In another state: when it reached its
+   * broker's delivery limit.
+   */
   finishedAt!: number | null;
 }
 

@@ -11,7 +11,11 @@ export interface UnitOfWorkOptions {
    * @default '60s'
    */
   readonly lease?: Duration;
-  /** How many times a failed message is retried. One more failure dead-letters it. @default 10 */
+  /**
+   * How many times a failed message is retried. One more failure dead-letters it. A crash counts as a failure, but the
+   * first one never dead-letters a message.
+   * @default 10
+   */
   readonly maxFailures?: number;
   /** The backoff between retries of a message. @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2 */
   readonly retry?: Omit<RetryPolicy, 'lifetime'>;

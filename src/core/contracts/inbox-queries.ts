@@ -2,7 +2,7 @@ import type { Message } from '../messages/message.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { MessagePosition } from './message-position.ts';
 
-/** A received message that failed permanently. Its content isn't stored. */
+/** A received message that failed permanently, or reached its broker's delivery limit. Its content isn't stored. */
 export interface DeadLetteredMessage extends Omit<Message, 'content'> {
   readonly consumer: string;
   readonly failureCount: number;
