@@ -13,6 +13,10 @@ export interface ConsumeMessageOptions {
   readonly concurrency?: number;
   /** Converts a delivery that wasn't sent by a relay into a message. */
   readonly read?: (delivery: never) => Message;
+  /** Returns the ordering key of a delivery, or null for none. @default the `key` that the relay sent */
+  readonly key?: (delivery: never) => string | null;
+  /** RabbitMQ only: how many deliveries are fetched ahead. @default 2 × `concurrency` */
+  readonly prefetch?: number;
   /** The `contextName` of the ORM in whose transactions the messages are handled. @default the default ORM */
   readonly contextName?: string;
 }

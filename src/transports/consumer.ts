@@ -6,10 +6,12 @@ import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { BackOff } from '../core/loops/back-off.ts';
 import { outside } from '../core/loops/outside.ts';
 import { sleep } from '../core/loops/sleep.ts';
-import type { Message } from '../core/messages/message.ts';
+import { InvalidMessageError, type Message } from '../core/messages/message.ts';
+import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
+import type { Unit } from '../unit-of-work/unit.ts';
 import { ConsumerStatus } from './held/consumer-status.ts';
 import { HeldMessages, type Received } from './held/held-messages.ts';
-import { replyOf, type HandleMessage, type HandlesMessages } from './reply-of.ts';
+import type { HandleMessage, HandlesMessages } from './reply-of.ts';
 import type { Deliveries, DeliveryHandle, Source } from './source.ts';
 
 export interface ConsumerOptions<Delivery> {
@@ -65,7 +67,7 @@ export function resolveConsumerOptions<Delivery>(
 /** Handles the deliveries of a source in units of work, and reconnects when the connection is lost. */
 export class Consumer<Em extends EntityManager, Delivery> implements RunningConsumer {
   readonly #source: Source<Delivery>;
-  readonly #jobs: HandlesMessages<Em>;
+  readonly #inbox: BrokerInbox<Em>;
   readonly #handle: HandleMessage<Em>;
   readonly #options: ResolvedConsumerOptions<Delivery>;
   readonly #status: ConsumerStatus;
@@ -81,11 +83,15 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     handle: HandleMessage<Em>,
   ) {
     this.#source = source;
-    this.#jobs = jobs;
+    this.#inbox = new BrokerInbox(jobs, {
+      consumer: options.consumer,
+      stopping: this.#stopping.signal,
+      concurrency: options.isConcurrencyExplicit ? options.concurrency : null,
+    });
     this.#handle = handle;
     this.#options = options;
     this.#status = new ConsumerStatus(source, messagingProblemsOf(jobs).reporter());
-    this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, probe: async () => {} });
+    this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, inbox: this.#inbox });
     // Each try that waits for a connection listens to it.
     setMaxListeners(0, this.#stopping.signal);
   }
@@ -188,6 +194,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const replaced = new Promise<'replaced'>(resolve => (reconnect = () => resolve('replaced')));
     const deliveries = await this.#source.open({
       concurrency: this.#options.concurrency,
+      stopping: this.#stopping.signal,
       room: () => held.room,
       isPaused: () => held.isPaused,
       onChange: listener => (held.onChange = listener),
@@ -212,16 +219,22 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   }
 
   #read(delivery: Delivery): Received {
-    const { read, key, consumer } = this.#options;
-    const message = read(delivery);
-    const options = { trace: this.#source.traceOf(delivery) };
+    const message = this.#options.read(delivery);
+    if (typeof message !== 'object' || message === null) {
+      throw new InvalidMessageError('message', 'be an object (check what `read` returns)');
+    }
+    const key = this.#options.key(delivery) ?? null;
+    const trace = this.#source.traceOf(delivery);
+    const work = (unit: Unit<Em>) => {
+      this.#held.inboxReached();
+      return this.#handle(unit, message);
+    };
 
     return {
       message,
-      key: key(delivery) ?? null,
-      attempt: () =>
-        this.#jobs.unitOfWork.consume(message, consumer, unit => this.#handle(unit, message), options).catch(replyOf),
-      flag: async () => true,
+      // A header may be a Buffer, which would differ from every other one.
+      key: key === null ? null : String(key),
+      attempt: () => this.#inbox.attempt(message, work, trace),
     };
   }
 }

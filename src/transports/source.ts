@@ -17,6 +17,8 @@ export interface Source<Delivery> {
 /** The consumer as one connection sees it. */
 export interface Intake<Delivery> {
   readonly concurrency: number;
+  /** Aborted when the consumer stops. */
+  readonly stopping: AbortSignal;
   /** How many more deliveries to fetch now. 0 while the consumer is busy, full, paused or stopping. */
   room(): number;
   /** Whether the inbox is unreachable. */

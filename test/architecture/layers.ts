@@ -96,7 +96,7 @@ export const layers: readonly Layer[] = [
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lasting-connection.ts', [], []),
   file('transports/source.ts', ['core', 'transports/lasting-connection.ts'], []),
-  room('transports/held', ['core', 'transports/reply-of.ts', 'transports/source.ts'], []),
+  room('transports/held', ['core', 'unit-of-work', 'transports/source.ts'], []),
   file(
     'transports/consumer.ts',
     ['core', 'unit-of-work', 'transports/reply-of.ts', 'transports/source.ts', 'transports/held'],

@@ -32,10 +32,8 @@ export class ConsumerStatus {
   }
 
   nearLimit(messageId: string): void {
-    this.#logger.error(
-      { event: 'message_near_delivery_limit', queue: this.#queue, messageId },
-      `${this.#broker} is about to discard or dead-letter a message that was delivered too often`,
-    );
+    const text = `a message is near its delivery limit, after which ${this.#broker} discards or dead-letters it`;
+    this.#warn('message_near_delivery_limit', text, { messageId });
   }
 
   paused(messageId: string | undefined, error: unknown): void {

@@ -1,8 +1,8 @@
 import { BackOff } from '../../core/loops/back-off.ts';
 import type { Message } from '../../core/messages/message.ts';
+import type { BrokerInbox, Tried } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
-import type { Reply } from '../reply-of.ts';
 import { Slots } from './slots.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 
@@ -10,16 +10,13 @@ export interface Received {
   readonly message: Message;
   readonly key: string | null;
   /** Tries to handle the message once. Never rejects. */
-  attempt(): Promise<Reply>;
-  /** Lists the message in the inbox as needing attention. False if that failed. Never rejects. */
-  flag(): Promise<boolean>;
+  attempt(): Promise<Tried>;
 }
 
 export interface HeldMessagesParts {
   readonly concurrency: number;
   readonly status: ConsumerStatus;
-  /** Rejects if the inbox is unreachable. */
-  readonly probe: () => Promise<unknown>;
+  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded'>;
 }
 
 interface Held {
@@ -28,8 +25,8 @@ interface Held {
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight: number;
   waitsForKey: boolean;
-  /** Set when the broker may discard the message: whether the inbox lists it yet. */
-  flagged: Promise<boolean> | null;
+  /** Set when the broker may discard the message. Resolves when the inbox has been asked to list it. */
+  flagged: Promise<unknown> | null;
   polls: BackOff | null;
   timer: NodeJS.Timeout | undefined;
 }
@@ -46,6 +43,7 @@ const longestWaitMs = 600_000;
 export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
+  readonly #inbox: HeldMessagesParts['inbox'];
   readonly #slots: Slots<Held>;
   readonly #outage: InboxOutage;
   /** In order of arrival, like the sets of `#byKey`. */
@@ -58,11 +56,16 @@ export class HeldMessages {
   /** Called when `room` or `isPaused` may have changed. */
   onChange: () => void = () => {};
 
-  constructor({ concurrency, status, probe }: HeldMessagesParts) {
+  constructor({ concurrency, status, inbox }: HeldMessagesParts) {
     this.#concurrency = concurrency;
     this.#status = status;
+    this.#inbox = inbox;
     this.#slots = new Slots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
-    this.#outage = new InboxOutage(status, probe, () => this.#advance());
+    this.#outage = new InboxOutage(
+      status,
+      () => inbox.probe(),
+      () => this.#advance(),
+    );
   }
 
   get size(): number {
@@ -92,6 +95,14 @@ export class HeldMessages {
     return this.#outage.check();
   }
 
+  /** Ends a pause when a callback starts, which may be long before its try ends. */
+  inboxReached(): void {
+    if (this.isPaused) {
+      this.#outage.end();
+      this.#advance();
+    }
+  }
+
   add(received: Received, handle: DeliveryHandle): void {
     const known = this.#byId.get(received.message.id);
     const isKnown = known !== undefined && isSame(known.received.message, received.message);
@@ -101,9 +112,9 @@ export class HeldMessages {
       this.#weigh(held, held.handles.length);
     }
 
-    if (handle.isNearLimit && !this.#isStopping) {
-      void this.#flag(held);
-      if (held.waitsForKey) this.#status.orderAbandoned(received.message.id);
+    if (handle.isNearLimit || (handle.isLast && handle.isRedelivery)) void this.#flag(held);
+    if (handle.isNearLimit && held.waitsForKey && !this.#isStopping) {
+      this.#status.orderAbandoned(received.message.id);
       this.#admit(held);
     }
     this.#advance();
@@ -165,7 +176,7 @@ export class HeldMessages {
 
   async #run(held: Held, isRetry: boolean): Promise<void> {
     // The try may crash the process, so the inbox has to list the message first.
-    if (held.flagged !== null && !(await held.flagged)) await (held.flagged = held.received.flag());
+    if (held.flagged !== null) await held.flagged;
     const reply = await held.received.attempt();
     if (reply.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
 
@@ -174,7 +185,7 @@ export class HeldMessages {
     this.#advance();
   }
 
-  #follow(held: Held, reply: Reply): void {
+  #follow(held: Held, reply: Tried): void {
     const { id } = held.received.message;
     if (reply.outcome === 'unavailable') {
       this.#outage.tryFailed(id, reply.error);
@@ -187,7 +198,9 @@ export class HeldMessages {
       if (reply.reply === 'reject') this.#status.rejected(id, reply.error);
       return this.#finish(held, { kind: reply.reply });
     }
-    if (reply.outcome === 'lost') {
+    if (reply.outcome === 'failed' && reply.isNewFailure) {
+      this.#status.notHandled(id, 'the callback failed', reply.error);
+    } else if (reply.outcome === 'lost') {
       this.#status.notHandled(id, 'the lease of a message expired, and its transaction was rolled back');
     } else if (reply.outcome === 'refused' && held.polls === null) {
       this.#status.notHandled(id, 'the database refused the receipt of a message', reply.error);
@@ -195,7 +208,7 @@ export class HeldMessages {
     this.#retryLater(held, reply);
   }
 
-  #retryLater(held: Held, reply: Reply): void {
+  #retryLater(held: Held, reply: Tried): void {
     // Timers can fire a little early.
     const dueMs = 'retryAt' in reply ? Math.max(reply.retryAt.getTime() - Date.now(), 0) + 5 : 0;
     const isScheduled = reply.outcome === 'failed' || reply.outcome === 'snoozed';
@@ -233,9 +246,10 @@ export class HeldMessages {
     this.#advance();
   }
 
-  #flag(held: Held): Promise<boolean> {
-    if (held.flagged === null) this.#status.nearLimit(held.received.message.id);
-    return (held.flagged = held.received.flag());
+  #flag(held: Held): Promise<unknown> {
+    const { message } = held.received;
+    if (held.flagged === null) this.#status.nearLimit(message.id);
+    return (held.flagged ??= this.#inbox.markDiscarded(message));
   }
 
   #finish(held: Held, answer: Answer): void {

@@ -1,5 +1,5 @@
 import { BackOff } from '../../core/loops/back-off.ts';
-import { settlesWithin } from '../../core/loops/sleep.ts';
+import { sleep } from '../../core/loops/sleep.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 const probeTimeoutMs = 30_000;
@@ -10,17 +10,18 @@ const probeTimeoutMs = 30_000;
  */
 export class InboxOutage {
   readonly #status: ConsumerStatus;
-  readonly #probe: () => Promise<unknown>;
+  readonly #probe: () => Promise<boolean | null>;
   readonly #onChange: () => void;
+  readonly #stopped = new AbortController();
   readonly #delays = new BackOff(1000, 30_000);
   /** `waiting`: for the next probe. `trying`: the probe has succeeded, and no try has ended since. */
   #state: 'none' | 'waiting' | 'trying' = 'none';
   #hasFailedTry = false;
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> | null = null;
-  #isStopped = false;
 
-  constructor(status: ConsumerStatus, probe: () => Promise<unknown>, onChange: () => void) {
+  /** `probe` resolves with null if only a try can tell. */
+  constructor(status: ConsumerStatus, probe: () => Promise<boolean | null>, onChange: () => void) {
     this.#status = status;
     this.#probe = probe;
     this.#onChange = onChange;
@@ -56,7 +57,7 @@ export class InboxOutage {
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.#stopped.abort();
     clearTimeout(this.#timer);
   }
 
@@ -64,7 +65,7 @@ export class InboxOutage {
     if (this.#state === 'none') this.#status.paused(messageId, error);
     this.#state = 'waiting';
     clearTimeout(this.#timer);
-    if (!this.#isStopped) this.#timer = setTimeout(() => void this.#probeOnce(), this.#delays.next());
+    if (!this.#stopped.signal.aborted) this.#timer = setTimeout(() => void this.#probeOnce(), this.#delays.next());
   }
 
   #probeOnce(): Promise<void> {
@@ -72,17 +73,15 @@ export class InboxOutage {
   }
 
   async #followProbe(): Promise<void> {
-    let failure: unknown = null;
-    const probing = this.#probe().catch((error: unknown) => (failure = error));
-    if (!(await settlesWithin(probing, probeTimeoutMs))) {
-      failure = new Error(`The database did not answer within ${probeTimeoutMs / 1000} s.`);
-    }
+    const { signal } = this.#stopped;
+    let answer: boolean | null = false;
+    await sleep(probeTimeoutMs, signal, wake => void this.#probe().then(given => ((answer = given), wake())));
 
-    if (this.#isStopped) {
+    if (signal.aborted) {
       return;
     }
-    if (failure !== null) {
-      this.#wait(undefined, failure);
+    if (answer === false) {
+      this.#wait(undefined, new Error('A test write to the inbox failed or timed out.'));
     } else if (this.#hasFailedTry) {
       clearTimeout(this.#timer);
       this.#state = 'trying';

@@ -70,7 +70,7 @@ async function openQueue(
   connecting: ResolvedRabbitmqOptions,
   parts: Omit<SubscriptionsParts, 'channel' | 'fail'>,
 ): Promise<Deliveries> {
-  const open = await openConsuming(connecting);
+  const open = await openConsuming(connecting, parts.intake.stopping);
   const { channel } = open;
   let reason: Error | undefined;
   const fail = (error: Error) => {
@@ -78,7 +78,7 @@ async function openQueue(
     void open.close();
   };
   const subscriptions = new Subscriptions({ ...parts, channel, fail });
-  const closed = open.closed.then(error => error ?? reason).finally(() => subscriptions.abandon());
+  const closed = open.closed.then(error => reason ?? error).finally(() => subscriptions.abandon());
   const close = async () => {
     subscriptions.abandon();
     await open.close();
