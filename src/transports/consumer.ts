@@ -197,6 +197,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
       stopping: this.#stopping.signal,
       room: () => held.room,
       isPaused: () => held.isPaused,
+      isIdle: () => held.isIdle,
       onChange: listener => (held.onChange = listener),
       take: (delivery, handle) => this.#take(delivery, handle),
       setFull: reason => this.#status.full('broker', reason, held.size),

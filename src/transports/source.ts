@@ -23,6 +23,8 @@ export interface Intake<Delivery> {
   room(): number;
   /** Whether the inbox is unreachable. */
   isPaused(): boolean;
+  /** Whether no first try runs or waits for a slot, although the consumer isn't paused. */
+  isIdle(): boolean;
   /** Sets the one listener that is called, often, when `room()` or `isPaused()` may have changed. */
   onChange(listener: () => void): void;
   /** Never throws. A delivery that is taken during a stop stays unanswered, and is passed to `giveBack()`. */

@@ -83,6 +83,10 @@ export class HeldMessages {
     return this.#outage.isPaused;
   }
 
+  get isIdle(): boolean {
+    return this.#slots.firstTries === 0 && !this.isPaused;
+  }
+
   get #load(): number {
     return Math.max(this.#weight / maxHeld, this.#chars / maxHeldChars);
   }
@@ -116,6 +120,9 @@ export class HeldMessages {
     if (handle.isNearLimit && held.waitsForKey && !this.#isStopping) {
       this.#status.orderAbandoned(received.message.id);
       this.#admit(held);
+    } else if (handle.isLast && handle.isRedelivery) {
+      // The broker discards it if this process crashes.
+      void this.#flag(held);
     }
     this.#advance();
   }
@@ -216,10 +223,8 @@ export class HeldMessages {
     const isUnordered = held.received.key === null;
 
     // Without a key there is no position to keep, so the broker can hold the message.
-    if (
-      isUnordered &&
-      (open === undefined || (isScheduled && open.canDelay && (reply.outcome === 'failed' || !open.isLast)))
-    ) {
+    const mayReturn = reply.outcome === 'failed' || !isOnLastDelivery(held);
+    if (isUnordered && mayReturn && (open === undefined || (isScheduled && open.canDelay))) {
       return this.#finish(held, { kind: 'requeue', afterMs: dueMs });
     }
     if (this.#isStopping) {
@@ -285,5 +290,5 @@ function isSame(a: Message, b: Message): boolean {
 }
 
 function isOnLastDelivery({ handles }: Held): boolean {
-  return handles.some(({ isOpen, isLast }) => isOpen && isLast);
+  return handles.some(({ isLast }) => isLast);
 }

@@ -3,6 +3,7 @@ import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 import { LastingConnection } from '../lasting-connection.ts';
+import { keyHeader } from '../read-document.ts';
 import { openJetStream, type OpenJetStream } from './connection.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 import { isPublishDenied, PublishRequests, type PublishRequest } from './publish-requests.ts';
@@ -76,6 +77,8 @@ function send(open: Publishing, message: OutgoingMessage): PublishRequest | Perm
 
   const headers = headersOf(message, open.headers());
   headers.set('Nats-Msg-Id', messageIdOf(message));
+  // Encoded, because a header can't hold line breaks and loses the spaces at its ends.
+  if (typeof message.key === 'string') headers.set(keyHeader, encodeURIComponent(message.key));
   try {
     return open.requests.send(subject, message.document, headers);
   } catch (error) {

@@ -1,0 +1,96 @@
+import type { ConsumerMessages, JsMsg } from '@nats-io/jetstream';
+import type { Subscription } from '@nats-io/transport-node';
+import { settlesWithin, sleep } from '../../core/loops/sleep.ts';
+import { WakeUp } from '../../core/loops/wake-up.ts';
+import type { Intake } from '../source.ts';
+import type { Durable } from './durable.ts';
+
+/** A pull request is lost with the consumer's leader, and the client notices that only after about this time. */
+const longestPullMs = 5000;
+/** An election fails a pull or two. Closing the connection at once would give up the held deliveries. */
+const maxFailedPulls = 3;
+const retryMs = 500;
+const lastPullMs = 250;
+const roundTripMs = 1000;
+
+/** Pulls messages from a durable consumer while the intake has room, within the consumer's limits. */
+export class Puller {
+  readonly #durable: Durable;
+  readonly #intake: Intake<JsMsg>;
+  readonly #take: (message: JsMsg) => void;
+  readonly #ended = new AbortController();
+  readonly #changed = new WakeUp();
+  #request: ConsumerMessages | null = null;
+  #pulling: Promise<void> = Promise.resolve();
+
+  constructor(durable: Durable, intake: Intake<JsMsg>, take: (message: JsMsg) => void) {
+    this.#durable = durable;
+    this.#intake = intake;
+    this.#take = take;
+    intake.onChange(() => this.#changed.notify());
+  }
+
+  /** Resolves after `abort()` or `end()`. Rejects if the durable consumer is gone, or pulls keep failing. */
+  async run(): Promise<void> {
+    const { signal } = this.#ended;
+    let failures = 0;
+
+    while (!signal.aborted) {
+      this.#changed.clear();
+      const room = this.#intake.room();
+      if (room <= 0) {
+        await this.#changed.wait(null, signal);
+        continue;
+      }
+
+      try {
+        await (this.#pulling = this.#pull(room));
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        // The limits may have changed, or the consumer may be gone.
+        await this.#durable.refresh();
+        if (++failures === maxFailedPulls) throw error;
+        await sleep(retryMs, signal);
+      }
+    }
+  }
+
+  abort(): void {
+    this.#ended.abort();
+  }
+
+  /**
+   * Stops pulling without losing a message in flight, which would be redelivered only after `ack_wait`, behind later
+   * messages with its key. Never rejects.
+   */
+  async end(): Promise<void> {
+    this.abort();
+    // With a backlog, the server is filling the request right now.
+    if (await settlesWithin(this.#pulling, lastPullMs)) {
+      return;
+    }
+
+    await settlesWithin(this.#closeRequest(), roundTripMs);
+    // This makes the server drop the closed request, which would swallow the first message that is given back.
+    await settlesWithin(this.#durable.refresh(), roundTripMs);
+  }
+
+  async #pull(room: number): Promise<void> {
+    const { max_batch: maxBatch, max_expires: maxExpiresNs } = this.#durable.config;
+    // The consumer's `max_bytes` limits only requests that name a size.
+    this.#request = await this.#durable.consumer.fetch({
+      max_messages: Math.min(room, maxBatch || Infinity),
+      expires: Math.min(longestPullMs, Math.floor((maxExpiresNs || Infinity) / 1e6)),
+    });
+
+    for await (const message of this.#request) this.#take(message);
+  }
+
+  async #closeRequest(): Promise<void> {
+    const request = this.#request as (ConsumerMessages & { sub?: Subscription }) | null;
+    // `close()` discards what the server has already sent. The client offers draining only on its subscription.
+    await (request?.sub?.drain() ?? request?.close());
+    await this.#pulling;
+  }
+}
