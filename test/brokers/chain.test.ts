@@ -1,88 +1,115 @@
-import { expect, test } from '@jest/globals';
-import { jetstreamManager } from '@nats-io/jetstream';
-import { connect as connectToNats, nanos } from '@nats-io/transport-node';
-import { connect } from 'amqplib';
-import { jobEntities } from '../../src/entities/index.ts';
-import { eventually, seeded } from '../processes/support/wait.ts';
+import { afterEach, expect, test } from '@jest/globals';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { eventually } from '../processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
-import { createOrm, dbNameOf, drivers, dropOrm } from '../support/orm.ts';
 import { describeWith } from '../support/describe-with.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { startNatsCluster, startRabbitmqCluster, type ClusterNode } from './support/clusters.ts';
 import { NatsServer } from './support/nats-server.ts';
 import { RabbitmqServer } from './support/rabbitmq-server.ts';
 
-const total = Number(process.env.CHAIN_MESSAGES ?? 2000);
-const kills = Number(process.env.CHAIN_KILLS ?? 10);
+// A longer run, which prints its stalls: CHAIN_MESSAGES=10000 CHAIN_ROUNDS=3 npm test -- test/brokers/chain.test.ts
+const total = Number(process.env.CHAIN_MESSAGES ?? 1200);
+const rounds = Number(process.env.CHAIN_ROUNDS ?? 1);
+const victims = Array.from({ length: rounds }, () => ['shop', 'warehouse 1', 'leader', 'warehouse 2'] as const).flat();
+const patienceMs = 180_000;
 
 const brokers = [
-  { title: 'RabbitMQ', programs: RabbitmqServer.find(), start: startRabbitmq },
-  { title: 'NATS', programs: NatsServer.find(), start: startNats },
+  { title: 'RabbitMQ', programs: RabbitmqServer.find(), start: startRabbitmqCluster },
+  { title: 'NATS', programs: NatsServer.find(), start: startNatsCluster },
 ].filter(({ programs }) => programs !== null && drivers.includes('postgresql'));
 
-describeWith('rabbitmq-server nats-server', brokers.length > 0)('from one application to another', () => {
-  test.each(brokers)(
-    `by $title, each of ${total} orders makes one parcel, though every process is killed again and again`,
-    async ({ programs, start }) => {
-      const broker = await start(programs!);
-      const shop = await createOrm('postgresql', jobEntities);
-      const warehouse = await createOrm('postgresql', jobEntities);
-      await shop.em.execute('create table shop_order (id integer primary key)');
-      // No key: what is done twice is there twice.
-      await warehouse.em.execute('create table parcel ("order" integer not null)');
+describeWith('rabbitmq-server nats-server', brokers.length > 0)('across two databases and a three-node cluster', () => {
+  const cleanups: Array<() => Promise<unknown>> = [];
+  afterEach(async () => {
+    for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  });
 
-      const starts = [
-        () => spawnNode('test/brokers/programs/shop.ts', [dbNameOf(shop), broker.url, String(total)]),
-        () => spawnNode('test/brokers/programs/warehouse.ts', [dbNameOf(warehouse), broker.url]),
-        () => spawnNode('test/brokers/programs/warehouse.ts', [dbNameOf(warehouse), broker.url]),
-      ];
-      const started = async (start: () => Child) => {
-        const child = start();
-        await child.line('started');
-        return child;
-      };
-      const random = seeded(17);
-      const running = await Promise.all(starts.map(started));
-      for (let kill = 0; kill < kills; kill++) {
-        const victim = Math.floor(random() * running.length);
-        await running[victim]!.kill();
-        running[victim] = await started(starts[victim]!);
+  test.each(brokers)(
+    'on $title, each message takes effect once, although the producer, the consumers and the leader are killed',
+    async ({ title, programs, start }) => {
+      const cluster = await start(programs!);
+      cleanups.push(() => cluster.stop());
+      const shop = await database('shop_order (id integer primary key)', 'demand (orders integer not null)');
+      await shop.em.execute('insert into demand values (0)');
+      // No unique keys, so that an effect that happens twice has two rows.
+      const warehouse = await database(
+        'received ("order" integer not null, at timestamptz not null default clock_timestamp())',
+        'parcel ("order" integer not null)',
+      );
+      const spawn = (name: string) =>
+        name === 'shop'
+          ? started('shop', dbNameOf(shop), cluster.url)
+          : started('warehouse', dbNameOf(warehouse), cluster.url);
+      const running = new Map<string, Child>();
+      await Promise.all(['shop', 'warehouse 1', 'warehouse 2'].map(async name => running.set(name, await spawn(name))));
+      const countOf = (table: string) => numberFrom(warehouse, `select count(distinct "order") from ${table}`);
+      const demand = (orders: number) => shop.em.execute(`update demand set orders = ${Math.round(orders)}`);
+
+      // Each kill has its own share of the orders: some have arrived, some are in flight, and some are still to come.
+      const stalls: string[] = [];
+      let crashed: ClusterNode | undefined;
+      for (const [index, victim] of victims.entries()) {
+        const [before, after] = [index, index + 1].map(shares => Math.round((total * shares) / victims.length));
+        if (victim === 'leader') await crashed?.start();
+        const leader = victim === 'leader' ? await cluster.leader() : null;
+        await demand((before! + after!) / 2);
+        await eventually(async () => (await countOf('received')) > before! + (after! - before!) / 10, patienceMs);
+        await demand(after!);
+
+        if (leader === null) {
+          await running.get(victim)!.kill();
+          running.set(victim, await spawn(victim));
+        } else {
+          await (crashed = leader).crash();
+        }
+        await eventually(async () => (await countOf('received')) === after, patienceMs);
+        stalls.push(`${victim}: ${(await longestGap(warehouse, before!)).toFixed(1)} s`);
       }
 
-      const parcels = () =>
-        warehouse.em.fork().execute<{ order: number }[]>('select "order" from parcel order by "order"');
-      await eventually(async () => (await parcels()).length >= total);
-      await Promise.all(running.map(child => child.kill('SIGTERM')));
-      expect((await parcels()).map(({ order }) => order)).toEqual(
-        Array.from({ length: total }, (_, index) => index + 1),
-      );
+      // A duplicate could still be in the outbox or the broker.
+      const { outbox } = new Jobs({ orm: shop, notifications: false });
+      await eventually(async () => (await outbox.counts()).pending === 0, patienceMs);
+      await eventually(async () => (await cluster.backlog()) === 0, patienceMs);
+      await eventually(async () => (await countOf('parcel')) === total, patienceMs);
+      const exits = await Promise.all([...running.values()].map(child => child.kill('SIGTERM')));
 
-      await dropOrm(shop);
-      await dropOrm(warehouse);
-      await broker.stop();
+      const orders = Array.from({ length: total }, (_, index) => ({ order: index + 1 }));
+      expect(await warehouse.em.execute('select "order" from received order by 1')).toEqual(orders);
+      expect(await warehouse.em.execute('select "order" from parcel order by 1')).toEqual(orders);
+      expect(await outbox.counts()).toMatchObject({ pending: 0, review: 0 });
+      expect(exits.map(({ code }) => code)).toEqual([0, 0, 0]);
+      if (process.env.CHAIN_MESSAGES !== undefined) {
+        process.stdout.write(`${title}, ${total} messages. Longest stall by victim: ${stalls.join(', ')}\n`);
+      }
     },
-    600_000,
+    600_000 * rounds,
   );
+
+  async function database(...tables: string[]): Promise<TestOrm> {
+    const orm = await createOrm('postgresql', jobEntities);
+    cleanups.push(() => dropOrm(orm));
+    for (const table of tables) await orm.em.execute(`create table ${table}`);
+
+    return orm;
+  }
+
+  async function started(program: string, ...args: string[]): Promise<Child> {
+    const child = spawnNode(`test/brokers/programs/${program}.ts`, args);
+    cleanups.push(() => child.kill());
+    await child.line('started');
+
+    return child;
+  }
 });
 
-async function startRabbitmq(programs: string) {
-  const server = await RabbitmqServer.start(programs);
-  const connection = await connect(server.url);
-  await (await connection.createChannel()).assertQueue('warehouse', { durable: true });
-  await connection.close();
-
-  return server;
+/** The longest time in seconds between two arrivals of the orders after this one. */
+function longestGap(warehouse: TestOrm, after: number): Promise<number> {
+  const gaps = `select at - lag(at) over (order by at) as gap from received where "order" > ${after}`;
+  return numberFrom(warehouse, `select extract(epoch from max(gap)) from (${gaps}) as gaps`);
 }
 
-async function startNats(programs: string) {
-  const server = await NatsServer.start(programs);
-  const connection = await connectToNats({ servers: server.url });
-  const manager = await jetstreamManager(connection);
-  await manager.streams.add({ name: 'warehouse', subjects: ['warehouse'] });
-  await manager.consumers.add('warehouse', {
-    durable_name: 'warehouse',
-    ack_policy: 'explicit',
-    ack_wait: nanos(2000),
-  });
-  await connection.close();
-
-  return server;
+async function numberFrom(orm: TestOrm, query: string): Promise<number> {
+  const [row] = await orm.em.execute<{ value: string }[]>(`select (${query}) as value`);
+  return Number(row!.value);
 }

@@ -3,13 +3,13 @@ import type { Jobs, Transport } from '../../../src/index.ts';
 import { nats } from '../../../src/transports/nats/index.ts';
 import { rabbitmq, type HandleMessage, type RunningConsumer } from '../../../src/transports/rabbitmq/index.ts';
 
-/** The broker that an address names, with `warehouse` made ready by the test. */
+/** The broker that an address names, with `warehouse` made ready by the test. NATS takes a comma-separated list. */
 export function brokerAt(url: string): {
   readonly transport: Transport;
   readonly consume: (jobs: Jobs, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
 } {
   if (url.startsWith('nats:')) {
-    const broker = nats({ connection: { servers: url } });
+    const broker = nats({ connection: { servers: url.split(',') } });
     return {
       transport: broker,
       consume: (jobs, handle) => broker.consume(jobs, { stream: 'warehouse', durable: 'warehouse' }, handle),

@@ -1,27 +1,37 @@
+import { sleep } from '../../../src/core/loops/sleep.ts';
 import { jobEntities, Jobs } from '../../../src/index.ts';
 import { runUntilTerminated } from '../../processes/programs/run-until-terminated.ts';
 import { openOrm } from '../../support/orm.ts';
 import { brokerAt } from './broker-at.ts';
 
-// Takes orders until there are so many, each with its message in one commit, and relays the messages.
-const [dbName, url, total] = process.argv.slice(2) as [string, string, string];
+// Takes as many orders as the table `demand` says, each in one commit with its message, and relays the messages.
+const [dbName, url] = process.argv.slice(2) as [string, string];
 const orm = await openOrm('postgresql', jobEntities, { dbName });
 const jobs = new Jobs({ orm });
-const relay = jobs.relay({
-  transport: brokerAt(url).transport,
-  batchSize: 100,
-  timeout: '500ms',
-  pollInterval: '200ms',
-});
+const relay = jobs.relay({ transport: brokerAt(url).transport, timeout: '1s', pollInterval: '200ms' });
+const stopping = new AbortController();
+const ordering = takeOrders();
 
-await Promise.all([runUntilTerminated(relay, orm), takeOrders()]);
+await runUntilTerminated(
+  {
+    start: () => relay.start(),
+    async stop() {
+      stopping.abort();
+      await ordering;
+      await relay.stop();
+    },
+  },
+  orm,
+);
 
 async function takeOrders(): Promise<void> {
-  for (;;) {
-    const isDone = await jobs.unitOfWork.execute(async ({ em, outbox }) => {
+  while (!stopping.signal.aborted) {
+    const count = await jobs.unitOfWork.execute(async ({ em, outbox }) => {
+      // The lock waits for a commit that a killed predecessor has already sent.
+      const [demand] = await em.execute<{ orders: number }[]>('select orders from demand for update');
       const [row] = await em.execute<{ taken: number }[]>('select count(*)::int as taken from shop_order');
       const orders = Array.from(
-        { length: Math.min(20, Number(total) - row!.taken) },
+        { length: Math.min(20, demand!.orders - row!.taken) },
         (_, index) => row!.taken + index + 1,
       );
       for (const order of orders) {
@@ -34,8 +44,8 @@ async function takeOrders(): Promise<void> {
         };
         outbox.add(message, { destination: 'warehouse', key: order % 2 === 0 ? `customer-${order % 50}` : null });
       }
-      return orders.length === 0;
+      return orders.length;
     });
-    if (isDone) return;
+    if (count === 0) await sleep(100, stopping.signal);
   }
 }

@@ -3,7 +3,7 @@ import { runUntilTerminated, shortLease } from '../../processes/programs/run-unt
 import { openOrm } from '../../support/orm.ts';
 import { brokerAt } from './broker-at.ts';
 
-// Stages a job for each order that it hears of, whose effect is a row.
+// For each message, writes a row and stages a job, whose effect is another row.
 const [dbName, url] = process.argv.slice(2) as [string, string];
 const orm = await openOrm('postgresql', jobEntities, { dbName, pool: { min: 0, max: 20 } });
 const jobs = new Jobs({ orm, unitOfWork: { lease: '2s', busyCheckEvery: '100ms' } });
@@ -19,7 +19,9 @@ const executor = jobs.executor({
 });
 
 const consumer = await brokerAt(url).consume(jobs, async (unit, message) => {
-  await unit.stage(pack.create(JSON.parse(message.content) as { order: number }, { id: message.id }));
+  const { order } = JSON.parse(message.content) as { order: number };
+  await (unit.em as typeof orm.em).execute(`insert into received ("order") values (${order})`);
+  await unit.stage(pack.create({ order }));
 });
 await runUntilTerminated(
   { start: () => executor.start(), stop: () => consumer.stop().then(() => executor.stop()) },

@@ -1,29 +1,49 @@
 import { execFile, spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '../../../scripts/postgres-server.ts';
-import { folderWith, ServerProcess } from './server-process.ts';
+import { folderWith, freePorts, ServerProcess } from './server-process.ts';
+
+interface NodeSettings {
+  readonly name: string;
+  /** The nodes of a cluster share the port of epmd and the Erlang cookie. */
+  readonly mapperPort: number;
+  readonly cookie: string;
+  /** Lines of `rabbitmq.conf`. */
+  readonly config: readonly string[];
+}
 
 /** A RabbitMQ on a free port, with its data in a temporary folder. */
 export class RabbitmqServer {
   readonly url: string;
+  /** The Erlang node name. */
+  readonly name: string;
   readonly #folder: string;
   readonly #env: NodeJS.ProcessEnv;
   readonly #process: ServerProcess;
 
-  private constructor(folder: string, [port, nodePort, mapperPort]: readonly number[], programs: string) {
+  private constructor(programs: string, [port, nodePort]: readonly number[], settings: NodeSettings) {
+    const { name, mapperPort, cookie, config } = settings;
+    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-rabbitmq-'));
+    fs.writeFileSync(path.join(folder, '.erlang.cookie'), cookie, { mode: 0o400 });
+    fs.writeFileSync(path.join(folder, 'rabbitmq.conf'), `${config.join('\n')}\n`);
+
+    this.name = name;
     this.url = `amqp://guest:guest@127.0.0.1:${port}`;
     this.#folder = folder;
     this.#env = {
       ...process.env,
       PATH: [programs, process.env.PATH].join(path.delimiter),
       HOME: folder,
-      RABBITMQ_NODENAME: 'test@localhost',
+      RABBITMQ_NODENAME: name,
+      ...(config.length > 0 && { RABBITMQ_CONFIG_FILE: path.join(folder, 'rabbitmq.conf') }),
       RABBITMQ_NODE_IP_ADDRESS: '127.0.0.1',
       RABBITMQ_NODE_PORT: String(port),
       RABBITMQ_DIST_PORT: String(nodePort),
+      // By default the port for other nodes is open on every interface.
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `-kernel inet_dist_use_interface {127,0,0,1} ${process.env.RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS ?? ''}`,
       ERL_EPMD_ADDRESS: '127.0.0.1',
       ERL_EPMD_PORT: String(mapperPort),
       // It may be ended while it still knows of the server.
@@ -48,15 +68,27 @@ export class RabbitmqServer {
 
   /** @param config lines of `rabbitmq.conf` */
   static async start(programs: string, config: readonly string[] = []): Promise<RabbitmqServer> {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-rabbitmq-'));
-    const server = new RabbitmqServer(folder, [await freePort(), await freePort(), await freePort()], programs);
-    if (config.length > 0) {
-      server.#env.RABBITMQ_CONFIG_FILE = path.join(folder, 'rabbitmq.conf');
-      fs.writeFileSync(server.#env.RABBITMQ_CONFIG_FILE, `${config.join('\n')}\n`);
-    }
+    const [mapperPort, ...ports] = await freePorts(3);
+    const settings = { name: 'test@localhost', mapperPort: mapperPort!, cookie: randomUUID(), config };
+    const server = new RabbitmqServer(programs, ports, settings);
     await server.start();
 
     return server;
+  }
+
+  /** The three nodes of a cluster, not yet started. The first has to run before the others start and join it. */
+  static async clusterNodes(programs: string): Promise<RabbitmqServer[]> {
+    const [mapperPort, ...ports] = await freePorts(7);
+    const cookie = randomUUID();
+
+    return ['a@localhost', 'b@localhost', 'c@localhost'].map((name, index) => {
+      const peers = [...new Set(['a@localhost', name])];
+      const config = [
+        'cluster_formation.peer_discovery_backend = classic_config',
+        ...peers.map((peer, place) => `cluster_formation.classic_config.nodes.${place + 1} = ${peer}`),
+      ];
+      return new RabbitmqServer(programs, ports.slice(2 * index), { name, mapperPort: mapperPort!, cookie, config });
+    });
   }
 
   start(): Promise<void> {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { condaPrograms } from '../../../scripts/conda-programs.ts';
+import { freePort } from '../../../scripts/postgres-server.ts';
 
 export interface ServerCommand {
   readonly program: string;
@@ -42,9 +43,8 @@ export class ServerProcess {
 
   /** As if the power failed. */
   async crash(): Promise<void> {
-    const { exitCode, signalCode } = this.#process!;
-    if (exitCode === null && signalCode === null) {
-      const ended = once(this.#process!, 'exit');
+    if (this.#process?.exitCode === null && this.#process.signalCode === null) {
+      const ended = once(this.#process, 'exit');
       this.#signal('SIGKILL');
       await ended;
     }
@@ -58,6 +58,14 @@ export class ServerProcess {
       // It has ended.
     }
   }
+}
+
+/** Distinct ports: `freePort()` alone may return a port twice, as it releases each one. */
+export async function freePorts(count: number): Promise<number[]> {
+  const ports = new Set<number>();
+  while (ports.size < count) ports.add(await freePort());
+
+  return [...ports];
 }
 
 /** The folder that has the program; null: this machine has none. */
