@@ -120,9 +120,6 @@ export class HeldMessages {
     if (handle.isNearLimit && held.waitsForKey && !this.#isStopping) {
       this.#status.orderAbandoned(received.message.id);
       this.#admit(held);
-    } else if (handle.isLast && handle.isRedelivery) {
-      // The broker discards it if this process crashes.
-      void this.#flag(held);
     }
     this.#advance();
   }
