@@ -1,0 +1,298 @@
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { jetstreamManager, type ConsumerConfig, type JetStreamManager } from '@nats-io/jetstream';
+import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
+import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { nats, type Nats, type RunningConsumer } from '../../src/transports/nats/index.ts';
+import { Log } from '../executor/support/log.ts';
+import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { aMessage, ids } from '../relay/world.ts';
+import { spawnNode } from '../support/child.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { NatsServer } from './support/nats-server.ts';
+
+const programs = NatsServer.find();
+
+describeWith('nats-server', programs !== null && drivers.includes('postgresql'))('a NATS consumer', () => {
+  let server: NatsServer;
+  let proxy: PostgresProxy;
+  let orm: TestOrm;
+  let admin: NatsConnection;
+  let manager: JetStreamManager;
+  let broker: Nats;
+  let jobs: Jobs;
+  let log: Log;
+  let handled: string[];
+  let failing: Set<string>;
+  const consumers: RunningConsumer[] = [];
+
+  beforeAll(async () => {
+    server = await NatsServer.start(programs!);
+    proxy = await PostgresProxy.start();
+    orm = await createOrm('postgresql', jobEntities, { port: proxy.port });
+  });
+  beforeEach(async () => {
+    await orm.em.fork().execute('delete from durable_inbox_message');
+    admin = await connect({ servers: server.url, reconnectTimeWait: 100, maxReconnectAttempts: -1 });
+    manager = await jetstreamManager(admin);
+    await manager.streams.delete('events').catch(() => {});
+    await addStream();
+    log = new Log();
+    broker = nats({ connection: { servers: server.url }, logger: log });
+    const unitOfWork = { maxFailures: 100_000, retry: { base: 50, cap: 200 } };
+    jobs = new Jobs({ orm, logger: log, notifications: false, unitOfWork });
+    handled = [];
+    failing = new Set();
+  });
+  afterEach(async () => {
+    await Promise.all(consumers.splice(0).map(consumer => consumer.stop()));
+    await broker.close();
+    await admin.close();
+  });
+  afterAll(async () => {
+    await dropOrm(orm);
+    await proxy.stop();
+    await server.stop();
+  });
+
+  const addStream = () => manager.streams.add({ name: 'events', subjects: ['order.*'] });
+  /** The default `ack_wait` outlasts a test, so a message that waits for it fails the test. */
+  const addDurable = (config: Partial<ConsumerConfig> = {}) =>
+    manager.consumers.add('events', {
+      durable_name: 'billing',
+      ack_policy: 'explicit',
+      ack_wait: nanos(6e5),
+      ...config,
+    });
+  const durable = () => manager.consumers.info('events', 'billing');
+  const named = (count: number, prefix: string) => ids(count, prefix).map(({ id }) => id);
+  const problems = () => messagingProblemsOf(jobs).current.map(({ code }) => code);
+  const handledCount = (count: number) => eventually(() => handled.length >= count);
+  const allAcknowledged = () => eventually(async () => (await durable()).num_ack_pending === 0);
+  const publish = async (messageIds: readonly string[], key: string | null = null) => {
+    const metadata = { key, destination: null, correlationId: null, traceParent: null, traceState: null };
+    const messages = messageIds.map(id => aMessage({ id }));
+    const outgoing = messages.map(message => ({ ...message, ...metadata, document: JSON.stringify(message) }));
+    await broker.publish(outgoing, new AbortController().signal);
+  };
+  const consume = async (before: (id: string) => Promise<unknown> | void = () => {}) => {
+    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing' }, async (_, { id }) => {
+      await before(id);
+      if (failing.has(id)) throw new Error('not yet');
+      handled.push(id);
+    });
+    consumers.push(consumer);
+    return consumer;
+  };
+  const killDuring = async (id: string, whileRunning: () => Promise<unknown> = async () => {}) => {
+    const child = spawnNode('test/brokers/programs/stuck-consumer.ts', [dbNameOf(orm), server.url]);
+    try {
+      await child.line(`handling ${id}`);
+      await whileRunning();
+    } finally {
+      await child.kill();
+    }
+  };
+  /** Makes the server redeliver what a killed process held. */
+  const shortenAckWait = () => manager.consumers.update('events', 'billing', { ack_wait: nanos(1000) });
+
+  test('handles a key in order across retries, without delaying other keys or causing redeliveries', async () => {
+    await addDurable();
+    failing.add('a-1');
+    await publish(named(5, 'a'), 'clé\n');
+    await publish(['b-1'], 'clé ');
+    await consume();
+    await log.until('message_not_handled');
+    await handledCount(1);
+    failing.clear();
+    await handledCount(6);
+
+    expect(handled).toEqual(['b-1', ...named(5, 'a')]);
+    expect((await durable()).delivered.consumer_seq).toBe(6);
+  });
+
+  test('handles a key in order across a graceful restart', async () => {
+    await addDurable();
+    failing.add('a-1');
+    await publish(named(5, 'a'), 'a');
+    const first = await consume();
+    await log.until('message_not_handled');
+    await first.stop();
+    failing.clear();
+    await publish(['a-6'], 'a');
+    await consume();
+    await handledCount(6);
+
+    expect(handled).toEqual(named(6, 'a'));
+  });
+
+  test('keeps the order, and uses up no delivery, while the database is down', async () => {
+    await addDurable({ max_deliver: 1 });
+    await consume();
+    proxy.goAway();
+    try {
+      await publish(named(15, 'a'), 'a');
+      await publish(named(30, 'free'));
+      await eventually(() => problems().includes('consumer_paused'));
+      const { asked } = proxy;
+      await eventually(() => proxy.asked > asked);
+    } finally {
+      proxy.comeBack();
+    }
+    await handledCount(45);
+    await allAcknowledged();
+
+    expect(handled.filter(id => id.startsWith('a'))).toEqual(named(15, 'a'));
+    expect((await durable()).delivered.consumer_seq).toBe(45);
+    expect(log.of('message_near_delivery_limit')).toEqual([]);
+  });
+
+  test('keeps the order of held messages while the server is down, and reports the outage', async () => {
+    await addDurable();
+    failing.add('a-1');
+    await publish(named(3, 'a'), 'a');
+    await consume();
+    await log.until('message_not_handled');
+    await eventually(async () => (await durable()).num_ack_pending === 3);
+
+    await server.crash();
+    await log.until('consumer_connect_failed');
+    const during = problems();
+    await server.start();
+    await log.until('consumer_connected');
+    await publish(['a-4'], 'a');
+    failing.clear();
+    await handledCount(4);
+
+    expect(handled).toEqual(named(4, 'a'));
+    expect([during, problems()]).toEqual([['consumer_disconnected'], []]);
+  });
+
+  test("handles a killed process's messages after ack_wait, behind later ones with their key", async () => {
+    await addDurable();
+    await publish(['a-1'], 'a');
+    await killDuring('a-1');
+    await publish(['a-2'], 'a');
+    await consume();
+    await handledCount(1);
+    await shortenAckWait();
+    await handledCount(2);
+
+    expect(handled).toEqual(['a-2', 'a-1']);
+  });
+
+  test('handles each message once beside a competing consumer, which may overtake it', async () => {
+    await addDurable({ max_batch: 1 });
+    let release = () => {};
+    const released = new Promise<void>(resolve => (release = resolve));
+    await publish(['a-1'], 'a');
+    const first = await consume(() => released);
+    await eventually(async () => (await orm.em.fork().execute('select 1 from durable_inbox_message')).length === 1);
+    const stopped = first.stop();
+    await eventually(async () => (await durable()).num_waiting === 0);
+    await consume();
+    await publish(['a-2'], 'a');
+    await handledCount(1).finally(release);
+    await stopped;
+
+    expect(handled).toEqual(['a-2', 'a-1']);
+  });
+
+  test('keeps the order among several processes with max_ack_pending 1, also if one is killed', async () => {
+    await addDurable({ max_ack_pending: 1 });
+    await publish(named(10, 'a'), 'a');
+    await killDuring('a-1', () => Promise.all([consume(), consume()]));
+    await shortenAckWait();
+    await handledCount(10);
+
+    expect(handled).toEqual(named(10, 'a'));
+  });
+
+  test('handles healthy messages behind failing ones, and reports when those reach max_ack_pending', async () => {
+    await addDurable({ max_ack_pending: 30 });
+    failing = new Set(named(30, 'bad'));
+    await publish([...named(29, 'bad'), 'first', 'bad-30', 'second']);
+    await consume();
+    await handledCount(1);
+    await eventually(() => problems().includes('consumer_full'));
+    expect(handled).toEqual(['first']);
+
+    failing.clear();
+    await handledCount(32);
+    expect(problems()).toEqual([]);
+    expect(log.of('consumer_full')).not.toEqual([]);
+  });
+
+  test('logs and lists a message that fails until max_deliver', async () => {
+    await addDurable({ max_deliver: 2 });
+    failing.add('bad');
+    await publish(['bad']);
+    await consume();
+
+    expect(await log.until('message_near_delivery_limit')).toMatchObject({ messageId: 'bad' });
+    expect((await durable()).delivered.consumer_seq).toBe(2);
+    await eventually(async () => (await jobs.inbox.list()).messages.length === 1);
+  });
+
+  test('logs and lists a message whose last delivery it gives back in a stop', async () => {
+    await addDurable({ max_deliver: 1 });
+    failing.add('a-1');
+    await publish(['a-1', 'a-2'], 'a');
+    const consumer = await consume();
+    await log.until('message_not_handled');
+    await consumer.stop();
+
+    expect(log.of('message_near_delivery_limit')).toMatchObject([{ messageId: 'a-1' }, { messageId: 'a-2' }]);
+    expect((await jobs.inbox.list()).messages).toHaveLength(2);
+  });
+
+  test('lists a message before its last delivery can crash the process', async () => {
+    await addDurable({ max_deliver: 2 });
+    await publish(['crashing']);
+    const delivery = await (await manager.jetstream().consumers.get('events', 'billing')).next();
+    delivery!.nak();
+    await killDuring('crashing');
+
+    await eventually(async () => (await jobs.inbox.list()).messages.length === 1);
+    expect(handled).toEqual([]);
+  });
+
+  test.each([{ max_batch: 3 }, { max_expires: nanos(2000) }, { max_bytes: 10 }])('pulls within %j', async limit => {
+    await addDurable(limit);
+    await publish(named(10, 'm'));
+    await consume();
+    await handledCount(10);
+
+    expect(log.troubles).toEqual([]);
+  });
+
+  test('follows a limit that changes, without reconnecting', async () => {
+    await addDurable();
+    await consume(async id => id === 'm-1' && manager.consumers.update('events', 'billing', { max_batch: 2 }));
+    await publish(named(60, 'm'));
+    await handledCount(60);
+
+    expect(log.troubles).toEqual([]);
+  });
+
+  test('refuses a max_expires below what the client can ask for', async () => {
+    await addDurable({ max_expires: nanos(500) });
+
+    await expect(consume()).rejects.toThrow('`max_expires` is unset or at least 1 s');
+  });
+
+  test.each(['consumer', 'stream'])('says that its %s was deleted, and resumes when it is back', async deleted => {
+    await addDurable();
+    await consume();
+    await (deleted === 'stream' ? manager.streams.delete('events') : manager.consumers.delete('events', 'billing'));
+    const { error } = await log.until('consumer_connect_failed');
+    await addStream();
+    await addDurable();
+    await publish(['later']);
+    await handledCount(1);
+
+    expect(error).toMatchObject({ message: `${deleted} not found` });
+  });
+});
