@@ -34,8 +34,9 @@ export interface Health {
     /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
     /**
-     * `degraded` for late, stopped or dead-lettered messages. `lagMs` is how long the first due outgoing message has
-     * waited, even if a message in `review` with the same key blocks it.
+     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a consumer or relay reports.
+     * `lagMs` is how long the first due outgoing message has waited, even if a message in `review` with the same key
+     * blocks it.
      */
     readonly messages: HealthCheck & { readonly lagMs: number };
   };
@@ -124,8 +125,10 @@ const summaries: Readonly<
   jobs_unserved: ['queues', 'some due jobs have no active executor'],
   queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
   queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
+  messaging_unhealthy: ['messages', 'problems that consumers or relays report: %n'],
   messages_late: ['messages', 'outgoing messages have waited longer than maxMessageLag'],
   messages_stopped: ['messages', 'outgoing messages are in review'],
+  messages_stuck: ['messages', 'received messages keep failing or are not redelivered'],
   messages_dead_lettered: ['messages', 'received messages were dead-lettered'],
 };
 

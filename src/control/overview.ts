@@ -6,14 +6,15 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { dateOf, type Micros } from '../core/basics/time.ts';
 import type { ExecutorSnapshot } from '../core/contracts/job-queries.ts';
 import type { Lane } from '../core/contracts/lane-queries.ts';
-import type { OutboxBacklog } from '../core/contracts/outbox-queries.ts';
 import type { QueueSettings } from '../core/contracts/queue-store.ts';
 import type { RecurringJob } from '../core/contracts/recurring-store.ts';
 import { serves } from '../core/contracts/unserved-jobs.ts';
+import { isMessagingProblem } from '../core/events/messaging-problems.ts';
 import { checkedInstant } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { groupsOf, type DeadLetterGroups } from './dead-letter-groups.ts';
-import type { Problem } from './problems.ts';
+import { messageProblems, stuckCriteria, type MessageFacts, type MessageLimits } from './message-problems.ts';
+import { countOf, maxCounted, type Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
 import type { ControlStores } from './with-stores.ts';
 
@@ -25,7 +26,7 @@ export interface OverviewOptions {
    * @default any lag is accepted while the queue's executors are working
    */
   readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
-  /** How long an outgoing message may stay unsent. @default '5m' */
+  /** How long an outgoing message may stay unsent, and a received one may be overdue for its retry. @default '5m' */
   readonly maxMessageLag?: Duration;
   /** Jobs and received messages that failed before this time aren't reported. @default 24 hours ago */
   readonly failedSince?: Date;
@@ -47,23 +48,19 @@ export interface Assessment extends Overview {
   readonly messageLagMs: number;
 }
 
-export interface Limits {
+export interface Limits extends MessageLimits {
   readonly maxLagMsOf: (queue: string) => number | null;
-  readonly maxMessageLagMs: number;
-  readonly failedSince: Date;
   /** How many failed jobs are read and grouped. */
   readonly failedJobs: number;
 }
 
-interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'> {
+interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts {
   readonly nowMs: number;
   readonly orphans: number;
   /** The jobs that finished last. Read only if a lane looks stalled without them. */
   readonly justFinished: readonly JobSnapshot[];
   readonly firstDueRecurring: RecurringJob | undefined;
   readonly failed: DeadLetterGroups;
-  readonly outbox: OutboxBacklog;
-  readonly deadLettered: number;
 }
 
 const dayMs = 86_400_000;
@@ -72,8 +69,6 @@ const recurringGraceMs = 60_000;
 const stalledAfterMs = 300_000;
 /** A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long. */
 const idleAfterMs = 60_000;
-/** Counts read one row more than this, to know whether there are more. */
-const maxCounted = 100;
 
 export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
   checkKnown(options, ['maxLag', 'maxMessageLag', 'failedSince'] satisfies Array<keyof OverviewOptions>);
@@ -129,12 +124,13 @@ export async function assess(
  * @param unreadable an application that uses no recurring jobs or messages may grant nothing on their tables
  */
 async function readFacts(
-  { jobs, queues, recurring, outbox, inbox }: ControlStores,
+  { jobs, queues, recurring, outbox, inbox, messagingProblems }: ControlStores,
   unreadable: readonly string[],
-  { failedSince, failedJobs }: Limits,
+  limits: Limits,
   clock: Clock,
   late?: AbortSignal,
 ): Promise<Facts> {
+  const { failedSince, failedJobs } = limits;
   const read = <T>(query: () => T): T => {
     late?.throwIfAborted();
     return query();
@@ -154,6 +150,7 @@ async function readFacts(
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
+  const stuck = (await readIfGranted('inbox', () => inbox?.stuck(stuckCriteria(limits, nowMs), maxCounted + 1))) ?? [];
 
   return {
     nowMs,
@@ -166,6 +163,8 @@ async function readFacts(
     firstDueRecurring: dueRecurring?.due[0],
     failed,
     outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
+    reported: messagingProblems?.current ?? [],
+    stuck,
     deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
   };
 }
@@ -189,9 +188,7 @@ const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
   lateQueues,
   stalledQueues,
   failedJobs,
-  lateMessages,
-  stoppedMessages,
-  deadLetteredMessages,
+  messageProblems,
 ];
 
 function expiredLeases({ executors, nowMs }: Facts): Problem[] {
@@ -203,12 +200,13 @@ function expiredLeases({ executors, nowMs }: Facts): Problem[] {
 
 function unhealthyExecutors({ executors }: Facts): Problem[] {
   return executors
-    .filter(({ problems = [] }) => problems.length > 0)
+    .map(executor => ({ ...executor, problems: executor.problems?.filter(each => !isMessagingProblem(each)) ?? [] }))
+    .filter(({ problems }) => problems.length > 0)
     .map(executor => ({ code: 'executor_unhealthy', executor, affectsHealth: true }));
 }
 
 function orphanedJobs({ orphans }: Facts): Problem[] {
-  return counted('jobs_orphaned', orphans);
+  return orphans > 0 ? [{ code: 'jobs_orphaned', ...countOf(orphans), affectsHealth: true }] : [];
 }
 
 /** Where `maxLag` says how long jobs may wait, only that limit changes the health status. */
@@ -264,24 +262,6 @@ function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly 
 /** Some job fails on most days, so these would keep `health()` degraded and hide the problems that hold up work. */
 function failedJobs({ failed: { groups, searchedTo } }: Facts): Problem[] {
   return groups.length > 0 ? [{ code: 'jobs_failed', groups, isMore: searchedTo !== null, affectsHealth: false }] : [];
-}
-
-function lateMessages({ outbox }: Facts, { maxMessageLagMs }: Limits): Problem[] {
-  const ageMs = Math.max(outbox.lagMs, outbox.oldestMs);
-  return ageMs > maxMessageLagMs ? [{ code: 'messages_late', ageMs, affectsHealth: true }] : [];
-}
-
-function stoppedMessages({ outbox }: Facts): Problem[] {
-  return counted('messages_stopped', outbox.stopped);
-}
-
-function deadLetteredMessages({ deadLettered }: Facts): Problem[] {
-  return counted('messages_dead_lettered', deadLettered);
-}
-
-function counted(code: Extract<Problem, { count: number }>['code'], found: number): Problem[] {
-  const count = Math.min(found, maxCounted);
-  return found > 0 ? [{ code, count, isMore: found > count, affectsHealth: true }] : [];
 }
 
 function msOf(instant: Micros): number {

@@ -1,3 +1,4 @@
+import type { ExecutorProblem } from '../core/contracts/executor-problem.ts';
 import type { ExecutorSnapshot } from '../core/contracts/job-queries.ts';
 import type { Lane } from '../core/contracts/lane-queries.ts';
 import type { DeadLetterGroup } from './dead-letter-groups.ts';
@@ -27,12 +28,27 @@ type ProblemDetails =
   | { readonly code: 'queue_stalled'; readonly queue: string; readonly lagMs: number }
   /** Jobs have failed or were interrupted since `failedSince`. `isMore`: there are more than were grouped. */
   | { readonly code: 'jobs_failed'; readonly groups: readonly DeadLetterGroup[]; readonly isMore: boolean }
+  /** A consumer or relay reports `problem`, in this process or in the processes of `executors`. */
+  | {
+      readonly code: 'messaging_unhealthy';
+      readonly problem: ExecutorProblem;
+      readonly executors: readonly ExecutorSnapshot[];
+    }
   /** An outgoing message has been unsent for longer than `maxMessageLag`. */
   | { readonly code: 'messages_late'; readonly ageMs: number }
   /** Outgoing messages are in `review`. */
   | ({ readonly code: 'messages_stopped' } & Count)
+  /** Received messages have failed three times or more, or are overdue for a retry by more than `maxMessageLag`. */
+  | ({ readonly code: 'messages_stuck'; readonly consumers: readonly string[] } & Count)
   /** Received messages were dead-lettered since `failedSince`. */
   | ({ readonly code: 'messages_dead_lettered' } & Count);
+
+/** Counts read one row more than this, to know whether there are more. */
+export const maxCounted = 100;
+
+export function countOf(found: number): Count {
+  return { count: Math.min(found, maxCounted), isMore: found > maxCounted };
+}
 
 interface Count {
   readonly count: number;

@@ -67,6 +67,19 @@ function concernsOf(
     }
     case 'jobs_failed':
       return deadJobs(problem.groups, problem.isMore, options, now);
+    case 'messaging_unhealthy': {
+      const { code, message } = problem.problem;
+      const text = html`Messaging reports ${shown(code)}. <span class="sub">${shown(message)}</span>`;
+      return [concern('bad', text, problem.executors.length > 0 ? toExecutors : linkTo({ page: 'messages' }))];
+    }
+    case 'messages_stuck': {
+      const messages = problem.count === 1 ? 'message is' : 'messages are';
+      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
+        <span class="sub">
+          Failing repeatedly or not redelivered. Check the log of ${shown(problem.consumers.join(', '))}.
+        </span>`;
+      return [{ kind: 'warn', text, href: linkTo({ page: 'overview' }), label: 'Check again' }];
+    }
     case 'messages_late': {
       const text = html`An outgoing message has been unsent for ${duration(problem.ageMs)}.`;
       return [concern('warn', text, linkTo({ page: 'messages', view: 'waiting' }))];

@@ -71,7 +71,7 @@ export class StartedExecutor<Em> {
     this.#options = options;
     const metadata = { definitions: handlers.definitions, queues: options.queues, concurrency: options.concurrency };
     const executorId = () => this.#lease.executorId;
-    this.#publisher = new ProblemPublisher({ store, executorId, metadata, retryMs: options.renewEveryMs, events });
+    this.#publisher = new ProblemPublisher({ ...host, executorId, metadata, retryMs: options.renewEveryMs });
     this.#problems = this.#publisher.problems;
     this.#statistics = new AttemptStatistics({ ...host, options, executorId });
     this.#settler = new Settler(

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { tables } from '../../src/cli/doctor/tables.ts';
+import { rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
 import type { Call } from '../../src/cli/commands/command.ts';
 import { connect, type Connected } from '../../src/cli/orm/connect.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
@@ -157,6 +157,25 @@ function onPostgresql(): void {
     expect(await tables.run(call)).toMatchObject([
       { problem: expect.stringContaining('Missing: index durable_job_claim.') },
     ]);
+  });
+
+  test('doctor names a table whose rows are all hidden from its role by row-level security', async () => {
+    const user = `relay_${randomUUID().replaceAll('-', '')}`;
+    const run = (sql: string) => shop.em.fork().execute(sql);
+    await run(`create role ${user} login password 'secret'`);
+    await run('alter table durable_outbox_message enable row level security');
+
+    try {
+      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Call;
+      const [finding] = await rowSecurity.run(call);
+      expect(finding!.problem).toContain(`hides all rows of durable_outbox_message from role ${user}`);
+
+      await run(finding!.remedy![0]!);
+      expect(await rowSecurity.run(call)).toEqual([]);
+    } finally {
+      await run('alter table durable_outbox_message disable row level security');
+      await run(`drop owned by ${user}; drop role ${user}`);
+    }
   });
 
   test('doctor reports to a role that does not own the tables only the CHECK constraints that are missing', async () => {

@@ -1,15 +1,19 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { PermanentError, type Health, type Problem } from '../../src/index.ts';
+import { Jobs, PermanentError, type Health, type Problem } from '../../src/index.ts';
+import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { JobsHealth } from '../../src/nestjs/jobs-health.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { textOf, Visitor } from '../dashboard/support/visitor.ts';
+import { Log } from '../executor/support/log.ts';
 import { anExecutor, aSubmission, buildReport, sendMail, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
+import { until } from '../support/until.ts';
 
 const [minute, hour] = [60_000, 3_600_000];
 const hung = { code: 'handlers_hung', message: 'Two handlers ignore their <timeout>.' };
+const disconnected = { code: 'consumer_disconnected', message: 'The consumer of <billing> is disconnected.' };
 
 interface Situation {
   readonly name: string;
@@ -49,6 +53,16 @@ forEachDriver(driver => {
       throw new PermanentError('no such order');
     });
   };
+  const failingMessage = async (set: string, id = 'm-3') => {
+    const jobs = new Jobs({ orm: on.orm, clock: on.clock, logger: new Log() });
+    await jobs.unitOfWork.consume({ id, name: 'paid', version: '1', content: '{}' }, 'billing', () => {
+      throw new Error('no such order yet');
+    });
+    await execute(`update durable_inbox_message set ${set} where message_id = '${id}'`);
+  };
+  const processingMessage = () => {
+    return failingMessage(`state = 'processing', token = 't', next_attempt_at = null, lease_until = ${on.clock.now()}`);
+  };
 
   beforeEach(async () => {
     for (const table of ['outbox_message', 'inbox_message', 'recurring_job', 'job_queue']) {
@@ -80,6 +94,10 @@ forEachDriver(driver => {
     { name: 'a paused recurring job', arrange: () => recurring().then(() => on.jobs.recurring.pause('hourly')), after: 2 * hour },
     { name: 'a message that has been unsent for five minutes', arrange: message, after: 5 * minute },
     { name: 'a discarded message', arrange: () => stoppedMessage().then(() => on.jobs.outbox.discard({}, { limit: 1 })), after: hour },
+    { name: 'a received message that has failed twice', arrange: () => failingMessage('failure_count = 2'), after: 5 * minute },
+    { name: 'a snoozed received message', arrange: () => failingMessage(`next_attempt_at = ${on.clock.now() + 2 * hour * 1000}`), after: hour },
+    { name: 'a receipt whose lease expired five minutes ago', arrange: processingMessage, after: 5 * minute },
+    { name: 'a receipt that was abandoned more than a day ago', arrange: processingMessage, after: 24 * hour + 1 },
     { name: 'failures of more than a day ago', arrange: () => failJob(on, aSubmission()).then(deadLetteredMessage), after: 24 * hour + 1 },
     {
       name: 'the last problem of a stopped executor',
@@ -170,6 +188,31 @@ forEachDriver(driver => {
       code: 'messages_stopped', check: 'messages', shown: /1 message couldn't be sent|1 outgoing message needs review/,
     },
     {
+      name: 'a disconnected consumer in other processes',
+      arrange: () => Promise.all(['a', 'b'].map(id => on.store.register(anExecutor({ id, metadata: { problems: [disconnected] } })))),
+      code: 'messaging_unhealthy', check: 'messages', shown: /reports consumer_disconnected.* The consumer of <billing> is/,
+    },
+    {
+      name: 'a received message that keeps failing',
+      arrange: () => failingMessage('failure_count = 3'),
+      code: 'messages_stuck', check: 'messages', shown: /1 received message is stuck.*billing/,
+    },
+    {
+      name: 'a failed message that is not redelivered',
+      arrange: () => failingMessage('failure_count = 1'), after: 6 * minute,
+      code: 'messages_stuck', check: 'messages', shown: /1 received message is stuck.*billing/,
+    },
+    {
+      name: 'a stale processing receipt',
+      arrange: processingMessage, after: 6 * minute,
+      code: 'messages_stuck', check: 'messages', shown: /1 received message is stuck.*billing/,
+    },
+    {
+      name: "a message at its broker's delivery limit",
+      arrange: () => failingMessage(`failure_count = 3, finished_at = ${on.clock.now()}`),
+      code: 'messages_dead_lettered', check: 'messages', shown: /1 received message failed permanently/,
+    },
+    {
       name: 'a dead-lettered received message',
       arrange: deadLetteredMessage,
       code: 'messages_dead_lettered', check: 'messages', shown: /1 received message failed permanently/,
@@ -204,6 +247,58 @@ forEachDriver(driver => {
     expect(await new JobsHealth(on.jobs).check('jobs')).toEqual({
       jobs: { status: 'up', problem: 'executors that report problems: 1' },
     });
+  });
+
+  test('a process without an executor is degraded until each of its consumers has recovered or stopped', async () => {
+    const [first, second] = [messagingProblemsOf(on.jobs).reporter(), messagingProblemsOf(on.jobs).reporter()];
+    const indicator = async () => (await new JobsHealth(on.jobs).check('jobs', { timeout: '1m' })).jobs;
+    [first, second].forEach(reporter => reporter.report(disconnected.code, disconnected.message));
+
+    first.clear(disconnected.code);
+    const during = await indicator();
+    second.close();
+    second.report(disconnected.code, 'after its stop');
+
+    expect(during).toEqual({ status: 'up', problem: 'problems that consumers or relays report: 1' });
+    expect(await indicator()).toEqual({ status: 'up' });
+  });
+
+  test('an executor publishes the problems of the consumers of its process, and their end', async () => {
+    const reporter = messagingProblemsOf(on.jobs).reporter();
+    const published = async () => (await on.jobs.admin.executors()).flatMap(({ problems }) => problems ?? []);
+    const executor = on.jobs.executor({ handlers: [on.jobs.handler(sendMail, () => {})], lease: false });
+    reporter.report(disconnected.code, disconnected.message);
+
+    await executor.start();
+    try {
+      await until(async () => (await published()).some(({ code }) => code === disconnected.code));
+      const { problems } = await on.jobs.admin.overview();
+      expect(problems.filter(({ code }) => code === 'messaging_unhealthy')).toMatchObject([
+        { problem: disconnected, executors: [{ problems: [disconnected] }] },
+      ]);
+      reporter.close();
+      await until(async () => !(await published()).some(({ code }) => code === disconnected.code));
+    } finally {
+      reporter.close();
+      await executor.stop();
+    }
+  });
+
+  test('of a large inbox only the recent receipts are examined, and doctor examines all', async () => {
+    await processingMessage();
+    await execute(`
+      insert into durable_inbox_message (message_id, consumer, name, version, content_hash, state, failure_count, received_at, finished_at)
+      with recursive n(i) as (select 1 union all select i + 1 from n where i < 40000)
+      select 'old-' || i, 'billing', 'paid', '1', '${'0'.repeat(64)}', 'processed', 0, i, i from n`);
+    await failingMessage('failure_count = 3', 'recent');
+    on.clock.advance(6 * minute);
+
+    expect((await on.jobs.admin.overview()).problems).toEqual([
+      { code: 'messages_stuck', consumers: ['billing'], count: 1, isMore: false, affectsHealth: true },
+    ]);
+    expect((await new Operator(on).types('doctor')).out).toContain(
+      'Consumer billing has 1 stale `processing` receipt. The lease of message m-3 expired 6 min ago.',
+    );
   });
 
   test('an executor between two jobs of an old backlog is idle only after a minute', async () => {

@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With nothing kept from an earlier visit. Pages are read again and again, by everybody who looks at them. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 14],
+    ['the overview', { page: 'overview' }, 15],
     ['queues', { page: 'queues' }, 7],
     ['executors', { page: 'executors' }, 3],
     ['all jobs', { page: 'jobs' }, 1],

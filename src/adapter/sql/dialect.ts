@@ -43,6 +43,8 @@ export interface SqlDialect {
     jobs: ReadonlyArray<{ readonly id: string; readonly payload: string }>,
     firstCreatedAt: Micros,
   ) => Statement;
+  /** A bounded number of the most recently written inbox rows, read without an index. */
+  recentReceipts(tables: Tables): Statement;
   /** The lanes with queued jobs that come after the given one, in the order of their index. */
   nextLanes(tables: Tables, after: LaneKey, limit: number): Statement;
   /** Starts what is due in the given lanes, and writes the attempts in the same transaction. */

@@ -1,11 +1,12 @@
 import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
+import { staleReceipts } from '../doctor/inbox.ts';
 import { copies } from '../doctor/installation.ts';
 import { pooler } from '../doctor/pooler.ts';
 import { clock, connections, settings, standby } from '../doctor/server.ts';
 import { journal, soundness } from '../doctor/sqlite.ts';
-import { indexes, rights, tables } from '../doctor/tables.ts';
+import { indexes, rights, rowSecurity, tables } from '../doctor/tables.ts';
 import { deadRows, vacuum } from '../doctor/vacuum.ts';
 import { lapsed, unserved } from '../doctor/work.ts';
 import { reasonOf } from '../orm/reason-of.ts';
@@ -17,7 +18,8 @@ import type { Call, Command } from './command.ts';
 import { refuseWords } from './refuse-words.ts';
 
 const checks: readonly Check[] = [
-  copies, tables, indexes, rights, standby, clock, settings, connections, pooler, vacuum, deadRows, unserved, lapsed, journal, soundness,
+  copies, tables, indexes, rights, rowSecurity, standby, clock, settings, connections, pooler, vacuum, deadRows, unserved, lapsed,
+  staleReceipts, journal, soundness,
 ]; // prettier-ignore
 
 export const doctor: Command = {

@@ -82,6 +82,17 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     }
     case 'jobs_failed':
       return failedFindings(problem.groups, problem.isMore, now);
+    case 'messaging_unhealthy': {
+      const hosts = [...new Set(problem.executors.map(({ host }) => host))];
+      const others = hosts.length > 1 ? ` and ${hosts.length - 1} more` : '';
+      const where = hosts.length > 0 ? ` on ${hosts[0]}${others}` : '';
+      return [[`Messaging${where} reports ${problem.problem.code}`, problem.problem.message, '→ check its log']];
+    }
+    case 'messages_stuck': {
+      const messages = countOf(problem.count, 'received message', problem.isMore);
+      const detail = `failing repeatedly or not redelivered: ${problem.consumers.join(', ')}`;
+      return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, "→ check the consumer's log"]];
+    }
     case 'messages_late':
       return [[`Outgoing messages have been unsent for ${spanOf(problem.ageMs)}`, '', '→ messages']];
     case 'messages_stopped':

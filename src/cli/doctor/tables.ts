@@ -123,6 +123,35 @@ export const rights: Check = {
   },
 };
 
+/** Without a policy, reads return no rows and no error, so a relay would start and send nothing. */
+export const rowSecurity: Check = {
+  name: 'row-level security',
+  on: 'postgresql',
+  run: async call => {
+    const hidden = await rowsOf<{ readonly name: string; readonly who: string }>(
+      call,
+      `select t.oid::regclass::text as name, quote_ident(current_user) as who from pg_class t
+       where ${isOurs(call.orm)} and t.relrowsecurity and row_security_active(t.oid) and not exists (
+         select from pg_policy p, unnest(p.polroles) as role
+         where p.polrelid = t.oid and p.polpermissive and p.polcmd in ('*', 'r')
+           and case when role = 0 then true else pg_has_role(role, 'usage') end
+       )
+       order by name`,
+    );
+    const [first] = hidden;
+
+    return first === undefined
+      ? []
+      : [
+          {
+            level: 'broken',
+            problem: `Row-level security hides all rows of ${hidden.map(({ name }) => name).join(', ')} from role ${first.who}: no policy applies.`,
+            remedy: hidden.map(({ name }) => `create policy mikro_orm_jobs on ${name} to ${first.who} using (true)`),
+          },
+        ];
+  },
+};
+
 /** Whether the table `t` is one of ours. */
 export function isOurs(orm: MikroORM): string {
   const names = ownTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);

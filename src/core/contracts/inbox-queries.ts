@@ -1,3 +1,4 @@
+import type { Micros } from '../basics/time.ts';
 import type { Message } from '../messages/message.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { MessagePosition } from './message-position.ts';
@@ -23,6 +24,16 @@ export interface InboxFilter {
  */
 export type ReplayAnswer = 'resent' | 'waits_for_delivery' | 'not_dead_lettered' | 'not_found';
 
+/** When an unfinished receipt counts as stuck. A receipt is due when its lease expires or its retry may start. */
+export interface StuckCriteria {
+  /** It has failed at least this often, */
+  readonly failures: number;
+  /** or it was due before this time. */
+  readonly overdueBefore: Micros;
+  /** Receipts that were due before this time are ignored. */
+  readonly dueFrom: Micros;
+}
+
 /** What people's calls on received messages need from a database. */
 export interface InboxQueries {
   /** Those that have failed for good, the last one first. */
@@ -31,6 +42,8 @@ export interface InboxQueries {
     after: MessagePosition | null,
     limit: number,
   ): Promise<ReadonlyArray<{ readonly message: DeadLetteredMessage; readonly position: MessagePosition }>>;
+  /** Returns the consumer of each stuck message. Only recent receipts are examined. */
+  stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]>;
   /** Has the next delivery of the message handled as if it were the first. */
   replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer>;
 }

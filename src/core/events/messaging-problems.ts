@@ -1,7 +1,7 @@
 import type { ExecutorProblem } from '../contracts/executor-problem.ts';
 import { Problems } from './problems.ts';
 
-/** The problems of one consumer or relay. */
+/** The problems of one consumer or relay. Their codes begin with `consumer_` or `relay_`. */
 export interface ProblemReporter extends Pick<Problems, 'report' | 'clear'> {
   /** Clears everything and ignores later reports, because a stopped consumer or relay has no problems. */
   close(): void;
@@ -16,23 +16,29 @@ export class MessagingProblems {
     return [...this.#sources].flatMap(({ current }) => current);
   }
 
+  /** Whether a consumer or relay is started. */
+  get isActive(): boolean {
+    return this.#sources.size > 0;
+  }
+
   /** Each consumer and relay has its own reporter, so that it can't clear another one's problem. */
   reporter(): ProblemReporter {
     const problems = new Problems(() => this.#changed());
     this.#sources.add(problems);
+    this.#changed();
 
     return {
       report: (code, message) => problems.report(code, message),
       clear: code => problems.clear(code),
       close: () => {
-        if (this.#sources.delete(problems) && problems.current.length > 0) {
+        if (this.#sources.delete(problems)) {
           this.#changed();
         }
       },
     };
   }
 
-  /** @returns a function that removes the listener */
+  /** Listens for changed problems, starts and stops. @returns a function that removes the listener */
   subscribe(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -46,6 +52,11 @@ export class MessagingProblems {
   #changed(): void {
     this.#listeners.forEach(listener => listener());
   }
+}
+
+/** Tells these problems from an executor's own, beside which they are stored. */
+export function isMessagingProblem({ code }: ExecutorProblem): boolean {
+  return /^(consumer|relay)_/.test(code);
 }
 
 /** A registered symbol, because a transport and `Jobs` may come from different builds of this package. */

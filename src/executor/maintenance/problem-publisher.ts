@@ -1,6 +1,7 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
+import type { MessagingProblems } from '../../core/events/messaging-problems.ts';
 import { Problems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
@@ -11,6 +12,8 @@ export interface ProblemPublisherParts {
   readonly metadata: Readonly<Record<string, unknown>>;
   readonly retryMs: number;
   readonly events: Pick<EventStream, 'emit'>;
+  /** Consumers and relays have no row of their own. */
+  readonly messagingProblems?: MessagingProblems;
 }
 
 /** Writes an executor's problems to its row. It has its own loop, so that a slow write never delays a lease renewal. */
@@ -19,6 +22,7 @@ export class ProblemPublisher {
   readonly #parts: ProblemPublisherParts;
   readonly #changed = new WakeUp();
   readonly #health: LoopHealth;
+  #messaging: MessagingProblems['current'] = [];
   #hasPublished = false;
 
   constructor(parts: ProblemPublisherParts) {
@@ -35,6 +39,9 @@ export class ProblemPublisher {
 
   /** Publishes until the signal is aborted. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
+    const unsubscribe = this.#parts.messagingProblems?.subscribe(() => this.#readMessaging());
+    this.#readMessaging();
+
     while (!stopping.aborted) {
       await this.#changed.wait(this.#health.isFailing ? this.#parts.retryMs : null, stopping);
       this.#changed.clear();
@@ -42,14 +49,24 @@ export class ProblemPublisher {
         await this.#publish();
       }
     }
+    unsubscribe?.();
+  }
+
+  #readMessaging(): void {
+    const current = this.#parts.messagingProblems?.current ?? [];
+    if (JSON.stringify(current) !== JSON.stringify(this.#messaging)) {
+      this.#messaging = current;
+      this.#changed.notify();
+    }
   }
 
   async #publish(): Promise<void> {
     const { store, executorId, metadata } = this.#parts;
+    const problems = [...this.problems.current, ...this.#messaging];
     this.#hasPublished = true;
 
     try {
-      await store.updateExecutor?.(executorId(), { ...metadata, problems: this.problems.current });
+      await store.updateExecutor?.(executorId(), { ...metadata, problems });
       this.#health.worked();
     } catch (error) {
       this.#health.failed(error);

@@ -17,6 +17,7 @@ import { located, locateTables } from './locate-tables.ts';
 import { lockQueues } from './lock-queues.ts';
 import { moveRecurring } from './move-recurring.ts';
 import { pass, pastLocks, wait } from './past-locks.ts';
+import { recentReceipts } from './recent-receipts.ts';
 import { recoverAttempts } from './recover-attempts.ts';
 import { releaseAttempts } from './release-attempts.ts';
 import { reportProgress } from './report-progress.ts';
@@ -75,6 +76,7 @@ export const postgresqlDialect: SqlDialect = {
   lockQueues: (run, tables, names) => run(lockQueues(tables, names)),
   moveRecurring: (run, tables, moves) => run(moveRecurring(tables, moves)),
   nextLanes,
+  recentReceipts,
   claimJobs: ({ write, tables }, claim) => write(claimJobs(tables, claim)),
   startJob: async ({ write, tables }, start) => (await write(startJob(tables, start)))[0],
 

@@ -22,6 +22,7 @@ import { resolveJobs } from './resolve-jobs.ts';
 import { recordSettled, settleJobs } from './settle-jobs.ts';
 import { newestOfKeys } from './newest-of-keys.ts';
 import { nextLanes } from './next-lanes.ts';
+import { recentReceipts } from './recent-receipts.ts';
 import { recordByPlace, settleByPlace } from './settle-by-place.ts';
 import { settleMessages } from './settle-messages.ts';
 import { startJob } from './start-job.ts';
@@ -77,6 +78,7 @@ export const sqliteDialect: SqlDialect = {
   lockQueues: (run, tables, names) => run(lockQueues(tables, names)),
   moveRecurring: (run, tables, moves) => run(moveRecurring(tables, moves)),
   nextLanes,
+  recentReceipts,
   claimJobs: (session, claim) => startWithAttempts(session, claimJobs(session.tables, claim)),
   startJob: async (session, start) => (await startWithAttempts(session, startJob(session.tables, start)))[0],
 

@@ -4,19 +4,22 @@ import { noteOf } from '../../../core/contracts/audit-note.ts';
 import type { DoneBy } from '../../../core/contracts/audit-queries.ts';
 import { dateOf } from '../../../core/basics/time.ts';
 import type { Hints } from '../../../core/contracts/hint-channel.ts';
-import type { InboxFilter, InboxQueries, ReplayAnswer } from '../../../core/contracts/inbox-queries.ts';
+import type { InboxFilter, InboxQueries, ReplayAnswer, StuckCriteria } from '../../../core/contracts/inbox-queries.ts';
 import type { MessagePosition } from '../../../core/contracts/message-position.ts';
 import { contentOf } from '../../../core/messages/message.ts';
 import { listDeadLettered, receiptExists, reviveReceipt, sendAgain } from '../../sql/messages/inbox-lists.ts';
 import { readMessage } from '../../sql/messages/outbox-lists.ts';
 import { discardedError } from '../../sql/messages/receipt.ts';
 import type { Row, Session } from '../../sql/session.ts';
+import { stuckReceipts } from '../../sql/messages/stuck-receipts.ts';
+import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';
 
 /** What people's calls on received messages read and change on MikroORM. */
 export class MikroOrmInboxQueries implements InboxQueries {
   readonly #session: Session;
+  readonly #dialect: SqlDialect;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;
   readonly #hints: Hints;
@@ -25,6 +28,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
     const { session, clock, hints } = parts;
     this.#audit = new AuditTrail(parts);
     this.#session = session;
+    this.#dialect = parts.dialect;
     this.#clock = clock;
     this.#hints = hints;
   }
@@ -46,6 +50,13 @@ export class MikroOrmInboxQueries implements InboxQueries {
       }),
       position: { at: Number(row.finished_at), id: row.message_id as string, consumer: row.consumer as string },
     }));
+  }
+
+  async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
+    const { tables, read } = this.#session;
+    const rows = await read(stuckReceipts(this.#dialect.recentReceipts(tables), criteria, limit));
+
+    return rows.map(row => row.consumer as string);
   }
 
   async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {

@@ -1,0 +1,14 @@
+import type { StuckCriteria } from '../../../core/contracts/inbox-queries.ts';
+import { sql, type Statement } from '../statement.ts';
+
+/** @param recent a bounded part of the inbox, because no index covers unfinished receipts */
+export function stuckReceipts(recent: Statement, criteria: StuckCriteria, limit: number): Statement {
+  const dueAt = sql`coalesce(lease_until, next_attempt_at)`;
+
+  return sql`
+    select consumer from (${recent}) as recent
+    where finished_at is null and ${dueAt} >= ${criteria.dueFrom}
+      and (failure_count >= ${criteria.failures} or ${dueAt} < ${criteria.overdueBefore})
+    limit ${limit}
+  `;
+}

@@ -1,0 +1,37 @@
+import { InboxMessage } from '../../index.ts';
+import { countOf } from '../screen/counts.ts';
+import { spanOf } from '../screen/times.ts';
+import type { Check, Finding } from './check.ts';
+
+/** A running consumer takes over an expired lease much sooner. */
+const staleAfterMs = 300_000;
+const maxCounted = 1000;
+
+/** Reads the whole inbox, unlike `health()`: no index covers unfinished receipts. */
+export const staleReceipts: Check = {
+  name: 'no stale inbox receipt',
+  run: async ({ orm, terminal }) => {
+    const now = terminal.now();
+    const stale = await orm.em
+      .fork()
+      .find(
+        InboxMessage,
+        { state: 'processing', leaseUntil: { $lt: (now - staleAfterMs) * 1000 } },
+        { fields: ['leaseUntil'], orderBy: { leaseUntil: 'asc' }, limit: maxCounted, filters: false },
+      );
+
+    return [...new Set(stale.map(({ consumer }) => consumer))].map((name): Finding => {
+      const own = stale.filter(({ consumer }) => consumer === name);
+      const { messageId, leaseUntil } = own[0]!;
+      const receipts = countOf(own.length, 'stale `processing` receipt', stale.length === maxCounted);
+      return {
+        level: 'risky',
+        problem: `Consumer ${name} has ${receipts}. The lease of message ${messageId} expired ${spanOf(now - leaseUntil! / 1000)} ago.`,
+        remedy: [
+          'Check that the consumer is running. If it is, the broker has dropped or dead-lettered the message: publish it again.',
+          'If the message is no longer needed, delete its row from durable_inbox_message.',
+        ],
+      };
+    });
+  },
+};
