@@ -1,0 +1,334 @@
+import { once } from 'node:events';
+import net from 'node:net';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { connect, type ChannelModel, type ConfirmChannel, type ConsumeMessage } from 'amqplib';
+import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { jobEntities, Jobs, SnoozeError, type UnitOfWorkOptions } from '../../src/index.ts';
+import { rabbitmqConsumer, type RabbitmqConsumerOptions } from '../../src/transports/rabbitmq/consumer.ts';
+import type { RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
+import { resolveRabbitmqOptions } from '../../src/transports/rabbitmq/options.ts';
+import { Log } from '../executor/support/log.ts';
+import { aMessage } from '../relay/world.ts';
+import { spawnNode } from '../support/child.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+import { RabbitmqServer } from './support/rabbitmq-server.ts';
+
+const programs = RabbitmqServer.find();
+const singleActive = { 'x-single-active-consumer': true };
+
+/** Ids such as `b:7`, whose key is the part before the colon. */
+const keyed = (count: number, keys = 'abc') =>
+  Array.from({ length: count }, (_, index) => `${keys[index % keys.length]}:${index}`);
+const unkeyed = (count: number, prefix: string) => Array.from({ length: count }, (_, index) => `${prefix}-${index}`);
+const keyOf = (id: string) => (id.includes(':') ? id.split(':')[0]! : '');
+/** A stable sort, so two lists are equal if each key has the same order in both. */
+const byKey = (ids: readonly string[]) => [...ids].sort((a, b) => keyOf(a).localeCompare(keyOf(b)));
+
+describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => {
+  let server: RabbitmqServer;
+  let connection: ChannelModel;
+  let channel: ConfirmChannel;
+  let orm: TestOrm;
+  let jobs: Jobs;
+  let log: Log;
+  let queue: string;
+  let handled: string[];
+  let consumers: RunningConsumer[];
+  let queues = 0;
+
+  const sql = (text: string) => orm.em.fork().execute(text);
+  const useJobs = (unitOfWork: UnitOfWorkOptions) => {
+    jobs = new Jobs({ orm, logger: new Log(), notifications: false, unitOfWork });
+  };
+  const declare = async (type: string, args = {}) => {
+    queue = `queue-${++queues}`;
+    await channel.assertQueue(queue, { arguments: { 'x-queue-type': type, ...args } });
+    return queue;
+  };
+  const publish = async (ids: readonly string[]) => {
+    for (const id of ids) {
+      const headers = keyOf(id) === '' ? {} : { 'ordering-key': keyOf(id) };
+      channel.sendToQueue(queue, Buffer.from(JSON.stringify(aMessage({ id }))), { headers });
+    }
+    await channel.waitForConfirms();
+  };
+  const consume = async (
+    before: (id: string) => unknown = () => {},
+    {
+      holdLimitMs,
+      url = server.url,
+      ...options
+    }: Partial<RabbitmqConsumerOptions> & { holdLimitMs?: number; url?: string } = {},
+  ) => {
+    const handle = async (_unit: unknown, { id }: { id: string }) => {
+      await before(id);
+      handled.push(id);
+    };
+    const connecting = resolveRabbitmqOptions({ url, logger: log });
+    consumers.push(await rabbitmqConsumer(connecting, jobs, { queue, ...options }, handle, holdLimitMs).start());
+    return consumers.at(-1)!;
+  };
+  const state = () => channel.checkQueue(queue);
+  const problems = () => messagingProblemsOf(jobs).current.map(({ code }) => code);
+  const snooze = () => {
+    throw new SnoozeError('1h');
+  };
+  const failOnce = (shouldFail: (id: string) => boolean) => {
+    const failed = new Set<string>();
+    return (id: string) => {
+      if (shouldFail(id) && !failed.has(id) && failed.add(id)) throw new Error('not yet');
+    };
+  };
+  const duringOutage = async (work: () => Promise<void>) => {
+    await sql('alter table durable_inbox_message rename to away');
+    await work().finally(() => sql('alter table away rename to durable_inbox_message'));
+  };
+
+  beforeAll(async () => {
+    server = await RabbitmqServer.start(programs!);
+    orm = await createOrm('sqlite', jobEntities);
+    connection = await connect(server.url, { noDelay: true });
+    channel = await connection.createConfirmChannel();
+  }, 90_000);
+  beforeEach(async () => {
+    await sql('delete from durable_inbox_message');
+    useJobs({ retry: { base: 10 } });
+    [log, handled, consumers] = [new Log(), [], []];
+  });
+  afterEach(async () => {
+    await Promise.all(consumers.map(consumer => consumer.stop()));
+    expect(problems()).toEqual([]);
+  });
+  afterAll(async () => {
+    await connection.close();
+    await dropOrm(orm);
+    await server.stop();
+  });
+
+  describe.each(['classic', 'quorum'])('of a %s queue', type => {
+    test('handles each key in order across retries, behind more failing messages than its prefetch', async () => {
+      await declare(type);
+      const ids = keyed(150);
+      await publish([...unkeyed(120, 'waits'), ...ids]);
+      const flaky = failOnce(id => id.endsWith('7'));
+      await consume(id => (id.startsWith('waits') ? snooze() : flaky(id)));
+      await until(() => handled.length === ids.length);
+
+      expect(byKey(handled)).toEqual(byKey(ids));
+      expect(log.of('message_not_handled').map(({ error }) => String(error))).toEqual(Array(15).fill('Error: not yet'));
+    });
+
+    test('loses and reorders nothing in a database outage of more than 20 hold limits', async () => {
+      await declare(type);
+      const ids = [...keyed(40), ...unkeyed(5, 'plain')];
+      await consume(undefined, { holdLimitMs: 50 });
+      await duringOutage(async () => {
+        await publish(ids);
+        await log.until('message_not_handled');
+        const end = performance.now() + 40 * 50;
+        await until(() => performance.now() > end);
+        expect(problems()).toEqual(['consumer_paused']);
+      });
+      await until(() => handled.length === ids.length);
+
+      expect(byKey(handled.filter(keyOf))).toEqual(byKey(ids.filter(keyOf)));
+      expect(log.of('consumer_resumed')).toHaveLength(1);
+      expect(problems()).toEqual([]);
+    });
+
+    test('leaves its waiting messages in order at a graceful restart', async () => {
+      await declare(type);
+      const ids = keyed(400);
+      await publish([...ids, 'last']);
+      const first = await consume(id => id === 'last' || snooze(), { consumer: 'first', concurrency: 2 });
+      await until(() => handled.pop() === 'last');
+      await first.stop();
+      await consume();
+      await until(() => handled.length === ids.length);
+
+      expect(byKey(handled)).toEqual(byKey(ids));
+    });
+
+    test('leaves its waiting messages in order when it is killed, also to a standby', async () => {
+      const ids = [...keyed(400), 'last'];
+      const plain = await declare(type);
+      await publish(ids);
+      const single = await declare(type, singleActive);
+      await publish(ids);
+      const options = [
+        { queue: plain, concurrency: 2 },
+        { queue: single, prefetch: 1000 },
+      ];
+      const child = spawnNode('test/brokers/programs/snoozing-consumer.ts', [server.url, JSON.stringify(options)]);
+      try {
+        await Promise.all([plain, single].map(name => child.line(`holds ${name}.`)));
+        await consume(undefined, { queue: single, prefetch: 1000 });
+      } finally {
+        await child.kill();
+      }
+      await until(() => handled.length === ids.length);
+      expect(byKey(handled.splice(0))).toEqual(byKey(ids));
+
+      queue = plain;
+      await until(async () => (await state()).consumerCount === 0);
+      await consume();
+      await until(() => handled.length === ids.length);
+      expect(byKey(handled)).toEqual(byKey(ids));
+    });
+
+    test('handles each message once beside a competing consumer', async () => {
+      await declare(type);
+      const flaky = failOnce(id => id.endsWith('7'));
+      await Promise.all([consume(flaky), consume(flaky)]);
+      const ids = [...keyed(60), ...unkeyed(60, 'plain')];
+      await publish([...ids, ...ids, 'last']);
+      await until(() => new Set(handled).size === ids.length + 1);
+
+      expect(handled).toHaveLength(ids.length + 1);
+    });
+
+    test('is not stalled by waiting messages as a single active consumer, and keeps their order', async () => {
+      await declare(type, singleActive);
+      const ids = keyed(150);
+      await publish([...ids, 'last']);
+      const waitForLast = (id: string) => {
+        if (id !== 'last' && !handled.includes('last')) throw new SnoozeError('100ms');
+      };
+      await consume(waitForLast);
+      await consume(waitForLast);
+      await until(() => handled.length === ids.length + 1);
+
+      expect(byKey(handled)).toEqual(byKey([...ids, 'last']));
+      expect(log.troubles).toEqual([]);
+    });
+  });
+
+  test('reports an explicit prefetch that stalls a single active consumer', async () => {
+    await declare('quorum', singleActive);
+    await publish(keyed(8, 'a'));
+    await consume(
+      () => {
+        if (log.of('consumer_full').length === 0) throw new SnoozeError('100ms');
+      },
+      { prefetch: 5 },
+    );
+    await until(() => handled.length === 8 && problems().length === 0);
+
+    expect(log.troubles).toEqual(['consumer_full']);
+  });
+
+  test('stops fetching at 1,000 held messages, and reports that', async () => {
+    await declare('classic');
+    await publish([...keyed(1100, 'a'), 'last']);
+    await consume(snooze);
+    await log.until('consumer_full');
+    await until(async () => (await state()).messageCount === 101);
+
+    expect(log.troubles).toEqual(['consumer_full']);
+    expect(problems()).toEqual(['consumer_full']);
+  });
+
+  test('keeps an auto-delete queue while it replaces its subscription, and in an outage', async () => {
+    await channel.assertQueue((queue = 'auto-delete'), { autoDelete: true });
+    let deliveries = 0;
+    await consume(id => id === 'last' || snooze(), { holdLimitMs: 50, key: () => (deliveries++, null) });
+    await duringOutage(async () => {
+      await publish(unkeyed(30, 'waits'));
+      await until(() => deliveries > 100);
+    });
+    await publish(['last']);
+    await until(() => handled.length === 1);
+
+    expect(log.of('consumer_disconnected')).toEqual([]);
+  });
+
+  test('takes a refused receipt for a fault of that message, not for an outage', async () => {
+    await declare('quorum');
+    await sql(`create trigger refuse before insert on durable_inbox_message when new.message_id = 'a:0'
+      begin select raise(abort, 'refused'); end`);
+    await publish(['a:0', 'a:1', ...unkeyed(50, 'plain')]);
+    await consume();
+    await until(() => handled.length === 50);
+    expect(problems()).toEqual([]);
+    await sql('drop trigger refuse');
+    await until(() => handled.length === 52);
+
+    expect(handled.slice(50)).toEqual(['a:0', 'a:1']);
+    expect(log.troubles).toEqual(['message_not_handled']);
+  });
+
+  test("requeues a failed message without a key, so that the queue's delivery limit ends its retries", async () => {
+    const dead = await declare('classic');
+    await declare('quorum', { 'x-delivery-limit': 2, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': dead });
+    let tries = 0;
+    await publish(['broken']);
+    await consume(() => Promise.reject(new Error('broken', { cause: tries++ })));
+    await until(async () => (await channel.checkQueue(dead)).messageCount === 1);
+
+    expect(tries).toBe(3);
+    expect(log.troubles).toEqual(['message_not_handled']);
+  });
+
+  test('lists a message that a quorum queue is about to discard, and lets the next one of its key pass', async () => {
+    await declare('quorum');
+    await publish(['a:0', 'a:1']);
+    await consume(id => id === 'a:1' || snooze(), { holdLimitMs: 30 });
+    const listed = async () => (await jobs.inbox.list()).items.map(({ messageId }) => messageId);
+    await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');
+
+    expect(log.of('message_order_abandoned')).toMatchObject([{ messageId: 'a:1', queue }]);
+    expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
+  });
+
+  test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {
+    await declare('classic');
+    await publish(['one', 'two', 'no-key', 'no-message']);
+    const parse = ({ content }: ConsumeMessage) => JSON.parse(content.toString()) as ReturnType<typeof aMessage>;
+    const read = (delivery: ConsumeMessage) => (parse(delivery).id === 'no-message' ? null! : parse(delivery));
+    const key = (delivery: ConsumeMessage) => (parse(delivery).id === 'no-key' ? snooze() : delivery.fields.routingKey);
+    await consume(
+      failOnce(id => id === 'one'),
+      { key, read },
+    );
+    await until(() => handled.length === 2 && log.of('message_rejected').length === 2);
+
+    expect(handled).toEqual(['one', 'two']);
+    await expect(consume(undefined, { key: 'id' as never })).rejects.toMatchObject({ option: 'key' });
+  });
+
+  test('logs why it lost its queue and why it cannot reconnect', async () => {
+    await declare('classic');
+    await consume();
+    await channel.deleteQueue(queue);
+
+    expect(String((await log.until('consumer_disconnected')).error)).toContain('may have been deleted');
+    expect(String((await log.until('consumer_connect_failed')).error)).toContain('NOT_FOUND');
+    expect(problems()).toEqual(['consumer_disconnected']);
+    await channel.assertQueue(queue);
+    await log.until('consumer_connected');
+    expect(problems()).toEqual([]);
+  });
+
+  test('stops without waiting for a connect', async () => {
+    await declare('classic');
+    const sockets: net.Socket[] = [];
+    const proxy = net.createServer(socket => {
+      if (sockets.push(socket.on('error', () => {}).resume()) > 1) return;
+      const upstream = net.connect(Number(new URL(server.url).port), '127.0.0.1').on('error', () => {});
+      socket
+        .on('close', () => upstream.destroy())
+        .pipe(upstream)
+        .pipe(socket);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    const consumer = await consume(undefined, { url: `amqp://127.0.0.1:${(proxy.address() as net.AddressInfo).port}` });
+    sockets[0]!.destroy();
+    await until(() => sockets.length === 2);
+    await consumer.stop();
+    await once(proxy.close(), 'close');
+
+    expect(log.troubles).toEqual(['consumer_disconnected']);
+  });
+});
