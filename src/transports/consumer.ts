@@ -195,12 +195,13 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const deliveries = await this.#source.open({
       concurrency: this.#options.concurrency,
       stopping: this.#stopping.signal,
-      room: () => held.room,
+      room: window => held.room(window),
       isPaused: () => held.isPaused,
       isIdle: () => held.isIdle,
       onChange: listener => (held.onChange = listener),
       take: (delivery, handle) => this.#take(delivery, handle),
       setFull: reason => this.#status.full('broker', reason, held.size),
+      release: handle => held.release(handle),
       checkInbox: () => held.checkInbox(),
       reconnect,
     });

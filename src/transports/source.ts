@@ -19,8 +19,11 @@ export interface Intake<Delivery> {
   readonly concurrency: number;
   /** Aborted when the consumer stops. */
   readonly stopping: AbortSignal;
-  /** How many more deliveries to fetch now. 0 while the consumer is busy, full, paused or stopping. */
-  room(): number;
+  /**
+   * How many more deliveries to fetch now, to have `window` running or ready (at most 2 × `concurrency`). 0 while the
+   * consumer is busy, full, paused or stopping.
+   */
+  room(window?: number): number;
   /** Whether the inbox is unreachable. */
   isPaused(): boolean;
   /** Whether no first try runs or waits for a slot, although the consumer isn't paused. */
@@ -31,6 +34,11 @@ export interface Intake<Delivery> {
   take(delivery: Delivery, handle: DeliveryHandle): void;
   /** Reports that a limit of the broker stops deliveries (`consumer_full`), or with null that it no longer does. */
   setFull(reason: string | null): void;
+  /**
+   * Requeues a delivery that can't be held any longer, and with it all others of its key: a queue that orders by the
+   * latest delivery would otherwise return it behind them when the consumer ends.
+   */
+  release(handle: DeliveryHandle): void;
   /** Pauses the consumer unless the inbox answers in time. Never rejects. */
   checkInbox(): Promise<void>;
   /** Ends this connection with `end()` and `giveBack([])`, and opens another once the consumer isn't paused. */

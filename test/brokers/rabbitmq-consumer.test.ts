@@ -3,7 +3,7 @@ import net from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { connect, type ChannelModel, type ConfirmChannel, type ConsumeMessage } from 'amqplib';
 import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
-import { jobEntities, Jobs, SnoozeError, type UnitOfWorkOptions } from '../../src/index.ts';
+import { jobEntities, Jobs, SnoozeError, type Message, type UnitOfWorkOptions } from '../../src/index.ts';
 import { rabbitmqConsumer, type RabbitmqConsumerOptions } from '../../src/transports/rabbitmq/consumer.ts';
 import type { RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import { resolveRabbitmqOptions } from '../../src/transports/rabbitmq/options.ts';
@@ -22,6 +22,7 @@ const singleActive = { 'x-single-active-consumer': true };
 const keyed = (count: number, keys = 'abc') =>
   Array.from({ length: count }, (_, index) => `${keys[index % keys.length]}:${index}`);
 const unkeyed = (count: number, prefix: string) => Array.from({ length: count }, (_, index) => `${prefix}-${index}`);
+const parse = ({ content }: ConsumeMessage) => JSON.parse(content.toString()) as Message;
 const keyOf = (id: string) => (id.includes(':') ? id.split(':')[0]! : '');
 /** A stable sort, so two lists are equal if each key has the same order in both. */
 const byKey = (ids: readonly string[]) => [...ids].sort((a, b) => keyOf(a).localeCompare(keyOf(b)));
@@ -205,6 +206,53 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     });
   });
 
+  test('leaves a key in order whose messages arrived between healthy ones', async () => {
+    await declare('quorum');
+    const ids = keyed(24, 'a');
+    const first = await consume(id => keyOf(id) === '' || snooze(), { consumer: 'first', concurrency: 2 });
+    for (const [index, id] of ids.entries()) {
+      await publish([id, `healthy-${index}`]);
+      await until(() => handled.pop() !== undefined);
+    }
+    await first.stop();
+    await consume();
+    await until(() => handled.length === ids.length);
+
+    expect(handled).toEqual(ids);
+  });
+
+  test('leaves a key in order whose first message has passed the hold limit', async () => {
+    await declare('quorum');
+    const deliveries: string[] = [];
+    const key = (delivery: ConsumeMessage) => (deliveries.push(parse(delivery).id), 'a');
+    const first = await consume(snooze, { consumer: 'first', holdLimitMs: 600, key });
+    await publish(['a:0']);
+    const halfway = performance.now() + 300;
+    await until(() => performance.now() > halfway);
+    await publish(['a:1']);
+    await until(() => deliveries.slice(-3).join() === 'a:1,a:0,a:1');
+    await first.stop();
+    await consume();
+    await until(() => handled.length === 2);
+
+    expect(handled).toEqual(['a:0', 'a:1']);
+  });
+
+  test('fetches no more than `prefetch` while none of them waits, and takes a backlog for no problem', async () => {
+    await declare('classic');
+    await publish(unkeyed(1100, 'plain'));
+    const ready: number[] = [];
+    const count = async () => ready.length < 3 && ready.push((await state()).messageCount);
+    const first = await consume(count, { prefetch: 1 });
+    await until(() => ready.length === 3);
+    await first.stop();
+    await consume(undefined, { prefetch: 1100 });
+    await until(() => handled.length === 1100);
+
+    expect(ready).toEqual([1099, 1098, 1097]);
+    expect(log.troubles).toEqual([]);
+  });
+
   test('reports an explicit prefetch that stalls a single active consumer', async () => {
     await declare('quorum', singleActive);
     await publish(keyed(8, 'a'));
@@ -275,7 +323,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await declare('quorum');
     await publish(['a:0', 'a:1']);
     await consume(id => id === 'a:1' || snooze(), { holdLimitMs: 30 });
-    const listed = async () => (await jobs.inbox.list()).items.map(({ messageId }) => messageId);
+    const listed = async () => (await jobs.inbox.list()).messages.map(({ id }) => id);
     await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');
 
     expect(log.of('message_order_abandoned')).toMatchObject([{ messageId: 'a:1', queue }]);
@@ -285,7 +333,6 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
   test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {
     await declare('classic');
     await publish(['one', 'two', 'no-key', 'no-message']);
-    const parse = ({ content }: ConsumeMessage) => JSON.parse(content.toString()) as ReturnType<typeof aMessage>;
     const read = (delivery: ConsumeMessage) => (parse(delivery).id === 'no-message' ? null! : parse(delivery));
     const key = (delivery: ConsumeMessage) => (parse(delivery).id === 'no-key' ? snooze() : delivery.fields.routingKey);
     await consume(

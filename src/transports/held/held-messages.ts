@@ -3,6 +3,8 @@ import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, Tried } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
+import { KeyOrder } from './key-order.ts';
+import { nextTryFor } from './next-try.ts';
 import { Slots } from './slots.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 
@@ -34,7 +36,6 @@ interface Held {
 /** Equal to JetStream's default `max_ack_pending`. */
 const maxHeld = 1000;
 const maxHeldChars = 64 * 2 ** 20;
-const longestWaitMs = 600_000;
 
 /**
  * The messages that a consumer has received and not finished. One that waits for a retry, its key or the database takes
@@ -46,10 +47,10 @@ export class HeldMessages {
   readonly #inbox: HeldMessagesParts['inbox'];
   readonly #slots: Slots<Held>;
   readonly #outage: InboxOutage;
-  /** In order of arrival, like the sets of `#byKey`. */
+  /** In order of arrival. */
   readonly #all = new Set<Held>();
   readonly #byId = new Map<string, Held>();
-  readonly #byKey = new Map<string, Set<Held>>();
+  readonly #order = new KeyOrder<Held>();
   #weight = 0;
   #chars = 0;
   #onIdle: (() => void) | null = null;
@@ -72,13 +73,6 @@ export class HeldMessages {
     return this.#weight;
   }
 
-  /** How many more deliveries to fetch. Waiting messages count only against the bound. */
-  get room(): number {
-    const { firstTries } = this.#slots;
-    const isBusy = firstTries > this.#concurrency || this.isPaused || this.#load >= 1 || this.#isStopping;
-    return isBusy ? 0 : Math.min(2 * this.#concurrency - firstTries, maxHeld - this.#weight);
-  }
-
   get isPaused(): boolean {
     return this.#outage.isPaused;
   }
@@ -93,6 +87,14 @@ export class HeldMessages {
 
   get #isStopping(): boolean {
     return this.#onIdle !== null;
+  }
+
+  /** How many more deliveries to fetch. Waiting messages count only against the bound, not against `window`. */
+  room(window = Infinity): number {
+    const wanted = Math.min(window, 2 * this.#concurrency);
+    const { firstTries } = this.#slots;
+    const isBusy = firstTries > wanted / 2 || this.isPaused || this.#load >= 1 || this.#isStopping;
+    return isBusy ? 0 : Math.min(wanted - firstTries, maxHeld - this.#weight);
   }
 
   checkInbox(): Promise<void> {
@@ -140,16 +142,21 @@ export class HeldMessages {
     return [...this.#all].flatMap(({ handles }) => handles.filter(({ isOpen }) => isOpen));
   }
 
+  /** Requeues an open delivery with all others of its key, in order. Their messages keep their positions. */
+  release(handle: DeliveryHandle): void {
+    const all = [...this.#all];
+    const key = all.find(({ handles }) => handles.includes(handle))?.received.key ?? null;
+    const ofKey = all.flatMap(({ received, handles }) => (key !== null && received.key === key ? handles : []));
+    for (const each of [...ofKey, handle]) each.answer({ kind: 'requeue', afterMs: 0 });
+  }
+
   #hold(received: Received, handle: DeliveryHandle): Held {
     const { message, key } = received;
     const held: Held = { received, handles: [handle], weight: 0, waitsForKey: true, flagged: null, polls: null, timer: undefined }; // prettier-ignore
     this.#all.add(held);
     this.#weigh(held, 1);
     if (!this.#byId.has(message.id)) this.#byId.set(message.id, held);
-
-    const earlier = key === null ? undefined : this.#byKey.get(key);
-    if (key !== null) this.#byKey.set(key, (earlier ?? new Set<Held>()).add(held));
-    if (earlier === undefined) this.#admit(held);
+    if (this.#order.add(key, held)) this.#admit(held);
 
     return held;
   }
@@ -169,8 +176,8 @@ export class HeldMessages {
     }
     if (this.#outage.allowsTries) this.#slots.fill();
 
-    // The margin keeps a consumer that stays at its bound from logging that for each message.
-    if (this.#load >= 1) {
+    // With every slot in use it is only a backlog. The margin keeps a consumer at its bound from logging each message.
+    if (this.#load >= 1 && this.#slots.firstTries < this.#concurrency && !this.isPaused) {
       this.#status.full('consumer', 'too many messages wait for a retry or for their key', this.#weight);
     } else if (this.#load < 0.9) {
       this.#status.full('consumer', null, this.#weight);
@@ -181,66 +188,52 @@ export class HeldMessages {
   async #run(held: Held, isRetry: boolean): Promise<void> {
     // The try may crash the process, so the inbox has to list the message first.
     if (held.flagged !== null) await held.flagged;
-    const reply = await held.received.attempt();
-    if (reply.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
+    const tried = await held.received.attempt();
+    if (tried.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
 
     this.#slots.release(isRetry);
-    this.#follow(held, reply);
+    this.#follow(held, tried);
     this.#advance();
   }
 
-  #follow(held: Held, reply: Tried): void {
+  #follow(held: Held, tried: Tried): void {
     const { id } = held.received.message;
-    if (reply.outcome === 'unavailable') {
-      this.#outage.tryFailed(id, reply.error);
+    if (tried.outcome === 'unavailable') {
+      this.#outage.tryFailed(id, tried.error);
       return this.#slots.enqueue(held, true);
     }
     // Neither of these has necessarily reached the database.
-    if (reply.outcome !== 'invalid' && reply.outcome !== 'aborted') this.#outage.end();
+    if (tried.outcome !== 'invalid' && tried.outcome !== 'aborted') this.#outage.end();
 
-    if (reply.reply !== 'requeue') {
-      if (reply.reply === 'reject') this.#status.rejected(id, reply.error);
-      return this.#finish(held, { kind: reply.reply });
+    if (tried.reply !== 'requeue') {
+      if (tried.reply === 'reject') this.#status.rejected(id, tried.error);
+      return this.#finish(held, { kind: tried.reply });
     }
-    if (reply.outcome === 'failed' && reply.isNewFailure) {
-      this.#status.notHandled(id, 'the callback failed', reply.error);
-    } else if (reply.outcome === 'lost') {
+    if (tried.outcome === 'failed' && tried.isNewFailure) {
+      this.#status.notHandled(id, 'the callback failed', tried.error);
+    } else if (tried.outcome === 'lost') {
       this.#status.notHandled(id, 'the lease of a message expired, and its transaction was rolled back');
-    } else if (reply.outcome === 'refused' && held.polls === null) {
-      this.#status.notHandled(id, 'the database refused the receipt of a message', reply.error);
+    } else if (tried.outcome === 'refused' && !held.polls?.hasFailed) {
+      this.#status.notHandled(id, 'the database refused the receipt of a message', tried.error);
     }
-    this.#retryLater(held, reply);
+    this.#retryLater(held, tried);
   }
 
-  #retryLater(held: Held, reply: Tried): void {
-    // Timers can fire a little early.
-    const dueMs = 'retryAt' in reply ? Math.max(reply.retryAt.getTime() - Date.now(), 0) + 5 : 0;
-    const isScheduled = reply.outcome === 'failed' || reply.outcome === 'snoozed';
+  #retryLater(held: Held, tried: Tried): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
-    const isUnordered = held.received.key === null;
+    held.polls ??= new BackOff(1000, 30_000);
+    const { kind, afterMs } = nextTryFor(tried, held.received.key !== null, open, held.polls);
 
-    // Without a key there is no position to keep, so the broker can hold the message.
-    const mayReturn = reply.outcome === 'failed' || !isOnLastDelivery(held);
-    if (isUnordered && mayReturn && (open === undefined || (isScheduled && open.canDelay))) {
-      return this.#finish(held, { kind: 'requeue', afterMs: dueMs });
+    if (kind === 'requeue') {
+      this.#finish(held, { kind, afterMs });
+    } else if (!this.#isStopping) {
+      held.timer = setTimeout(() => this.#wake(held, kind === 'wait_and_requeue'), afterMs);
     }
-    if (this.#isStopping) {
-      return;
-    }
-
-    held.polls = isScheduled ? null : (held.polls ?? new BackOff(1000, 30_000));
-    // Another process may finish a busy message long before its lease ends.
-    const waitMs = Math.min(held.polls?.next() ?? longestWaitMs, 'retryAt' in reply ? dueMs : Infinity);
-    const isRequeued = isUnordered && reply.outcome === 'failed';
-    held.timer = setTimeout(
-      () => this.#wake(held, isRequeued),
-      reply.outcome === 'busy' ? Math.max(waitMs, 250) : waitMs,
-    );
   }
 
-  /** A failed message without a key is retried by a redelivery, which counts towards the queue's delivery limit. */
-  #wake(held: Held, isRequeued: boolean): void {
-    if (isRequeued && !this.isPaused) {
+  #wake(held: Held, shouldRequeue: boolean): void {
+    // In an outage the redelivery would count towards the delivery limit without a try.
+    if (shouldRequeue && !this.isPaused) {
       this.#finish(held, { kind: 'requeue', afterMs: 0 });
     } else {
       this.#slots.enqueue(held, true);
@@ -261,16 +254,8 @@ export class HeldMessages {
     this.#weigh(held, 0);
     if (this.#byId.get(message.id) === held) this.#byId.delete(message.id);
 
-    if (key !== null) {
-      const sameKey = this.#byKey.get(key)!;
-      sameKey.delete(held);
-      const [next] = sameKey;
-      if (next === undefined) {
-        this.#byKey.delete(key);
-      } else {
-        this.#admit(next);
-      }
-    }
+    const next = this.#order.delete(key, held);
+    if (next !== undefined) this.#admit(next);
   }
 
   #weigh(held: Held, weight: number): void {

@@ -1,4 +1,5 @@
 import type { Channel, ConsumeMessage } from 'amqplib';
+import { sleep } from '../../core/loops/sleep.ts';
 import type { Answer, DeliveryHandle, Intake } from '../source.ts';
 
 export interface SubscriptionsParts {
@@ -19,6 +20,9 @@ interface Subscription {
   unacked: number;
   /** Whether it has received a delivery, which a standby of a single active consumer doesn't. */
   isActive: boolean;
+  onActive?: () => void;
+  /** The answers that wait while it is being replaced. */
+  deferred: Array<() => void> | null;
 }
 
 /** A quorum queue discards a message after 20 redeliveries by default. */
@@ -33,19 +37,19 @@ export class Subscriptions {
   readonly #parts: SubscriptionsParts;
   /** The open deliveries, each with the timer of its hold limit. */
   readonly #open = new Map<ConsumeMessage, NodeJS.Timeout>();
-  /** One, or two during a replacement. */
-  #subscriptions: Subscription[] = [];
+  readonly #ended = new AbortController();
+  #current: Subscription | null = null;
+  #replacing: Promise<void> | null = null;
   #count = 0;
-  #stallTimer: NodeJS.Timeout | undefined;
-  #hasEnded = false;
 
   constructor(parts: SubscriptionsParts) {
     this.#parts = parts;
   }
 
   async start(): Promise<void> {
+    this.#current = await this.#subscribe();
     this.#parts.intake.onChange(() => this.#adjust());
-    await this.#subscribe();
+    this.#adjust();
   }
 
   /**
@@ -53,114 +57,102 @@ export class Subscriptions {
    * process, which would overtake the messages that are still held here.
    */
   async end(): Promise<void> {
-    this.#hasEnded = true;
-    clearTimeout(this.#stallTimer);
-    // A standby would take over while the channel closes, and receive and return the messages a second time.
-    const standby = this.#subscriptions[1];
-    if (standby?.isActive === false) await this.#cancel(standby);
+    this.#ended.abort();
+    await this.#replacing;
   }
 
   /** The channel is closed, and the broker has requeued its deliveries. */
   abandon(): void {
-    this.#hasEnded = true;
-    clearTimeout(this.#stallTimer);
+    this.#ended.abort();
     this.#open.forEach(timer => clearTimeout(timer));
     this.#open.clear();
   }
 
   #adjust(): void {
-    if (this.#subscriptions.length === 1 && this.#isStarved()) {
-      this.#subscribe().catch(this.#parts.fail);
-      this.#watchForStall(0);
+    if (this.#replacing === null && this.#isStarved()) {
+      this.#replacing = this.#replace(this.#current!).then(() => {
+        this.#replacing = null;
+        this.#adjust();
+      }, this.#parts.fail);
     }
   }
 
   #isStarved(): boolean {
-    return !this.#hasEnded && this.#isFull(this.#subscriptions[0]!) && this.#parts.intake.room() > 0;
-  }
-
-  #isFull({ unacked }: Subscription): boolean {
-    return unacked >= this.#parts.prefetch;
-  }
-
-  /** A new tag that gets none of the ready messages is a standby: the queue has a single active consumer. */
-  #watchForStall(stalls: number): void {
-    const { channel, queue, intake, onStall, fail } = this.#parts;
-    const standby = this.#subscriptions[1]!;
-    const check = async () => {
-      const hasReady = this.#isStarved() && (await channel.checkQueue(queue)).messageCount > 0;
-      if (standby.isActive || this.#hasEnded) {
-        return;
-      }
-
-      const isStalled = hasReady && this.#isStarved();
-      this.#watchForStall(isStalled ? stalls + 1 : 0);
-      if (!isStalled) {
-        intake.setFull(null);
-      } else if (stalls > 0) {
-        onStall();
-      }
-    };
-    this.#stallTimer = setTimeout(() => void check().catch(fail), stallCheckMs);
-  }
-
-  async #subscribe(): Promise<void> {
-    const { channel, queue, fail } = this.#parts;
-    const tag = this.#count++ === 0 ? 'mikro-orm-jobs' : `mikro-orm-jobs-${this.#count}`;
-    const subscription = { tag, unacked: 0, isActive: false };
-    this.#subscriptions.push(subscription);
-
-    const onDelivery = (delivery: ConsumeMessage | null) =>
-      delivery === null
-        ? fail(new Error(`RabbitMQ cancelled the consumer; the queue "${queue}" may have been deleted.`))
-        : this.#receive(delivery, subscription);
-    await channel.consume(queue, onDelivery, { consumerTag: tag });
-  }
-
-  #receive(delivery: ConsumeMessage, subscription: Subscription): void {
-    subscription.unacked++;
-    if (!subscription.isActive) {
-      subscription.isActive = true;
-      clearTimeout(this.#stallTimer);
-      this.#parts.intake.setFull(null);
-    }
-    if (this.#subscriptions.length > 1) this.#cancelReplaced();
-
-    this.#parts.intake.take(delivery, this.#handleOf(delivery, subscription));
+    const { prefetch, intake } = this.#parts;
+    return this.#current!.unacked >= prefetch && !this.#ended.signal.aborted && intake.room(prefetch) > 0;
   }
 
   /**
-   * Cancels a tag only when the other one is active, because an auto-delete queue goes with its last consumer, and only
-   * while it is full: a quorum queue requeues a delivery that is on its way to a cancelled tag, behind its successors.
+   * Defers the old tag's answers, so that it stays full and only one tag receives at a time. Otherwise a quorum queue
+   * would reorder a key: it requeues a delivery that is on its way to a cancelled tag, and when the channel closes it
+   * returns deliveries tag by tag. The old tag is cancelled last, because an auto-delete queue goes with its last one.
    */
-  #cancelReplaced(): void {
-    const full = this.#subscriptions.find(each => this.#isFull(each));
-    if (full !== undefined && this.#subscriptions.every(({ isActive }) => isActive)) void this.#cancel(full);
+  async #replace(old: Subscription): Promise<void> {
+    const { channel } = this.#parts;
+    old.deferred = [];
+    let next = await this.#subscribe();
+    await this.#awaitDelivery(old, next);
+
+    if (!next.isActive) {
+      await channel.cancel(next.tag);
+      if (!next.isActive) {
+        return flush(old);
+      }
+      // It received a delivery just before its end, so the old tag must receive no more.
+      next = await this.#subscribe();
+    }
+    await channel.cancel(old.tag);
+    this.#current = next;
+    flush(old);
   }
 
-  async #cancel(subscription: Subscription): Promise<void> {
-    this.#subscriptions = this.#subscriptions.filter(each => each !== subscription);
-    try {
-      await this.#parts.channel.cancel(subscription.tag);
-    } catch (error) {
-      this.#parts.fail(error as Error);
+  /** Gives up when the queue is empty and the old tag has answers to send. */
+  async #awaitDelivery(old: Subscription, next: Subscription): Promise<void> {
+    const { channel, queue, intake, onStall } = this.#parts;
+    const { signal } = this.#ended;
+    const isOver = () => next.isActive || signal.aborted;
+
+    for (let stalls = 0; !isOver();) {
+      await sleep(stallCheckMs, signal, wake => (next.onActive = wake));
+      const hasReady = !isOver() && (await channel.checkQueue(queue)).messageCount > 0;
+      if (isOver() || (!hasReady && old.deferred?.length)) {
+        break;
+      }
+
+      // A tag that gets none of the ready messages is a standby: the queue has a single active consumer.
+      stalls = hasReady && (old.deferred !== null || this.#isStarved()) ? stalls + 1 : 0;
+      if (stalls >= 2) {
+        flush(old);
+        onStall();
+      } else if (stalls === 0) {
+        intake.setFull(null);
+      }
     }
+    intake.setFull(null);
+  }
+
+  async #subscribe(): Promise<Subscription> {
+    const { channel, queue, intake, fail } = this.#parts;
+    const tag = this.#count++ === 0 ? 'mikro-orm-jobs' : `mikro-orm-jobs-${this.#count}`;
+    const subscription: Subscription = { tag, unacked: 0, isActive: false, deferred: null };
+    const onDelivery = (delivery: ConsumeMessage | null) => {
+      if (delivery === null) {
+        return fail(new Error(`RabbitMQ cancelled the consumer; the queue "${queue}" may have been deleted.`));
+      }
+      subscription.unacked++;
+      if (!subscription.isActive) subscription.onActive?.();
+      subscription.isActive = true;
+      intake.take(delivery, this.#handleOf(delivery, subscription));
+    };
+
+    await channel.consume(queue, onDelivery, { consumerTag: tag });
+    return subscription;
   }
 
   #handleOf(delivery: ConsumeMessage, subscription: Subscription): DeliveryHandle {
     const open = this.#open;
     const redeliveries = Number(delivery.properties.headers?.['x-delivery-count'] ?? 0);
-    const answer = ({ kind }: Answer) => {
-      clearTimeout(open.get(delivery));
-      if (open.delete(delivery)) {
-        subscription.unacked--;
-        this.#tell(delivery, kind);
-      }
-    };
-    const release = () => void this.#release(redeliveries > 0, () => answer({ kind: 'requeue', afterMs: 0 }));
-    open.set(delivery, setTimeout(release, this.#parts.holdLimitMs));
-
-    return {
+    const handle: DeliveryHandle = {
       get isOpen() {
         return open.has(delivery);
       },
@@ -168,26 +160,42 @@ export class Subscriptions {
       canDelay: false,
       isNearLimit: redeliveries >= nearLimit,
       isLast: false,
-      answer,
+      answer: ({ kind }) => {
+        clearTimeout(open.get(delivery));
+        if (open.delete(delivery)) this.#answer(delivery, subscription, kind);
+      },
     };
+    const release = () => void this.#release(handle, redeliveries > 0);
+    open.set(delivery, setTimeout(release, this.#parts.holdLimitMs));
+
+    return handle;
   }
 
   /**
    * Returns a delivery that has reached the hold limit. A quorum queue counts that, so during a database outage the
    * consumer disconnects instead, and the messages stay in the queue until it ends.
    */
-  async #release(isCounted: boolean, requeue: () => void): Promise<void> {
+  async #release(handle: DeliveryHandle, isCounted: boolean): Promise<void> {
     const { intake } = this.#parts;
     if (isCounted) await intake.checkInbox();
+    if (!handle.isOpen || this.#ended.signal.aborted) {
+      return;
+    }
 
     if (isCounted && intake.isPaused()) {
       intake.reconnect();
     } else {
-      requeue();
+      intake.release(handle);
     }
   }
 
-  #tell(delivery: ConsumeMessage, kind: Answer['kind']): void {
+  #answer(delivery: ConsumeMessage, subscription: Subscription, kind: Answer['kind']): void {
+    if (subscription.deferred !== null) {
+      subscription.deferred.push(() => this.#answer(delivery, subscription, kind));
+      return;
+    }
+
+    subscription.unacked--;
     try {
       if (kind === 'ack') {
         this.#parts.channel.ack(delivery);
@@ -198,4 +206,10 @@ export class Subscriptions {
       // The channel is closing: the message is redelivered, and the inbox recognises it.
     }
   }
+}
+
+function flush(subscription: Subscription): void {
+  const { deferred } = subscription;
+  subscription.deferred = null;
+  deferred?.forEach(send => send());
 }

@@ -1,0 +1,37 @@
+import type { BackOff } from '../../core/loops/back-off.ts';
+import type { Tried } from '../../unit-of-work/broker-inbox.ts';
+import type { DeliveryHandle } from '../source.ts';
+
+/**
+ * - `requeue`: return the message now, for the broker to redeliver after the delay.
+ * - `wait_and_requeue`: hold it for the delay, then return it. The redelivery counts towards the queue's delivery limit.
+ * - `wait`: hold it for the delay, then try it in place.
+ */
+export interface NextTry {
+  readonly kind: 'requeue' | 'wait_and_requeue' | 'wait';
+  readonly afterMs: number;
+}
+
+const longestWaitMs = 600_000;
+const shortestPollMs = 250;
+
+/** How to retry a message. Only one without a key leaves the consumer, as it has no position to keep. */
+export function nextTryFor(tried: Tried, hasKey: boolean, open: DeliveryHandle | undefined, polls: BackOff): NextTry {
+  // Timers can fire a little early.
+  const dueMs = 'retryAt' in tried ? Math.max(tried.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
+  if (!hasKey && open === undefined) {
+    // The broker has it back already.
+    return { kind: 'requeue', afterMs: 0 };
+  }
+  if (tried.outcome !== 'failed' && tried.outcome !== 'snoozed') {
+    // Another process may finish a busy message long before its lease ends.
+    return { kind: 'wait', afterMs: Math.max(Math.min(dueMs, polls.next()), shortestPollMs) };
+  }
+
+  polls.reset();
+  const isFailure = tried.outcome === 'failed';
+  if (!hasKey && open?.canDelay && (isFailure || !open.isLast)) {
+    return { kind: 'requeue', afterMs: dueMs };
+  }
+  return { kind: !hasKey && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
+}

@@ -1,0 +1,214 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
+import { HeldMessages } from '../../src/transports/held/held-messages.ts';
+import type { Answer, DeliveryHandle } from '../../src/transports/source.ts';
+import type { Tried } from '../../src/unit-of-work/broker-inbox.ts';
+import { Log } from '../executor/support/log.ts';
+import { randomNumbers } from '../support/random.ts';
+
+const processed: Tried = { outcome: 'processed', reply: 'ack' };
+const unavailable: Tried = { outcome: 'unavailable', reply: 'requeue', error: new Error('down') };
+const failed = (ms: number): Tried => {
+  return { outcome: 'failed', reply: 'requeue', retryAt: new Date(Date.now() + ms), error: 'x', isNewFailure: true };
+};
+const after = (ms: number) => new Promise(resolve => setTimeout(resolve, ms));
+const never = () => new Promise<never>(() => {});
+
+let log: Log;
+
+beforeEach(() => {
+  jest.useFakeTimers();
+  log = new Log();
+});
+afterEach(() => void jest.useRealTimers());
+
+function create(concurrency: number, probe: () => Promise<boolean> = async () => true): HeldMessages {
+  const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, messagingProblemsOf({}).reporter());
+  return new HeldMessages({ concurrency, status, inbox: { probe, markDiscarded: async () => true } });
+}
+
+function deliver(
+  held: HeldMessages,
+  { id = 'm', key = null as string | null, content = '', isRedelivery = false, canDelay = false },
+  attempt: () => Promise<Tried>,
+  onAnswer: (answer: Answer) => void = () => {},
+): DeliveryHandle {
+  const handle = {
+    isOpen: true,
+    isRedelivery,
+    canDelay,
+    isNearLimit: false,
+    isLast: false,
+    answer(answer: Answer) {
+      if (!handle.isOpen) return;
+      handle.isOpen = false;
+      onAnswer(answer);
+    },
+  };
+  held.add({ message: { id, name: 'n', version: '1', content }, key, attempt }, handle);
+  return handle;
+}
+
+test.each(Array.from({ length: 40 }, (_, seed) => seed))(
+  'each key finishes in order under failures, redeliveries, outages and stops (seed %d)',
+  async seed => {
+    const random = randomNumbers(seed);
+    const below = (limit: number) => Math.floor(random() * limit);
+    const concurrency = 1 + below(6);
+    const canDelay = seed % 2 === 0;
+    const messages = Array.from({ length: 60 }, (_, index) => ({
+      id: `m-${index}`,
+      key: [null, 'a', 'b', 'c'][below(4)] ?? null,
+      isRedelivery: false,
+      handle: null as DeliveryHandle | null,
+      result: null as 'ack' | 'reject' | null,
+      isSettled: false,
+      isRunning: false,
+    }));
+    const violations: string[] = [];
+    let isDown = false;
+    let isStopping = false;
+    const probe = async () => !isDown;
+    let held = create(concurrency, probe);
+
+    type Simulated = (typeof messages)[number];
+    const outcomeOf = (message: Simulated): Tried => {
+      const retryAt = new Date(Date.now() + below(3000));
+      const setbacks: Tried[] = [
+        failed(below(3000)),
+        { outcome: 'snoozed', reply: 'requeue', retryAt },
+        { outcome: 'busy', reply: 'requeue', retryAt },
+        { outcome: 'lost', reply: 'requeue' },
+        { outcome: 'refused', reply: 'requeue', error: 'x' },
+      ];
+      const setback = message.result === null ? setbacks[below(14)] : undefined;
+      if (setback !== undefined) return setback;
+
+      message.result ??= below(10) === 0 ? 'reject' : 'ack';
+      return message.result === 'ack' ? processed : { outcome: 'dead_lettered', reply: 'reject' };
+    };
+    const attempt = async (message: Simulated) => {
+      const first = messages.find(({ key, result }) => key === message.key && result === null);
+      if (message.key !== null && message.result === null && first !== message)
+        violations.push(`${message.id} overtook`);
+      if (message.isRunning) violations.push(`${message.id} ran twice at once`);
+      if (isStopping) violations.push(`${message.id} started during a stop`);
+      message.isRunning = true;
+      if (messages.filter(({ isRunning }) => isRunning).length > concurrency) violations.push('too many ran');
+      await after(below(300));
+      message.isRunning = false;
+      return isDown ? unavailable : outcomeOf(message);
+    };
+    const fetch = () => {
+      const ready = messages.filter(({ isSettled, handle }) => !isSettled && !handle?.isOpen);
+      for (const message of ready.slice(0, held.room())) {
+        const onAnswer = ({ kind }: Answer) => {
+          message.isSettled = kind !== 'requeue';
+          if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
+        };
+        message.handle = deliver(held, { ...message, canDelay }, () => attempt(message), onAnswer);
+        message.isRedelivery = true;
+      }
+    };
+    const disconnect = () => messages.forEach(({ handle }) => handle?.answer({ kind: 'requeue', afterMs: 0 }));
+    const stop = async () => {
+      isStopping = true;
+      await Promise.all([held.stop(), jest.advanceTimersByTimeAsync(300)]);
+      expect(jest.getTimerCount()).toBe(0);
+      expect(new Set(held.unanswered())).toEqual(
+        new Set(messages.map(({ handle }) => handle).filter(each => each?.isOpen)),
+      );
+      isStopping = false;
+    };
+
+    for (let step = 0; step < 5000 && messages.some(({ isSettled }) => !isSettled); step++) {
+      fetch();
+      await jest.advanceTimersByTimeAsync(below(400));
+      const event = below(50);
+      const { handle } = messages[below(messages.length)]!;
+      if (event === 0 || (isDown && event < 8)) isDown = !isDown;
+      if (event === 10) disconnect();
+      if (event > 30 && handle?.isOpen) held.release(handle);
+      if (event === 11) {
+        await stop();
+        disconnect();
+        held = create(concurrency, probe);
+      }
+    }
+
+    expect(violations).toEqual([]);
+    expect(messages.filter(({ isSettled }) => !isSettled)).toEqual([]);
+    expect(held.size).toBe(0);
+  },
+);
+
+test('slow retries leave half of the slots to new messages', () => {
+  const held = create(4);
+  const started: string[] = [];
+  for (const id of ['retry-1', 'retry-2', 'retry-3', 'retry-4', 'new-1', 'new-2', 'new-3']) {
+    deliver(held, { id, isRedelivery: id.startsWith('retry') }, () => (started.push(id), never()));
+  }
+
+  expect(started).toEqual(['retry-1', 'retry-2', 'new-1', 'new-2']);
+});
+
+test.each([
+  { title: '64 MiB of content', count: 64, content: 'x'.repeat(2 ** 20), idOf: String },
+  { title: '1,000 duplicates of one message', count: 1000, content: '', idOf: () => 'm' },
+])('the bound is reached by $title', ({ count, content, idOf }) => {
+  const held = create(4);
+  for (let index = 0; index < count; index++) {
+    expect(held.room()).toBeGreaterThan(0);
+    deliver(held, { id: idOf(index), key: 'a', content }, never);
+  }
+
+  expect(held.room()).toBe(0);
+  expect(log.troubles).toEqual(['consumer_full']);
+});
+
+test('a failed message without a key is not requeued during an outage', async () => {
+  let isDown = false;
+  const held = create(2, async () => !isDown);
+  const results = [failed(5000), processed];
+  const answers: string[] = [];
+  deliver(
+    held,
+    { id: 'failed' },
+    async () => results.shift()!,
+    ({ kind }) => answers.push(kind),
+  );
+  await jest.advanceTimersByTimeAsync(1000);
+  isDown = true;
+  deliver(held, { id: 'other' }, async () => (isDown ? unavailable : processed));
+  await jest.advanceTimersByTimeAsync(3_600_000);
+  expect(answers).toEqual([]);
+
+  isDown = false;
+  await jest.advanceTimersByTimeAsync(30_000);
+  expect(answers).toEqual(['ack']);
+});
+
+test('a pause lasts while the probe succeeds and tries fail, and ends when a callback starts', async () => {
+  const held = create(2);
+  let isFull = true;
+  deliver(held, {}, async () => (isFull ? unavailable : (held.inboxReached(), never())));
+  await jest.advanceTimersByTimeAsync(600_000);
+  expect(log.entries.map(({ event }) => event)).toEqual(['message_not_handled']);
+  expect(held.room()).toBe(0);
+
+  isFull = false;
+  await jest.advanceTimersByTimeAsync(30_000);
+  expect(held.isPaused).toBe(false);
+});
+
+test('a database that hangs pauses the consumer until it answers', async () => {
+  let hangs = true;
+  const held = create(2, async () => (hangs ? never() : true));
+  await Promise.all([held.checkInbox(), jest.advanceTimersByTimeAsync(30_000)]);
+  expect(held.isPaused).toBe(true);
+
+  hangs = false;
+  await jest.advanceTimersByTimeAsync(1000);
+  expect(held.isPaused).toBe(false);
+});
