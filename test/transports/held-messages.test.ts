@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { MessagingProblems } from '../../src/core/events/messaging-problems.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
 import { HeldMessages } from '../../src/transports/held/held-messages.ts';
 import type { Answer, DeliveryHandle } from '../../src/transports/source.ts';
@@ -24,7 +24,7 @@ beforeEach(() => {
 afterEach(() => void jest.useRealTimers());
 
 function create(concurrency: number, probe: () => Promise<boolean> = async () => true): HeldMessages {
-  const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, messagingProblemsOf({}).reporter());
+  const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, new MessagingProblems().reporter());
   return new HeldMessages({ concurrency, status, inbox: { probe, markDiscarded: async () => true } });
 }
 
@@ -90,8 +90,9 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
     };
     const attempt = async (message: Simulated) => {
       const first = messages.find(({ key, result }) => key === message.key && result === null);
-      if (message.key !== null && message.result === null && first !== message)
+      if (message.key !== null && message.result === null && first !== message) {
         violations.push(`${message.id} overtook`);
+      }
       if (message.isRunning) violations.push(`${message.id} ran twice at once`);
       if (isStopping) violations.push(`${message.id} started during a stop`);
       message.isRunning = true;
