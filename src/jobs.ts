@@ -157,11 +157,13 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       events,
       random,
       telemetry,
+      budget: adapter.budget,
       messagingProblems: new MessagingProblems(),
     };
     this.unitOfWork = new UnitOfWork({
       dialect: adapter.dialect,
       session: adapter.session,
+      budget: adapter.budget,
       connectionLimit: { ms: adapterOptions.connectionTimeoutMs },
       fork: () => em.fork({ disableContextResolution: true }) as Em,
       inContext: work => adapter.inContext(work),

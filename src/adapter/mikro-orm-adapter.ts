@@ -10,12 +10,14 @@ import { resolvedTeller, tellStaged } from '../core/events/emit-job-events.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
+import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections } from './connection/own-connections.ts';
 import { OwnSession } from './connection/own-session.ts';
 import { preparedStatementsOf } from './connection/prepared-statements-of.ts';
 import { timeLimited } from './connection/time-limited.ts';
 import { refuseClosed } from './connection/refuse-closed.ts';
 import { warnOfOldOrm } from './connection/warn-of-old-orm.ts';
+import { connectionBudgetOf } from './handlers/connection-budget-of.ts';
 import { MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
 import { MikroOrmTestBench } from './handlers/mikro-orm-test-bench.ts';
 import { withContext } from './handlers/with-context.ts';
@@ -61,6 +63,7 @@ export interface AdapterOptions<Em> {
 export class MikroOrmAdapter<Em extends EntityManager> {
   readonly dialect: SqlDialect;
   readonly session: OwnSession;
+  readonly budget: ConnectionBudget;
   /** Those of executors, which wait for a connection as long as it takes. */
   readonly stores: MikroOrmStores;
   /** What the handlers of executors run in. */
@@ -99,6 +102,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.#schema = new SchemaCheck(em, dialect);
     this.dialect = dialect;
     this.session = session;
+    this.budget = connectionBudgetOf(em, dialect);
     this.stores = mikroOrmStores(parts);
 
     const afterCommit = this.#patient('The dependency check after a commit');

@@ -4,6 +4,7 @@ import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { Logger } from '../core/basics/logger.ts';
+import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
@@ -28,4 +29,8 @@ export interface ExecutorHost<Em> {
 
 /** The same as an executor has it. */
 export type RunningHost<Em> = ExecutorHost<Em> &
-  Required<Pick<ExecutorHost<Em>, 'events'>> & { readonly messagingProblems?: MessagingProblems };
+  Required<Pick<ExecutorHost<Em>, 'events'>> & {
+    readonly messagingProblems?: MessagingProblems;
+    /** @default one for this executor alone */
+    readonly budget?: ConnectionBudget;
+  };

@@ -10,13 +10,11 @@ import type { ExecutorHost, RunningHost } from './executor-host.ts';
 import { guardedLogger } from '../core/basics/guarded-logger.ts';
 import { HandlerList } from './attempts/handler-list.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
+import { ConnectionBudget, reservedConnections } from '../core/loops/connection-budget.ts';
 import { settlesWithin } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/measured.ts';
 import { lastTryMs, StartedExecutor } from './started-executor.ts';
-
-/** For statements of its own, and to renew its lease. */
-const ownConnections = 2;
 
 /**
  * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.
@@ -30,7 +28,7 @@ export class Executor<Em = any> {
   readonly #handlers: HandlerList<Em>;
   readonly #middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly #options: ResolvedExecutorOptions;
-  readonly #fitsPool: boolean;
+  readonly #isExplicit: boolean;
   readonly #detached: ReturnType<typeof detachedBy>;
   #started: Promise<StartedExecutor<Em>> | null = null;
   #stopped: Promise<void> = Promise.resolve();
@@ -51,7 +49,7 @@ export class Executor<Em = any> {
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];
     this.#detached = detachedBy(telemetry);
     this.#options = resolveExecutorOptions(options, host.store.capabilities);
-    this.#fitsPool = options.concurrency === undefined;
+    this.#isExplicit = options.concurrency !== undefined;
     this.#closeWatch = new CloseWatch({
       beforeClose: environment.beforeClose?.bind(environment),
       logger,
@@ -122,7 +120,9 @@ export class Executor<Em = any> {
     const options = { ...this.#options, concurrency };
 
     const executor = new StartedExecutor(this.#host, this.#handlers, this.#middleware, options);
-    await this.#detached(() => executor.open(connections === null ? null : concurrency + ownConnections));
+    const { budget = new ConnectionBudget({ size: async () => connections, isInHandler: () => false }) } = this.#host;
+    const isExplicit = this.#isExplicit;
+    await this.#detached(() => executor.open(connections === null ? null : { budget, connections, isExplicit }));
 
     return executor;
   }
@@ -151,22 +151,12 @@ export class Executor<Em = any> {
     }
   }
 
-  /** Each handler may need a connection: the default is lowered to what the pool has; what was asked for is warned of. */
+  /** Each handler may need a connection, so the default is lowered to what the pool has. */
   #concurrencyWith(connections: number | null): number {
     const { concurrency } = this.#options;
-    if (connections === null || connections >= concurrency + ownConnections) {
-      return concurrency;
-    }
 
-    const fitting = this.#fitsPool ? Math.max(connections - ownConnections, 1) : concurrency;
-    const needed = fitting + ownConnections;
-    if (connections < needed) {
-      this.#host.logger.warn(
-        { event: 'pool_too_small', connections, needed },
-        `the executor needs up to ${needed} connections, but the pool has ${connections}; increase the pool ` +
-          'size or lower `concurrency`',
-      );
-    }
-    return fitting;
+    return connections === null || this.#isExplicit
+      ? concurrency
+      : Math.min(concurrency, Math.max(connections - reservedConnections, 1));
   }
 }

@@ -25,6 +25,8 @@ import type { RunningAttempt } from './attempts/running-attempt.ts';
 import { RunningAttempts } from './attempts/running-attempts.ts';
 import { SharedWork } from './maintenance/shared-work.ts';
 import { Settler } from './attempts/settler.ts';
+import { Slots, type SharedPool } from './claims/slots.ts';
+import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
 import { tellStarted } from './attempts/tell-started.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
@@ -36,7 +38,11 @@ export const lastTryMs = 2000;
 export class StartedExecutor<Em> {
   readonly #host: RunningHost<Em>;
   readonly #options: ResolvedExecutorOptions;
-  readonly #running = new RunningAttempts(() => this.#poller.slotFreed());
+  readonly #running = new RunningAttempts(() => {
+    this.#poller.slotFreed();
+    this.#slots.freed();
+  });
+  readonly #slots: Slots;
   /** Attempts that the stop interrupted: neither running nor to be settled. */
   readonly #interrupted = new Map<string, RunningAttempt>();
   readonly #publisher: ProblemPublisher;
@@ -87,7 +93,8 @@ export class StartedExecutor<Em> {
     );
     this.#watcher = new AttemptWatcher(store, this.#running, options, events, this.#problems);
     const shared = { ...host, options, handlers, running: this.#running, problems: this.#problems };
-    this.#stalls = new StallWatch({ ...shared, nextDueAt: () => this.#claimer.nextDueAt() });
+    this.#slots = new Slots({ ...shared, concurrency: options.concurrency, wake: () => this.#poller.limitRaised() });
+    this.#stalls = new StallWatch({ ...shared, slots: this.#slots, nextDueAt: () => this.#claimer.nextDueAt() });
     this.#runner = new AttemptRunner({
       ...shared,
       middleware,
@@ -130,7 +137,7 @@ export class StartedExecutor<Em> {
     const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };
     this.#shared = new SharedWork({ ...shared, ...own }, this.#stopping.signal);
     this.#poller = new Poller({
-      claim: (limit, lanes) => this.#claimer.claim(limit, lanes),
+      claim: (limit, lanes) => this.#slots.claim(limit, () => this.#claimer.claim(limit, lanes)),
       begin: attempt => this.#begin(attempt),
       release: attempts => {
         attempts.forEach(attempt => this.#claimer.isolation.ended(attempt));
@@ -147,14 +154,11 @@ export class StartedExecutor<Em> {
     });
   }
 
-  /**
-   * Leaves nothing behind when it rejects.
-   *
-   * @param connections how many it may use; null where there is no pool
-   */
-  async open(connections: number | null): Promise<void> {
+  /** Leaves nothing behind when it rejects. @param pool null if there is none, or its size is unknown */
+  async open(pool: SharedPool | null): Promise<void> {
     const { store, events } = this.#host;
     const { name, leaseMs, concurrency } = this.#options;
+    const connections = pool === null ? null : concurrency + reservedConnections;
 
     try {
       await this.#lease.open();
@@ -178,6 +182,7 @@ export class StartedExecutor<Em> {
       serves: (lane: DueLane) => this.#claimer.serves(lane),
     };
     this.#unsubscribe = store.subscribe(hint => outside(() => heedHint(hinted, hint)));
+    if (pool !== null) this.#slots.join(pool);
     this.#loops = Promise.all([
       this.#poller.run(this.#stopping.signal, this.#budget.signal),
       this.#shared.run(),
@@ -207,6 +212,7 @@ export class StartedExecutor<Em> {
     }
     clearTimeout(timer);
     this.#claimer.isolation.close();
+    this.#slots.leave();
   }
 
   /** Whatever still hangs, nothing of the executor keeps the process alive. */
@@ -249,6 +255,7 @@ export class StartedExecutor<Em> {
 
   #begin(attempt: Attempt): void {
     const { events, logger } = this.#host;
+    this.#slots.begun();
     this.#unknown.begin(attempt);
     tellStarted(events, attempt, this.#lease.executorId);
     this.#statistics.started(attempt);
@@ -268,7 +275,7 @@ export class StartedExecutor<Em> {
 
   get #freeSlots(): number {
     const { concurrency } = this.#options;
-    return Math.min(concurrency - this.#running.size, mostUnsettled(concurrency) - this.#settler.size);
+    return Math.min(this.#slots.limit - this.#running.size, mostUnsettled(concurrency) - this.#settler.size);
   }
 
   #knows(token: string): boolean {

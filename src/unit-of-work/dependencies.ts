@@ -4,6 +4,7 @@ import type { ConnectionLimit } from '../adapter/connection/begun-within.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
+import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { OutboxOptions } from '../core/messages/message.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './options.ts';
@@ -12,6 +13,7 @@ import type { UnitOfWorkOptions } from './options.ts';
 export interface UnitOfWorkDependencies<Em> {
   readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'newestOfKeys'>;
   readonly session: OwnSession;
+  readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long each call waits for a connection. */
   readonly connectionLimit: Omit<ConnectionLimit, 'operation'>;
   /** An EntityManager of the host's ORM with nothing in it: no transaction, no context, the host's subscribers and filters. */

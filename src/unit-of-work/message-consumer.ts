@@ -1,8 +1,10 @@
 import type { EntityManager } from '@mikro-orm/core';
+import { begunWithin } from '../adapter/connection/begun-within.ts';
 import { errorText } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
+import type { PermitRequest } from '../core/loops/connection-budget.ts';
 import { allOf } from './unit-transactions.ts';
 import type { BrokerCall, InboxAccess } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
@@ -81,7 +83,7 @@ export class MessageConsumer<Em extends EntityManager> {
     await broker?.onInbox(this.access);
 
     while (!signal.aborted) {
-      const consumed = await this.#attempt(call);
+      const consumed = await this.#withPermit(call);
       if (consumed.outcome !== 'busy' || clock.now() + microsOfMs(busyCheckEveryMs) > giveUpAt) {
         return consumed;
       }
@@ -92,6 +94,28 @@ export class MessageConsumer<Em extends EntityManager> {
     }
 
     return { outcome: 'aborted', reply: 'requeue' };
+  }
+
+  /** The permit comes before the receipt, so that no lease runs while a message waits for a connection. */
+  async #withPermit(call: Call<Em>): Promise<Consumed> {
+    const { budget, connectionLimit, logger } = this.#dependencies;
+    const { delivery, broker } = call;
+    const signal = broker?.stopping ?? call.signal;
+    const request: PermitRequest = {
+      consumer: delivery.consumer,
+      concurrency: broker?.concurrency ?? null,
+      signal,
+      logger,
+      // A broker consumer bounds its own waiting messages, and would take a timeout for an outage.
+      limitWait: broker === undefined ? wait => begunWithin({ ...connectionLimit, operation }, wait) : undefined,
+    };
+
+    try {
+      return await budget.run(request, () => this.#attempt(call));
+    } catch (error) {
+      if (signal.aborted && error === signal.reason) return { outcome: 'aborted', reply: 'requeue' };
+      throw error;
+    }
   }
 
   /** Suspects run one at a time, so that a message that crashes the process doesn't use up the failures of another. */

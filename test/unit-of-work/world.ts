@@ -87,10 +87,11 @@ export function createUnitOfWork(
   const log = (fields: LogFields) => void logged.push(fields);
   const logger: Logger = { info: log, warn: log, error: log };
 
-  const { dialect, session } = adapterOf(orm.em as EntityManager, time, { preparedStatements: false });
+  const { dialect, session, budget } = adapterOf(orm.em as EntityManager, time, { preparedStatements: false });
   const unitOfWork = new UnitOfWork<Em>({
     dialect,
     session,
+    budget,
     connectionLimit: { ms: 30_000, ringAfter: time.ringAfter },
     fork: () => orm.em.fork({ disableContextResolution: true }),
     inContext: work => work(),

@@ -89,25 +89,36 @@ export class ForksOnDemand extends Map<string, EntityManager> {
 /** The forks of one handler, outside of all transactions. */
 export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implements LazyEm<Em> {
   handlerEnded?: () => void;
-  readonly #name: string;
+  /** Code that the handler has set off keeps its context after the handler's slot is free. */
+  isRunning = true;
+  readonly origin: Em;
 
   /** @param context further ORMs that the handler may use */
   constructor(origin: Em, context: readonly EntityManager[], subscriber?: EventSubscriber) {
     super([origin, ...context], subscriber);
-    this.#name = origin.name;
+    this.origin = origin;
   }
 
   get isMade(): boolean {
-    return this.has(this.#name);
+    return this.has(this.origin.name);
   }
 
   get em(): Em {
-    return this.get(this.#name) as Em;
+    return this.get(this.origin.name) as Em;
   }
 
   override run<T>(work: () => T): T {
     return without(TransactionContext, () => super.run(work));
   }
+}
+
+/** Whether the calling code is part of a running handler of this ORM. False in a request context that the handler has entered. */
+export function isInHandlerOf(em: EntityManager): boolean {
+  const forks = RequestContext.currentRequestContext()?.map;
+
+  return (
+    forks instanceof HandlerForks && forks.isRunning && (forks.origin as EntityManager).getDriver() === em.getDriver()
+  );
 }
 
 /** Calls a `context` option in an empty `RequestContext`, to see whether it looks there and what it finds elsewhere. */

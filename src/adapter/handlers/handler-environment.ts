@@ -121,6 +121,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     try {
       return await work(forks);
     } finally {
+      forks.isRunning = false;
       // A handler that leaves its begin() open would keep the connection forever: SQLite's only one.
       for (const em of forks.values()) {
         if (em.isInTransaction() && !abandoned?.aborted) {

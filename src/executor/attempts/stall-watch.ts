@@ -17,6 +17,8 @@ const maxNamed = 10;
 interface StallWatchParts {
   readonly running: RunningAttempts;
   readonly options: ResolvedExecutorOptions;
+  /** How many handlers may run now. */
+  readonly slots: { readonly limit: number };
   /** When the next job that this executor serves is due; null: none is queued. */
   readonly nextDueAt: () => Promise<Micros | null>;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
@@ -121,10 +123,10 @@ export class StallWatch {
   }
 
   #areAllSlotsIdle(now: Micros): boolean {
-    const { running, options } = this.#parts;
+    const { running, slots } = this.#parts;
     const isIdle = (run: RunningAttempt) => msBetween(this.#observe(run, now).activeAt, now) >= stalledAfterMs;
 
-    return running.size >= options.concurrency && [...running].every(isIdle);
+    return running.size >= slots.limit && [...running].every(isIdle);
   }
 
   async #lookForDueJobs(): Promise<void> {
@@ -149,7 +151,7 @@ export class StallWatch {
     }
 
     const message =
-      `All ${options.concurrency} slots have been held for over a minute without progress, and jobs are due. ` +
+      `All ${running.size} slots have been held for over a minute without progress, and jobs are due. ` +
       'Give handlers that can hang a `timeout`; call `job.progress()` in long ones, or raise `concurrency`.';
     const jobs = [...running].slice(0, maxNamed).map(run => eventAttempt(run.attempt));
     // A `timeout` says how long a handler may take, so long jobs with a backlog don't make `health()` degraded.

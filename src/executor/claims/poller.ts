@@ -97,6 +97,11 @@ export class Poller {
     this.#room.endedHere();
   }
 
+  /** `freeSlots` may have grown although no attempt has ended. */
+  limitRaised(): void {
+    this.#freed.notify();
+  }
+
   /** A job that counted for a cap has ended elsewhere. */
   roomMade(): void {
     this.#room.endedElsewhere();

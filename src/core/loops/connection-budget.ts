@@ -1,0 +1,218 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Logger } from '../basics/logger.ts';
+import { Permits } from './permits.ts';
+
+/** Left for short statements: lease renewals, claims, outcomes, the relay and health checks. */
+export const reservedConnections = 2;
+
+/** The pool that a budget divides. */
+export interface BudgetedPool {
+  /** Null: unknown, and then nothing is limited. `'single'`: a database with one connection and no pool to enlarge. */
+  readonly size: () => Promise<number | 'single' | null>;
+  /** Whether the calling code is part of a running job handler that uses this pool. */
+  readonly isInHandler: () => boolean;
+}
+
+/** A started executor, as the budget sees it. */
+export interface BudgetedExecutor {
+  readonly concurrency: number;
+  /** An explicit `concurrency` is never lowered: its handlers may need no connection at all. */
+  readonly isExplicit: boolean;
+  /** Its running handlers, plus the slots of claims in flight. */
+  readonly inUse: () => number;
+  /** Called when its limit may have grown. */
+  readonly wake: () => void;
+}
+
+/** An executor's part of the budget. */
+export interface ExecutorShare {
+  /** The highest `inUse()` that the budget allows now. */
+  limit(): number;
+  /** Call it when `inUse()` has fallen. */
+  released(): void;
+  leave(): void;
+}
+
+export interface PermitRequest {
+  readonly consumer: string;
+  /** The consumer's `concurrency`, if the user has set it. */
+  readonly concurrency: number | null;
+  /** Ends the wait for a permit. It has no effect on a callback that has started. */
+  readonly signal: AbortSignal;
+  readonly logger: Logger;
+  /** Wraps the wait, for example in a timeout. `begun` throws if the callback must no longer start. */
+  readonly limitWait?: (<T>(wait: (begun: () => void) => Promise<T>) => Promise<T>) | undefined;
+}
+
+/**
+ * Divides a connection pool between job handlers and message callbacks, so that two connections stay free for lease renewals. Each
+ * handler and callback counts as one connection, as it may open a transaction at any time. Explicit executor concurrency is set
+ * aside first. Of the rest, handlers and callbacks leave each other a quarter of the budget.
+ *
+ * Callbacks, and each executor, can always run one, so nobody waits forever for another's long work. Executors aren't limited until
+ * the first message is consumed.
+ */
+export class ConnectionBudget {
+  readonly #pool: BudgetedPool;
+  readonly #executors = new Set<BudgetedExecutor>();
+  readonly #permits = new Permits(() => this.#callbackLimit);
+  readonly #callback = new AsyncLocalStorage<{ isRunning: boolean }>();
+  readonly #warnedConsumers = new Set<string>();
+  /** Undefined until the first message. */
+  #connections: number | 'single' | null | undefined;
+
+  constructor(pool: BudgetedPool) {
+    this.#pool = pool;
+  }
+
+  /** Counts an executor until it leaves, and warns if the pool is too small with it. */
+  join(executor: BudgetedExecutor, connections: number, logger: Logger): ExecutorShare {
+    this.#executors.add(executor);
+    const hasConsumers = this.#size !== null;
+    const needed = hasConsumers ? this.#neededWith(1) : this.#sum(each => each.concurrency) + reservedConnections;
+    if (connections < needed) {
+      const who = hasConsumers ? 'the executors and consumers' : `the ${this.#executors.size} executors`;
+      const subject = hasConsumers || this.#executors.size > 1 ? `${who} of this process need` : 'the executor needs';
+      logger.warn({ event: 'pool_too_small', connections, needed }, tooSmall(subject, needed, connections));
+    }
+
+    return {
+      limit: () => this.#limitOf(executor),
+      released: () => this.#released(),
+      leave: () => {
+        this.#executors.delete(executor);
+        this.#released();
+      },
+    };
+  }
+
+  /**
+   * Runs a message's callback once it has a permit. Inside a handler or another callback it runs at once, on its caller's
+   * connection: the caller may hold the last permit.
+   *
+   * @throws the signal's reason if it is aborted before `callback` starts
+   */
+  async run<T>(request: PermitRequest, callback: () => Promise<T>): Promise<T> {
+    const { signal, limitWait = wait => wait(() => {}) } = request;
+    signal.throwIfAborted();
+    if (this.#callback.getStore()?.isRunning || this.#pool.isInHandler()) {
+      return callback();
+    }
+
+    if (this.#connections === undefined) {
+      this.#connections = await this.#pool.size();
+      signal.throwIfAborted();
+    }
+    this.#checkConsumer(request);
+
+    return this.#permits.tryTake()
+      ? this.#runWithPermit(callback)
+      : limitWait(async begun => {
+          await this.#permits.wait(signal);
+          return this.#runWithPermit(() => {
+            begun();
+            return callback();
+          });
+        });
+  }
+
+  async #runWithPermit<T>(callback: () => Promise<T>): Promise<T> {
+    const context = { isRunning: true };
+    try {
+      return await this.#callback.run(context, callback);
+    } finally {
+      context.isRunning = false;
+      this.#permits.release();
+      this.#released();
+    }
+  }
+
+  #checkConsumer({ consumer, concurrency, logger }: PermitRequest): void {
+    const connections = this.#connections;
+    const needed = this.#neededWith(concurrency ?? 1);
+    // Without a `concurrency` of its own, the warning is the same for every consumer.
+    const key = concurrency === null ? '' : consumer;
+
+    if (typeof connections === 'number' && connections < needed && !this.#warnedConsumers.has(key)) {
+      this.#warnedConsumers.add(key);
+      const subject = this.#executors.size === 0 ? 'the consumer needs' : 'the consumer and the executors need';
+      logger.warn({ event: 'pool_too_small', consumer, connections, needed }, tooSmall(subject, needed, connections));
+    }
+  }
+
+  #released(): void {
+    if (this.#size !== null) {
+      this.#permits.admit();
+      this.#executors.forEach(executor => executor.wake());
+    }
+  }
+
+  #limitOf(executor: BudgetedExecutor): number {
+    const size = this.#size;
+    if (size === null || executor.isExplicit) {
+      return Infinity;
+    }
+
+    const others = this.#defaultHandlers - Math.max(executor.inUse(), 1);
+    return Math.max(this.#leftBeside(Math.max(this.#permits.taken, quarterOf(size)), size) - others, 1);
+  }
+
+  get #callbackLimit(): number {
+    const size = this.#size;
+    if (size === null) {
+      return this.#connections === 'single' ? 1 : Infinity;
+    }
+
+    return this.#leftBeside(this.#keptForHandlers(this.#defaultHandlers, size), size);
+  }
+
+  /** What one side may use while the other one has `taken` connections. */
+  #leftBeside(taken: number, size: number): number {
+    const explicit = this.#explicitHandlers;
+    // If explicit concurrency alone exceeds the budget, holding the others back to one can't protect the renewals.
+    return Math.max(size - explicit - taken, explicit > size ? quarterOf(size) : 1);
+  }
+
+  /** The pool size at which so many callbacks can run at any time. */
+  #neededWith(callbacks: number): number {
+    const handlers = this.#keptForHandlers(
+      this.#sum(executor => (executor.isExplicit ? 0 : 1)),
+      this.#size ?? 1,
+    );
+
+    return this.#explicitHandlers + handlers + callbacks + reservedConnections;
+  }
+
+  #keptForHandlers(handlers: number, size: number): number {
+    return handlers === 0 ? 0 : Math.max(handlers, quarterOf(size));
+  }
+
+  /** How many connections handlers and callbacks share; null while executors aren't limited. */
+  get #size(): number | null {
+    return typeof this.#connections === 'number' ? Math.max(this.#connections - reservedConnections, 1) : null;
+  }
+
+  get #explicitHandlers(): number {
+    return this.#sum(executor => (executor.isExplicit ? executor.concurrency : 0));
+  }
+
+  /** An idle executor counts as one handler, which it may start at any time. */
+  get #defaultHandlers(): number {
+    return this.#sum(executor => (executor.isExplicit ? 0 : Math.max(executor.inUse(), 1)));
+  }
+
+  #sum(count: (executor: BudgetedExecutor) => number): number {
+    let sum = 0;
+    this.#executors.forEach(executor => (sum += count(executor)));
+
+    return sum;
+  }
+}
+
+function quarterOf(size: number): number {
+  return Math.ceil(size / 4);
+}
+
+function tooSmall(subject: string, needed: number, connections: number): string {
+  return `${subject} up to ${needed} connections, but the pool has ${connections}; increase the pool size or lower \`concurrency\``;
+}

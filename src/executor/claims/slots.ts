@@ -1,0 +1,67 @@
+import type { Logger } from '../../core/basics/logger.ts';
+import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
+import type { ConnectionBudget, ExecutorShare } from '../../core/loops/connection-budget.ts';
+
+interface SlotsParts {
+  readonly concurrency: number;
+  readonly running: { readonly size: number };
+  /** Called when a slot may be free although no attempt of this executor has ended. */
+  readonly wake: () => void;
+  readonly logger: Logger;
+}
+
+export interface SharedPool {
+  readonly budget: ConnectionBudget;
+  /** The size of the pool. */
+  readonly connections: number;
+  /** Whether the user has set the executor's `concurrency`. */
+  readonly isExplicit: boolean;
+}
+
+/** How many handlers an executor may run: its `concurrency`, or less while it shares the pool with message callbacks. */
+export class Slots {
+  readonly #parts: SlotsParts;
+  #share: ExecutorShare | undefined;
+  /** Slots of claims in flight, and of claimed attempts that haven't begun. Callbacks must not take their connections. */
+  #claiming = 0;
+
+  constructor(parts: SlotsParts) {
+    this.#parts = parts;
+  }
+
+  get limit(): number {
+    return Math.min(this.#parts.concurrency, this.#share?.limit() ?? Infinity);
+  }
+
+  join({ budget, connections, isExplicit }: SharedPool): void {
+    const { concurrency, running, wake, logger } = this.#parts;
+    const inUse = () => running.size + this.#claiming;
+
+    this.#share = budget.join({ concurrency, isExplicit, inUse, wake }, connections, logger);
+  }
+
+  leave(): void {
+    this.#share?.leave();
+  }
+
+  /** Holds `limit` slots during a claim, and one for each claimed attempt until `begun()`. */
+  async claim(limit: number, send: () => Promise<ClaimAnswer | null>): Promise<ClaimAnswer | null> {
+    let answer: ClaimAnswer | null = null;
+    this.#claiming += limit;
+    try {
+      answer = await send();
+      return answer;
+    } finally {
+      this.#claiming -= limit - (answer?.attempts.length ?? 0);
+      this.freed();
+    }
+  }
+
+  begun(): void {
+    this.#claiming--;
+  }
+
+  freed(): void {
+    this.#share?.released();
+  }
+}
