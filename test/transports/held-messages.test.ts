@@ -213,3 +213,12 @@ test('a database that hangs pauses the consumer until it answers', async () => {
   await jest.advanceTimersByTimeAsync(1000);
   expect(held.isPaused).toBe(false);
 });
+
+test('a delivery at the hold limit is requeued with the others of its key, in order', () => {
+  const held = create(2);
+  const requeued: string[] = [];
+  const handles = ['a1', 'b1', 'a2', 'a3'].map(id => deliver(held, { id, key: id[0] }, never, () => requeued.push(id)));
+  held.release(handles[2]!);
+
+  expect(requeued).toEqual(['a1', 'a2', 'a3']);
+});
