@@ -5,6 +5,7 @@ import vm from 'node:vm';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { connect, type Channel, type ChannelModel } from 'amqplib';
 import { PermanentError, type OutgoingMessage } from '../../src/index.ts';
+import { LastingConnection } from '../../src/transports/lasting-connection.ts';
 import { rabbitmq, type Rabbitmq, type RabbitmqOptions } from '../../src/transports/rabbitmq/index.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { ids, World } from '../relay/world.ts';
@@ -231,20 +232,19 @@ describeWith('rabbitmq-server', programs !== null)('publishing to RabbitMQ', () 
     expect(String(error)).toContain(expected);
     expect(inspect(error, { depth: null })).not.toContain('hunter2');
   });
+});
 
-  test('an open connection retains nothing of a finished call', async () => {
-    v8.setFlagsFromString('--expose-gc');
-    const gc = vm.runInNewContext('gc') as () => void;
-    const publish = async () => {
-      const batch = [outgoing('a')];
-      return [new WeakRef(batch[0]!), new WeakRef((await transport.publish(batch, never))!)];
-    };
-    const references = await publish();
-    await publish();
+test('a connection that stays open does not retain the result of a finished call', async () => {
+  v8.setFlagsFromString('--expose-gc');
+  const gc = vm.runInNewContext('gc') as () => void;
+  const connection = { closed: new Promise<undefined>(() => {}), close: async () => {} };
+  const lasting = new LastingConnection(async () => connection);
+  const call = async () => new WeakRef(await lasting.use(async () => ({}), never));
+  const result = await call();
+  await call();
 
-    await eventually(() => (gc(), references.every(reference => reference.deref() === undefined)));
-    expect(proxy.open).toBe(1);
-  });
+  await eventually(() => (gc(), result.deref() === undefined));
+  expect(await lasting.use(async open => open, never)).toBe(connection);
 });
 
 function outgoing(id: string, fields: Partial<OutgoingMessage> = {}): OutgoingMessage {
