@@ -20,6 +20,7 @@ import { MessagingProblems } from './core/events/messaging-problems.ts';
 import { Tracing } from './core/job/tracing.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 import { inboxControlOf, type InboxControl } from './control/inbox-control.ts';
+import { measuredJobsOf } from './control/measured-jobs.ts';
 import { outboxControlOf, type OutboxControl } from './control/outbox-control.ts';
 import { WithoutScope } from './control/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from './control/health.ts';
@@ -121,16 +122,13 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     this.#em = em;
     this.#adapter = adapter;
     this.#accepted = acceptedBy(clock);
-    const telemetry = options.telemetry?.({
-      isRelaying: () => this.#isRelaying,
-      backlog: () => withStores('telemetry', ({ jobs }) => jobs.backlog()),
-      messageLagMs: () => withStores('telemetry', ({ outbox }) => outbox.lagMs()),
-    });
+    const messagingProblems = new MessagingProblems();
+    const telemetry = options.telemetry?.(measuredJobsOf(withStores, clock, messagingProblems, () => this.#isRelaying));
     if (telemetry !== undefined) {
       events.subscribe(event => telemetry.listen(event));
     }
     this.#telemetry = telemetry;
-    this.#tracing = new Tracing(options.trace ?? telemetry?.trace.bind(telemetry), logger);
+    this.#tracing = new Tracing(options.trace ?? telemetry?.trace.bind(telemetry), logger, telemetry);
     this.store = stores.jobs;
     this.queues = queueControlOf(withStores);
     this.admin = adminOf(withStores, clock);
@@ -158,7 +156,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       random,
       telemetry,
       budget: adapter.budget,
-      messagingProblems: new MessagingProblems(),
+      messagingProblems,
     };
     this.unitOfWork = new UnitOfWork({
       dialect: adapter.dialect,
@@ -178,7 +176,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       logger,
       options: options.unitOfWork,
     });
-    this.#executorHost.messagingProblems.attachTo(this.unitOfWork);
+    messagingProblems.attachTo(this.unitOfWork);
   }
 
   /**

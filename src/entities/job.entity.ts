@@ -86,7 +86,7 @@ class DurableJob {
   recurringId!: string | null;
   /** W3C `traceparent` at the submission. */
   traceParent!: string | null;
-  /** W3C `tracestate` at the submission. */
+  /** W3C `tracestate` at the submission. Baggage is its member `mikro-orm-jobs`. */
   traceState!: string | null;
   /** The submission's metadata, as a JSON string. */
   metadata!: string | null;

@@ -50,7 +50,7 @@ class DurableOutboxMessage {
   correlationId!: string | null;
   /** W3C `traceparent` when it was added. */
   traceParent!: string | null;
-  /** W3C `tracestate` when it was added. */
+  /** W3C `tracestate` when it was added. Baggage is its member `mikro-orm-jobs`. */
   traceState!: string | null;
   /** Microseconds since the Unix epoch, strictly increasing within the process that added it. */
   createdAt!: number;

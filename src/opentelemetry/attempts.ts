@@ -1,5 +1,6 @@
-import { ROOT_CONTEXT, trace, type Span } from '@opentelemetry/api';
+import { ROOT_CONTEXT, trace, type Context, type Span } from '@opentelemetry/api';
 import type { EventAttempt, HandlerResult, JobsEvent, MiddlewareJob, TraceContext } from '../index.ts';
+import { withBaggage } from './baggage.ts';
 import { attributes, system } from './conventions.ts';
 import { classIn, summaryOf } from './error-summary.ts';
 import { instruments } from './instruments.ts';
@@ -23,9 +24,11 @@ interface RunningAttempt {
 /** The attempts of this process. A span ends when the outcome is stored, so that it tells what has become of the job. */
 export class Attempts {
   readonly #continueTrace: boolean;
+  readonly #hasBaggage: boolean;
   readonly #running = new Map<string, RunningAttempt>();
 
-  constructor(continueTrace: boolean) {
+  constructor(continueTrace: boolean, hasBaggage: boolean) {
+    this.#hasBaggage = hasBaggage;
     this.#continueTrace = continueTrace;
   }
 
@@ -53,7 +56,7 @@ export class Attempts {
 
     attempt.span = this.#begin(job, job.trace);
     try {
-      return await within(attempt.span, ROOT_CONTEXT, next);
+      return await within(attempt.span, this.#rootOf(job.trace), next);
     } catch (error) {
       attempt.summary = summaryOf(error);
       throw error;
@@ -94,6 +97,7 @@ export class Attempts {
 
   #begin(job: EventAttempt, stored: TraceContext | null, startTime?: number): Span {
     const { scope, id, name, version, queue, attempt } = job;
+    const root = this.#rootOf(stored);
     const submitted = this.#continueTrace && stored !== null ? spanContextOf(stored) : null;
 
     return beginProcessing(
@@ -109,8 +113,12 @@ export class Attempts {
           [attributes.attempt]: attempt,
         },
       },
-      submitted === null ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, submitted),
+      submitted === null ? root : trace.setSpanContext(root, submitted),
     );
+  }
+
+  #rootOf(stored: TraceContext | null): Context {
+    return this.#hasBaggage ? withBaggage(ROOT_CONTEXT, stored?.baggage) : ROOT_CONTEXT;
   }
 
   #end(attempt: RunningAttempt, ending: Ending): void {

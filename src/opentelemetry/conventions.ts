@@ -17,6 +17,7 @@ export const attributes = {
   attempt: 'messaging.mikro_orm_jobs.attempt',
   outcome: 'messaging.mikro_orm_jobs.outcome',
   state: 'messaging.mikro_orm_jobs.state',
+  problem: 'messaging.mikro_orm_jobs.problem',
 } as const;
 
 export const system = 'mikro_orm_jobs';
@@ -24,6 +25,7 @@ export const system = 'mikro_orm_jobs';
 export const metricNames = {
   operationDuration: 'messaging.client.operation.duration',
   sentMessages: 'messaging.client.sent.messages',
+  consumedMessages: 'messaging.client.consumed.messages',
   processDuration: 'messaging.process.duration',
 
   waitDuration: 'mikro_orm_jobs.wait.duration',
@@ -32,6 +34,7 @@ export const metricNames = {
   running: 'mikro_orm_jobs.executor.running',
   limit: 'mikro_orm_jobs.executor.limit',
   relayLag: 'mikro_orm_jobs.relay.lag',
+  problems: 'mikro_orm_jobs.problems',
 } as const;
 
 /** In seconds: those of the conventions, and longer ones, as jobs may take or wait for an hour. */

@@ -7,7 +7,7 @@ export interface Load {
   readonly messageLagS: number;
 }
 
-/** A `Jobs` that has executors or a relay. */
+/** A `Jobs` that has executors, consumers or a relay. */
 export interface Gauged {
   readonly isAtWork: boolean;
   /** Handlers that run now. */
@@ -16,6 +16,8 @@ export interface Gauged {
   readonly limit: number;
   /** Null: it isn't known. Of one that isn't at work any more, nothing waits. */
   load(): Promise<Load | null>;
+  /** By code: 1 while `health()` reports it, then 0. */
+  problems(): Promise<ReadonlyMap<string, number>>;
 }
 
 /** All of this process: they share the metrics, whose values would replace each other. */
@@ -36,6 +38,7 @@ export function observeGauges(meter: Meter): void {
   const backlog = gauge(metricNames.backlog, '{job}', 'Number of due jobs. Every process reports the same value.');
   const lag = gauge(metricNames.lag, 's', 'Wait time of the oldest due job. Every process reports the same value.');
   const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
+  const problems = gauge(metricNames.problems, '{problem}', '1 while the health check reports this problem, then 0.');
 
   meter.addBatchObservableCallback(
     async result => {
@@ -48,7 +51,16 @@ export function observeGauges(meter: Meter): void {
       result.observe(running, sumOf(known.map(one => one.running)));
       result.observe(limit, sumOf(known.map(one => one.limit)));
 
-      const loads = (await Promise.all(known.map(one => one.load()))).filter(load => load !== null);
+      const [read, reports] = await Promise.all([
+        Promise.all(known.map(one => one.load())),
+        Promise.all(known.map(one => one.problems())),
+      ]);
+      for (const code of new Set(reports.flatMap(report => [...report.keys()]))) {
+        const value = Math.max(...reports.map(report => report.get(code) ?? 0));
+        result.observe(problems, value, { [attributes.problem]: code });
+      }
+
+      const loads = read.filter(load => load !== null);
       for (const queue of new Set(loads.flatMap(load => [...load.backlog.keys()]))) {
         const found = loads.flatMap(load => load.backlog.get(queue) ?? []);
         result.observe(backlog, sumOf(found.map(({ due }) => due)), { [attributes.queue]: queue });
@@ -58,7 +70,7 @@ export function observeGauges(meter: Meter): void {
         result.observe(relayLag, Math.max(...loads.map(({ messageLagS }) => messageLagS)));
       }
     },
-    [running, limit, backlog, lag, relayLag],
+    [running, limit, backlog, lag, relayLag, problems],
   );
 }
 

@@ -12,15 +12,17 @@ import type {
   TraceContext,
 } from '../index.ts';
 import { Attempts } from './attempts.ts';
-import { attributes } from './conventions.ts';
+import { currentBaggage, withBaggage } from './baggage.ts';
+import { attributes, system } from './conventions.ts';
 import { summaryOf } from './error-summary.ts';
 import { ExecutorLimits } from './executor-limits.ts';
 import { addGauged, type Gauged, type Load } from './gauges.ts';
 import { instruments } from './instruments.ts';
 import { LoadReader } from './load-reader.ts';
 import { beginProcessing, endProcessing, type Ending } from './processing.ts';
+import { ProblemReader } from './problem-reader.ts';
 import { quietly } from './quietly.ts';
-import { measureSending } from './sending.ts';
+import { measureSending, refusalsIn } from './sending.ts';
 import { within } from './spans.ts';
 import { currentTrace, linksTo, untraced } from './trace-context.ts';
 
@@ -30,6 +32,9 @@ export class Instrumentation implements JobsTelemetry, Gauged {
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();
   readonly #load: LoadReader;
+  readonly #problems: ProblemReader;
+  readonly #hasBaggage: boolean;
+  #isMessaging = false;
   readonly #listeners: { readonly [Name in EventName]?: (event: JobsEvent<Name>) => void } = {
     executor_started: ({ executorId, concurrency = 0 }) => {
       this.#limits.started(executorId, concurrency);
@@ -47,14 +52,22 @@ export class Instrumentation implements JobsTelemetry, Gauged {
     attempt_missing: event => this.#attempts.cutShort(event, 'missing'),
   };
 
-  constructor(jobs: MeasuredJobs, continueTrace: boolean) {
+  constructor(jobs: MeasuredJobs, continueTrace: boolean, hasBaggage: boolean) {
     this.#jobs = jobs;
-    this.#attempts = new Attempts(continueTrace);
+    this.#attempts = new Attempts(continueTrace, hasBaggage);
+    this.#hasBaggage = hasBaggage;
     this.#load = new LoadReader(jobs);
+    this.#problems = new ProblemReader(jobs);
+    jobs.onMessaging?.(isActive => {
+      this.#isMessaging = isActive;
+      this.#problems.expire();
+      addGauged(this);
+      quietly(instruments);
+    });
   }
 
   get isAtWork(): boolean {
-    return this.#limits.count > 0 || this.#jobs.isRelaying();
+    return this.#limits.count > 0 || this.#isMessaging || this.#jobs.isRelaying();
   }
 
   get running(): number {
@@ -67,6 +80,14 @@ export class Instrumentation implements JobsTelemetry, Gauged {
 
   async load(): Promise<Load | null> {
     return this.isAtWork ? this.#load.read() : this.#load.forget();
+  }
+
+  async problems(): Promise<ReadonlyMap<string, number>> {
+    return this.isAtWork ? this.#problems.read() : this.#problems.forget();
+  }
+
+  baggage(): string | undefined {
+    return this.#hasBaggage ? currentBaggage() : undefined;
   }
 
   trace(): TraceContext | undefined {
@@ -114,6 +135,7 @@ export class Instrumentation implements JobsTelemetry, Gauged {
         links: linksTo(messages),
         parent: ROOT_CONTEXT,
         surroundings: untraced,
+        refusalsIn,
       },
       next,
     );
@@ -121,13 +143,20 @@ export class Instrumentation implements JobsTelemetry, Gauged {
 
   /** Where a broker's instrumentation has begun a span for the delivery, this one belongs to it. */
   async receive<T extends { readonly outcome: string }>(
-    { message, consumer, trace }: ReceivedMessage,
+    { message, consumer, trace, baggage }: ReceivedMessage,
     next: () => Promise<T>,
   ): Promise<T> {
-    const active = context.active();
+    const active = withBaggage(context.active(), this.#hasBaggage ? baggage : null);
     const startedAt = performance.now();
     const about = { destination: consumer, trace, attributes: { [attributes.messageId]: message.id } };
     const span = beginProcessing(about, active);
+    quietly(() =>
+      instruments().consumedMessages.add(1, {
+        [attributes.system]: system,
+        [attributes.operationName]: 'process',
+        [attributes.destination]: consumer,
+      }),
+    );
     const end = (ending: Omit<Ending, 'durationMs'>) => {
       endProcessing(span, consumer, { ...ending, durationMs: performance.now() - startedAt });
     };

@@ -5,6 +5,7 @@ import { observeGauges } from './gauges.ts';
 export interface Instruments {
   readonly operationDuration: Histogram;
   readonly sentMessages: Counter;
+  readonly consumedMessages: Counter;
   readonly processDuration: Histogram;
   readonly waitDuration: Histogram;
 }
@@ -34,6 +35,10 @@ function makeInstruments(meter: Meter): Instruments {
     ),
     sentMessages: meter.createCounter(metricNames.sentMessages, {
       description: 'Number of jobs enqueued and messages published.',
+      unit: '{message}',
+    }),
+    consumedMessages: meter.createCounter(metricNames.consumedMessages, {
+      description: 'Number of message deliveries to consumers.',
       unit: '{message}',
     }),
     processDuration: duration(metricNames.processDuration, 'Duration of job attempts and message processing.'),

@@ -4,7 +4,7 @@ import type { Load } from './gauges.ts';
 import { untraced } from './trace-context.ts';
 
 /** However often metrics are collected, the database is asked no more often. */
-const readEveryMs = 30_000;
+export const readEveryMs = 30_000;
 /** A collection doesn't wait longer for a database that is busy. */
 const patienceMs = 5000;
 

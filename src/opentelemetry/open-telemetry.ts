@@ -8,6 +8,11 @@ export interface OpenTelemetryOptions {
    * @default false
    */
   readonly continueTrace?: boolean;
+  /**
+   * Whether the active baggage is stored with jobs and messages, and is active again in their handlers and consumers.
+   * @default true
+   */
+  readonly baggage?: boolean;
 }
 
 /**
@@ -17,14 +22,17 @@ export interface OpenTelemetryOptions {
  * @throws InvalidOptionError for an unknown or invalid option
  */
 export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
-  const { continueTrace = false, ...others } = options;
+  const { continueTrace = false, baggage = true, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    throw new InvalidOptionError(unknown, 'be omitted (the only option is `continueTrace`)', undefined);
+    throw new InvalidOptionError(unknown, 'be omitted (the options are `continueTrace` and `baggage`)', undefined);
   }
   if (typeof continueTrace !== 'boolean') {
     throw new InvalidOptionError('continueTrace', 'be true or false', continueTrace);
   }
+  if (typeof baggage !== 'boolean') {
+    throw new InvalidOptionError('baggage', 'be true or false', baggage);
+  }
 
-  return jobs => new Instrumentation(jobs, continueTrace);
+  return jobs => new Instrumentation(jobs, continueTrace, baggage);
 }

@@ -16,46 +16,66 @@ export interface Sending {
   readonly parent: Context;
   /** What `next` runs in, beside the span. */
   readonly surroundings: Context;
+  /** For each message, why the result of `next` refuses it; null if it was sent. @default all were sent */
+  readonly refusalsIn?: (result: unknown) => ReadonlyArray<Problem | null>;
 }
 
 /** One span for all that is sent together, and the metrics of sending. */
 export async function measureSending<T>(sending: Sending, next: () => Promise<T>): Promise<T> {
   const { name, kind, destinations, ofOne, links = [], parent, surroundings } = sending;
-  const counts = countsOf(destinations);
   const more = destinations.length === 1 ? ofOne : { [attributes.messageCount]: destinations.length };
-  const destination = counts.size === 1 ? destinations[0] : undefined;
+  const destination = new Set(destinations).size === 1 ? destinations[0] : undefined;
   const span = beginSpan({ name, type: 'send', kind, destination, links, attributes: more }, parent);
   const startedAt = performance.now();
-  let problem: Problem | null = null;
+  let problems: ReadonlyArray<Problem | null> = [];
 
   try {
-    return await within(span, surroundings, next);
+    const result = await within(span, surroundings, next);
+    problems = sending.refusalsIn?.(result) ?? [];
+    return result;
   } catch (error) {
-    problem = { type: classOf(error), summary: summaryOf(error) };
+    problems = Array<Problem>(destinations.length).fill(problemOf(error));
     throw error;
   } finally {
-    endSpan(span, problem);
-    count(name, counts, problem, performance.now() - startedAt);
+    const first = problems.find(problem => problem !== null) ?? null;
+    endSpan(span, first);
+    quietly(() => {
+      instruments().operationDuration.record((performance.now() - startedAt) / 1000, attributesOf(name, first?.type));
+      count(name, destinations, problems);
+    });
   }
 }
 
-function count(name: string, counts: ReadonlyMap<string, number>, problem: Problem | null, durationMs: number): void {
-  quietly(() => {
-    const { operationDuration, sentMessages } = instruments();
-    const common = {
-      [attributes.system]: system,
-      [attributes.operationName]: name,
-      ...(problem !== null && { [attributes.errorType]: problem.type }),
-    };
-
-    operationDuration.record(durationMs / 1000, common);
-    counts.forEach((sent, destination) => sentMessages.add(sent, { ...common, [attributes.destination]: destination }));
+/** A transport refuses a message by answering with an error, not by rejecting. */
+export function refusalsIn(answers: unknown): ReadonlyArray<Problem | null> {
+  return (Array.isArray(answers) ? (answers as unknown[]) : []).map(answer => {
+    return answer === undefined || typeof answer === 'string' ? null : problemOf(answer);
   });
 }
 
-function countsOf(names: readonly string[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  names.forEach(name => counts.set(name, (counts.get(name) ?? 0) + 1));
+function problemOf(error: unknown): Problem {
+  return { type: classOf(error), summary: summaryOf(error) };
+}
 
-  return counts;
+function count(name: string, destinations: readonly string[], problems: ReadonlyArray<Problem | null>): void {
+  const byError = new Map<string | undefined, Map<string, number>>();
+  destinations.forEach((destination, index) => {
+    const type = problems[index]?.type;
+    const counts = byError.get(type) ?? new Map<string, number>();
+    byError.set(type, counts.set(destination, (counts.get(destination) ?? 0) + 1));
+  });
+
+  for (const [type, counts] of byError) {
+    for (const [destination, sent] of counts) {
+      instruments().sentMessages.add(sent, { ...attributesOf(name, type), [attributes.destination]: destination });
+    }
+  }
+}
+
+function attributesOf(name: string, errorType: string | undefined): Attributes {
+  return {
+    [attributes.system]: system,
+    [attributes.operationName]: name,
+    ...(errorType !== undefined && { [attributes.errorType]: errorType }),
+  };
 }

@@ -1,3 +1,4 @@
+import { unpackTraceState } from '../core/basics/baggage.ts';
 import { shown } from '../core/basics/errors.ts';
 import { microsOfMs } from '../core/basics/time.ts';
 import { sha256 } from '../core/basics/sha256.ts';
@@ -136,7 +137,8 @@ function isAnswer(answer: unknown): boolean {
 }
 
 function toOutgoing(message: StoredMessage): OutgoingMessage {
-  const { id, name, version, destination, key, document, correlationId, traceParent, traceState } = message;
+  const { id, name, version, destination, key, document, correlationId, traceParent } = message;
+  const { traceState, baggage } = unpackTraceState(message.traceState);
 
   return Object.freeze({
     id,
@@ -149,5 +151,6 @@ function toOutgoing(message: StoredMessage): OutgoingMessage {
     correlationId,
     traceParent,
     traceState,
+    ...(baggage !== null && { baggage }),
   });
 }

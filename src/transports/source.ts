@@ -72,6 +72,10 @@ export interface DeliveryHandle {
 export type Answer = { readonly kind: 'ack' | 'reject' } | { readonly kind: 'requeue'; readonly afterMs: number };
 
 /** The trace context in a delivery's headers, as a relay sends it. */
-export function traceIn(header: (name: 'traceparent' | 'tracestate') => unknown): Partial<TraceContext> {
-  return { traceParent: header('traceparent') as string, traceState: header('tracestate') as string };
+export function traceIn(header: (name: 'traceparent' | 'tracestate' | 'baggage') => unknown): Partial<TraceContext> {
+  return {
+    traceParent: header('traceparent') as string,
+    traceState: header('tracestate') as string,
+    baggage: header('baggage') as string,
+  };
 }

@@ -3,7 +3,7 @@ import { begunWithin } from '../adapter/connection/begun-within.ts';
 import { errorText } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
-import type { TraceContext } from '../core/job/trace-context.ts';
+import { baggageIn, traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
 import type { PermitRequest } from '../core/loops/connection-budget.ts';
 import { allOf } from './unit-transactions.ts';
 import type { BrokerCall, InboxAccess } from './broker-call.ts';
@@ -62,7 +62,7 @@ export class MessageConsumer<Em extends EntityManager> {
     consumer: string,
     work: Work<Em>,
     given: AbortSignal | undefined,
-    trace: TraceContext | null,
+    trace: Partial<TraceContext> | null | undefined,
     broker: BrokerCall | undefined,
   ): Promise<Consumed> {
     const delivery = checkedDelivery(message, consumer);
@@ -72,7 +72,9 @@ export class MessageConsumer<Em extends EntityManager> {
     const { telemetry } = this.#dependencies;
     return telemetry === undefined
       ? this.#handle(call)
-      : telemetry.receive({ message, consumer, trace }, () => this.#handle(call));
+      : telemetry.receive({ message, consumer, trace: traceContextOf(trace), baggage: baggageIn(trace) }, () =>
+          this.#handle(call),
+        );
   }
 
   async #handle(call: Call<Em>): Promise<Consumed> {

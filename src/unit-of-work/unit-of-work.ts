@@ -4,7 +4,7 @@ import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { microsOfMs } from '../core/basics/time.ts';
-import { traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
+import type { TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { brokerCall, inboxAccess, type BrokerCall } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
@@ -21,7 +21,7 @@ export interface ExecuteOptions {
 }
 
 export interface ConsumeOptions extends ExecuteOptions {
-  /** The trace context of the incoming message, for telemetry. An invalid one is ignored. @default none */
+  /** The trace context and baggage of the incoming message, for telemetry. An invalid one is ignored. @default none */
   readonly trace?: Partial<TraceContext> | null;
 }
 
@@ -96,7 +96,7 @@ export class UnitOfWork<Em extends EntityManager> {
     const signal = signalOf(options, ['signal', 'trace']);
     const broker = (options as { readonly [brokerCall]?: BrokerCall } | undefined)?.[brokerCall];
 
-    return this.#consumer.consume(message, consumer, work, signal, traceContextOf(options?.trace), broker);
+    return this.#consumer.consume(message, consumer, work, signal, options?.trace, broker);
   }
 
   /**

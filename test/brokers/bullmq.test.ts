@@ -38,6 +38,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
   test('a message becomes a job with its id, its content and what was said of it', async () => {
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       correlationId: 'c-1',
+      baggage: 'tenant=acme',
       traceParent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
       traceState: 'a=1',
     });
@@ -60,6 +61,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(JSON.parse(first!.opts.telemetry!.metadata!)).toEqual({
       traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
       tracestate: 'a=1',
+      baggage: 'tenant=acme',
     });
     expect(second).toMatchObject({ name: 'book', data: { id: '17', name: 'order.placed' } });
     expect(second!.opts.telemetry).toBeUndefined();

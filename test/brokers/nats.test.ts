@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { propagation } from '@opentelemetry/api';
 import { jetstreamManager, type ConsumerInfo, type JetStreamManager, type JsMsg } from '@nats-io/jetstream';
 import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
 import type { EntityManager } from '@mikro-orm/sqlite';
@@ -137,6 +138,20 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     await until(async () => (await billing()).ack_floor.stream_seq === 52);
 
     expect(handled).toHaveLength(51);
+  });
+
+  test('baggage goes through the server to the callback', async () => {
+    const recording = new Recording();
+    const jobs = new Jobs({ orm: world.orm, logger: log, notifications: false, telemetry: openTelemetry() });
+    const tenants: unknown[] = [];
+    const handle = async () => void tenants.push(propagation.getActiveBaggage()?.getEntry('tenant')?.value);
+    consumers.push(await broker.consume(jobs, { stream: 'events', durable: 'billing' }, handle));
+    await world.add([{ id: 'a' }], { baggage: 'tenant=acme' });
+    await world.relay({ transport: broker }).start();
+    await until(() => recording.spans.length === 1);
+    await recording.end();
+
+    expect(tenants).toEqual(['acme']);
   });
 
   test('a trace goes through the server to whoever handles the message', async () => {

@@ -98,6 +98,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
   test('a message arrives with its id, its document and what was said of it', async () => {
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       correlationId: 'c-1',
+      baggage: 'tenant=acme',
       traceParent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
     });
     await world.relay({ transport: broker }).start();
@@ -110,7 +111,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
       correlationId: 'c-1',
       contentType: 'application/json',
       deliveryMode: 2,
-      headers: { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01' },
+      headers: { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01', baggage: 'tenant=acme' },
     });
     expect(content.toString()).toBe(
       '{"id":"order-1:placed","name":"order.placed","version":"1","content":"{\\"cents\\":90071992547409931}"}',

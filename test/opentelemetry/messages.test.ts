@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
-import { SpanKind, SpanStatusCode } from '@opentelemetry/api';
+import { context, propagation, SpanKind, SpanStatusCode } from '@opentelemetry/api';
 import { defineJob, Jobs, jobEntities, type OutgoingMessage, type Relay } from '../../src/index.ts';
+import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { withoutBaggage } from '../../src/core/telemetry/without-baggage.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { Heard } from '../executor/support/heard.ts';
 import { Log } from '../executor/support/log.ts';
@@ -10,6 +12,16 @@ import { placeOf, Recording } from './support/recording.ts';
 
 const refund = defineJob<object>()({ name: 'refund' });
 const paid = { id: 'm-1', name: 'order.paid', version: '1', content: '{}' };
+
+function inBaggage<T>(entries: Record<string, string>, work: () => T): T {
+  const given = Object.fromEntries(Object.entries(entries).map(([key, value]) => [key, { value }]));
+  return context.with(propagation.setBaggage(context.active(), propagation.createBaggage(given)), work);
+}
+
+function activeBaggage(): Record<string, string> {
+  const entries = propagation.getActiveBaggage()?.getAllEntries() ?? [];
+  return Object.fromEntries(entries.map(([key, { value }]) => [key, value]));
+}
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -95,6 +107,83 @@ forEachDriver(driver => {
     expect(recording.named('send events').flatMap(span => placeOf(span).links)).toEqual(['b7ad6b7169203331']);
     expect(recording.named('process billing').flatMap(span => placeOf(span).links)).toEqual(['b7ad6b7169203331']);
   }); // prettier-ignore
+
+  test('baggage goes from a request without a span through a message to the handler of a staged job', async () => {
+    const entries = { tenant: 'acme', 'odd (key)': 'a=b, "c" \\ ü;%' };
+    const seen: unknown[] = [];
+    await inBaggage(entries, () => orm.em.fork().transactional(em => jobs.outbox.add(em, paid)));
+    await inBaggage({ tenant: 'other' }, () => orm.em.fork().transactional(em => jobs.outbox.add(em, paid)));
+    await relayed(1);
+
+    await jobs.unitOfWork.consume(paid, 'billing', async ({ stage }) => {
+      seen.push(activeBaggage());
+      await stage(refund.create({}));
+    }, { trace: { baggage: sent[0]!.baggage! } });
+    const heard = new Heard(jobs.events);
+    const handler = jobs.handler(refund, () => void seen.push(activeBaggage(), withoutBaggage(activeBaggage)));
+    const executor = jobs.executor({ handlers: [handler], lease: false });
+    await executor.start();
+    await heard.until('attempt_settled');
+    await executor.stop();
+
+    expect(sent).toMatchObject([{ traceParent: null, traceState: null }]);
+    expect(seen).toEqual([entries, entries, {}]);
+  }); // prettier-ignore
+
+  test('baggage that does not fit is dropped by whole entries and logged once, and none is stored unasked', async () => {
+    const log = new Log();
+    const logged = new Jobs({ orm, logger: log, notifications: false, telemetry: openTelemetry() });
+    const off = new Jobs({ orm, logger: log, notifications: false, telemetry: openTelemetry({ baggage: false }) });
+    await inBaggage({ large: 'x'.repeat(600), tenant: 'acme', plan: 'pro' }, async () => {
+      await logged.submit(refund.create({}, { id: 'a' }));
+      await logged.submit(refund.create({}, { id: 'b' }));
+      await off.submit(refund.create({}, { id: 'c' }));
+      await logged.unitOfWork.execute(async ({ outbox }) => outbox.add(paid, { baggage: null }));
+    });
+    await logged.submit(refund.create({}, { id: 'd' }));
+    const repeated = await inBaggage({ tenant: 'other' }, () => logged.submit(refund.create({}, { id: 'a' })));
+    await relayed(1);
+
+    const rows = await orm.em.fork().execute<Array<{ trace_state: unknown }>>('select trace_state from durable_job order by id');
+    const stored = 'mikro-orm-jobs=tenant"acme\\plan"pro';
+    expect(rows.map(row => row.trace_state)).toEqual([stored, stored, null, null]);
+    expect(repeated.created).toBe(false);
+    expect(sent[0]).not.toHaveProperty('baggage');
+    expect(log.of('baggage_truncated')).toHaveLength(1);
+  }); // prettier-ignore
+
+  test('a refused message is measured with its error, and the others of its batch as sent', async () => {
+    await jobs.unitOfWork.execute(async ({ outbox }) => {
+      ['a', 'b', 'refused'].forEach(id => outbox.add({ ...paid, id }, { destination: 'events' }));
+    });
+    const heard = new Heard(jobs.events);
+    relay = jobs.relay({
+      transport: { publish: async all => all.map(({ id }) => (id === 'refused' ? new RangeError('too large') : 'ok')) },
+      maxFailures: 1,
+    });
+    await relay.start();
+    await heard.until('messages_sent');
+    await relay.stop();
+
+    const counted = (await recording.metrics())['messaging.client.sent.messages']!;
+    expect(Object.fromEntries(counted.map(({ attributes, value }) => [attributes['error.type'] ?? 'none', value]))).toEqual({ none: 2, RangeError: 1 });
+    expect(recording.one('send events').status).toEqual({ code: SpanStatusCode.ERROR, message: 'RangeError: too large' });
+  }); // prettier-ignore
+
+  test('a process that only consumes reports its problems as a gauge, until they end', async () => {
+    const gauge = async () => (await recording.metrics())['mikro_orm_jobs.problems'];
+    const attributes = { 'messaging.mikro_orm_jobs.problem': 'messaging_unhealthy' };
+    const reporter = messagingProblemsOf(jobs).reporter();
+
+    reporter.report('consumer_full', 'The consumer of "billing" is full.');
+    const during = await gauge();
+    reporter.clear('consumer_full');
+    const after = await gauge();
+    reporter.close();
+
+    expect(during).toEqual([{ attributes, value: 1 }]);
+    expect(after).toEqual([{ attributes, value: 0 }]);
+  });
 
   async function relayed(count: number): Promise<void> {
     const heard = new Heard(jobs.events);

@@ -7,6 +7,7 @@ import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import type { OnInterrupt, Submission } from '../../core/job/submission.ts';
+import { packTraceState } from '../../core/basics/baggage.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
@@ -86,7 +87,7 @@ export function newJobRow(
     metadata: submission.metadata === null ? null : JSON.stringify(submission.metadata),
     recurring_id: recurringId,
     trace_parent: submission.trace?.traceParent ?? null,
-    trace_state: submission.trace?.traceState ?? null,
+    trace_state: packTraceState(submission.trace?.traceState ?? null, submission.trace?.baggage),
     revision: 1,
     created_at: createdAt,
   };

@@ -1,9 +1,13 @@
+import { baggageOf, storableBaggage, unpackTraceState } from '../basics/baggage.ts';
+
 /** The W3C trace context of a request. */
 export interface TraceContext {
   /** `traceparent`: `00-<trace id>-<parent id>-<flags>`, in lower case. */
   readonly traceParent: string;
   /** `tracestate`: vendor-specific trace data, up to 512 characters. */
   readonly traceState?: string;
+  /** `baggage`: `tenant=acme,plan=pro`. Members beyond 497 characters, less the length of `traceState`, are dropped. */
+  readonly baggage?: string;
 }
 
 const maxParentLength = 128;
@@ -16,12 +20,32 @@ const stateForm = /^[\x20-\x7e\t]+$/;
  * drops the whole, a state that is none is left out.
  */
 export function traceContextOf(value: unknown): TraceContext | null {
-  const { traceParent, traceState } = (value ?? {}) as { readonly [field: string]: unknown };
+  const { traceParent } = fieldsOf(value);
   if (typeof traceParent !== 'string' || !isParent(traceParent)) {
     return null;
   }
 
-  return Object.freeze(isState(traceState) ? { traceParent, traceState } : { traceParent });
+  const { traceState } = stateIn(value);
+  const baggage = storableBaggage(baggageIn(value), traceState);
+  return Object.freeze({
+    traceParent,
+    ...(traceState !== null && { traceState }),
+    ...(baggage !== null && { baggage }),
+  });
+}
+
+/** The baggage of a trace context, even without a valid parent. A row, or a relay of 0.2.0, has it in `traceState`. */
+export function baggageIn(value: unknown): string | null {
+  return baggageOf(fieldsOf(value).baggage) ?? stateIn(value).baggage;
+}
+
+function stateIn(value: unknown) {
+  const { traceState } = fieldsOf(value);
+  return unpackTraceState(isState(traceState) ? traceState : null);
+}
+
+function fieldsOf(value: unknown) {
+  return (value ?? {}) as { readonly [field: string]: unknown };
 }
 
 /** Later versions may say more at the end; the first one says exactly this. */

@@ -1,3 +1,4 @@
+import { storableBaggage } from '../basics/baggage.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import type { Logger } from '../basics/logger.ts';
 import { withTrace, type Submission } from './submission.ts';
@@ -8,43 +9,59 @@ export type TraceHook = () => TraceContext | undefined;
 
 interface MessageTrace {
   readonly traceParent?: string | null;
+  readonly traceState?: string | null;
+  readonly baggage?: string | null;
+}
+
+interface HasBaggage {
+  baggage?(): string | undefined;
 }
 
 /** Gives submissions the trace context of the call that submits them. A hook that throws costs no job, and is logged once. */
 export class Tracing {
   readonly #hook: TraceHook | undefined;
   readonly #logger: Logger;
+  readonly #telemetry: HasBaggage | undefined;
   #hasFailed = false;
+  #hasTruncated = false;
 
   /** @throws InvalidOptionError */
-  constructor(hook: TraceHook | undefined, logger: Logger) {
+  constructor(hook: TraceHook | undefined, logger: Logger, telemetry?: HasBaggage) {
     if (hook !== undefined && typeof hook !== 'function') {
       throw new InvalidOptionError('trace', 'be a function that returns a trace context', hook);
     }
 
     this.#hook = hook;
     this.#logger = logger;
+    this.#telemetry = telemetry;
   }
 
   /** What a submission was made with goes first. */
   applied(submissions: readonly Submission[]): readonly Submission[] {
-    const trace = submissions.some(submission => submission.trace === null) ? this.#current() : null;
+    const trace = submissions.some(submission => submission.trace === null) ? this.#current().trace : null;
 
     return trace === null
       ? submissions
       : submissions.map(submission => (submission.trace === null ? withTrace(submission, trace) : submission));
   }
 
-  /** The same for the options of an outgoing message. */
+  /** The same for the options of an outgoing message, which carries baggage even outside a trace. */
   appliedTo<O extends MessageTrace>(options?: O): O | undefined {
-    const trace = options?.traceParent === undefined ? this.#current() : null;
+    if (options?.traceParent !== undefined) {
+      return options;
+    }
 
-    return trace === null ? options : { ...(options as O), ...trace };
+    const { trace, baggage: current } = this.#current();
+    const baggage = options?.baggage === undefined ? current : options.baggage;
+    return trace === null && current === null ? options : { ...(options as O), ...trace, baggage };
   }
 
-  #current(): TraceContext | null {
+  #current(): { readonly trace: TraceContext | null; readonly baggage: string | null } {
     try {
-      return traceContextOf(this.#hook?.());
+      const given = this.#hook?.();
+      const trace = traceContextOf(given);
+      const baggage = this.#storable(given?.baggage ?? this.#telemetry?.baggage?.(), trace?.traceState ?? null);
+      return { trace: trace === null || baggage === null ? trace : Object.freeze({ ...trace, baggage }), baggage };
     } catch (error) {
       if (!this.#hasFailed) {
         this.#hasFailed = true;
@@ -53,7 +70,20 @@ export class Tracing {
           'the `trace` option threw; jobs are added without a trace context',
         );
       }
-      return null;
+      return { trace: null, baggage: null };
     }
+  }
+
+  #storable(header: string | undefined, traceState: string | null): string | null {
+    const baggage = storableBaggage(header, traceState);
+    if (!this.#hasTruncated && header && header.split(',').length > (baggage?.split(',').length ?? 0)) {
+      this.#hasTruncated = true;
+      this.#logger.warn(
+        { event: 'baggage_truncated' },
+        'baggage entries were dropped: they are invalid, or exceed 497 characters together with `tracestate`',
+      );
+    }
+
+    return baggage;
   }
 }

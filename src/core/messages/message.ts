@@ -1,3 +1,4 @@
+import { maxBaggageLength, packTraceState } from '../basics/baggage.ts';
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { sha256 } from '../basics/sha256.ts';
@@ -32,6 +33,8 @@ export interface OutboxOptions {
   readonly traceParent?: string | null;
   /** W3C `tracestate`, at most 512 characters. */
   readonly traceState?: string | null;
+  /** W3C `baggage`; null for none. Members beyond 497 characters, less the length of `traceState`, are dropped. */
+  readonly baggage?: string | null;
   /** The message isn't sent after this time. @default null: no limit */
   readonly sendBefore?: Date | null;
 }
@@ -130,7 +133,15 @@ export function checkedDelivery(message: Message, consumer: string): Delivery {
 /** Writes the document, once. @throws InvalidMessageError */
 export function freezeMessage(message: Message, options: OutboxOptions = {}): FrozenMessage {
   const { id, name, version, content } = checkedMessage(message);
-  const { destination, key = null, correlationId, traceParent, traceState, sendBefore } = checkedOptions(options);
+  const {
+    destination,
+    key = null,
+    correlationId,
+    traceParent,
+    traceState,
+    baggage,
+    sendBefore,
+  } = checkedOptions(options);
   const document = JSON.stringify({ id, name, version, content });
 
   return Object.freeze({
@@ -143,7 +154,10 @@ export function freezeMessage(message: Message, options: OutboxOptions = {}): Fr
     documentSha256: sha256(document),
     correlationId: checkedMetadata('correlationId', correlationId, 200, 255),
     traceParent: checkedMetadata('traceParent', traceParent, 128),
-    traceState: checkedMetadata('traceState', traceState, 512),
+    traceState: packTraceState(
+      checkedMetadata('traceState', traceState, 512),
+      checkedMetadata('baggage', baggage, maxBaggageLength),
+    ),
     sendDeadline: checkedInstant(sendBefore),
   });
 }
@@ -208,7 +222,7 @@ function checkedMessage(message: unknown): Message {
 }
 
 const knownOptions: ReadonlyArray<keyof OutboxOptions> = [
-  'destination', 'key', 'correlationId', 'traceParent', 'traceState', 'sendBefore',
+  'destination', 'key', 'correlationId', 'traceParent', 'traceState', 'baggage', 'sendBefore',
 ]; // prettier-ignore
 
 function checkedOptions(options: OutboxOptions): OutboxOptions {

@@ -13,6 +13,8 @@ export interface OutgoingMessage extends Message {
   readonly traceParent: string | null;
   /** W3C `tracestate` of the code that added the message. */
   readonly traceState: string | null;
+  /** W3C `baggage` of the code that added the message; absent if it had none. Don't send it to third parties. */
+  readonly baggage?: string;
 }
 
 /**

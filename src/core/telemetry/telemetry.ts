@@ -20,6 +20,10 @@ export interface MeasuredJobs {
   backlog(): Promise<readonly Backlog[]>;
   /** How long the first due outgoing message has waited, in ms. */
   messageLagMs(): Promise<number>;
+  /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
+  problems?(): Promise<readonly string[]>;
+  /** Calls `listener` when a consumer or relay starts, stops or reports a change. `isActive`: one of them is started. */
+  onMessaging?(listener: (isActive: boolean) => void): void;
 }
 
 /** A message that a unit of work is about to handle. */
@@ -29,6 +33,8 @@ export interface ReceivedMessage {
   readonly consumer: string;
   /** The trace context that came with it. */
   readonly trace: TraceContext | null;
+  /** The W3C `baggage` that came with it, with or without a trace context. */
+  readonly baggage?: string | null;
 }
 
 /** The instrumentation hooks of a `Jobs`. Each hook must call `next` once, and pass on its result or error. */
@@ -37,9 +43,11 @@ export interface JobsTelemetry {
   send<T>(operation: 'stage' | 'submit', submissions: readonly Submission[], next: () => Promise<T>): Promise<T>;
   /** Returns the current trace context, for jobs and outgoing messages that have none. */
   trace(): TraceContext | undefined;
+  /** Returns the current W3C `baggage`, which is stored with the trace context. */
+  baggage?(): string | undefined;
   /** Wraps every handler and its middleware. */
   readonly handle: JobMiddleware<unknown>;
-  /** Wraps each call of a relay's transport. */
+  /** Wraps each call of a relay's transport. `next` resolves with one `PublishAnswer` for each message. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
   /** Wraps each message that a unit of work consumes. The result's `outcome` says how it was handled. */
   receive<T extends { readonly outcome: string }>(received: ReceivedMessage, next: () => Promise<T>): Promise<T>;

@@ -41,9 +41,12 @@ export function bullmq(options: BullmqOptions): Transport {
 }
 
 function jobOf(message: OutgoingMessage) {
-  const { id, name, version, content, destination, correlationId, traceParent, traceState } = message;
+  const { id, name, version, content, destination, correlationId, traceParent, traceState, baggage } = message;
   const data: BullmqMessage = { id, name, version, content, ...(correlationId !== null && { correlationId }) };
-  const trace = { traceparent: traceParent, ...(traceState !== null && { tracestate: traceState }) };
+  const trace = {
+    ...(traceParent !== null && { traceparent: traceParent, ...(traceState !== null && { tracestate: traceState }) }),
+    ...(baggage !== undefined && { baggage }),
+  };
 
   return {
     name: destination ?? name,
@@ -52,7 +55,7 @@ function jobOf(message: OutgoingMessage) {
       // BullMQ refuses ids that are numbers or have a colon.
       jobId: sha256(id),
       // As its own telemetry writes it.
-      ...(traceParent !== null && { telemetry: { metadata: JSON.stringify(trace) } }),
+      ...(Object.keys(trace).length > 0 && { telemetry: { metadata: JSON.stringify(trace) } }),
     },
   };
 }

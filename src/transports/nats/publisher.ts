@@ -153,8 +153,13 @@ function messageIdOf({ id }: OutgoingMessage): string {
   return /^[!-~]+$/.test(id) ? id : sha256(id);
 }
 
-function headersOf({ correlationId, traceParent, traceState }: OutgoingMessage, headers: MsgHdrs): MsgHdrs {
-  const given = { 'correlation-id': correlationId, traceparent: traceParent, tracestate: traceState };
+function headersOf({ correlationId, traceParent, traceState, baggage }: OutgoingMessage, headers: MsgHdrs): MsgHdrs {
+  const given = {
+    'correlation-id': correlationId,
+    traceparent: traceParent,
+    tracestate: traceState,
+    baggage: baggage ?? null,
+  };
   for (const [name, value] of Object.entries(given)) {
     if (value !== null) headers.set(name, value.replace(/[\r\n]+/g, ' '));
   }

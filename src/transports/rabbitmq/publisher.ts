@@ -81,7 +81,15 @@ export class Publisher implements Transport {
   }
 }
 
-function propertiesOf({ id, name, key, correlationId, traceParent, traceState }: OutgoingMessage): Options.Publish {
+function propertiesOf({
+  id,
+  name,
+  key,
+  correlationId,
+  traceParent,
+  traceState,
+  baggage,
+}: OutgoingMessage): Options.Publish {
   return {
     persistent: true,
     mandatory: true,
@@ -93,6 +101,7 @@ function propertiesOf({ id, name, key, correlationId, traceParent, traceState }:
       ...(typeof key === 'string' && { 'ordering-key': key }),
       ...(traceParent !== null && { traceparent: traceParent }),
       ...(traceState !== null && { tracestate: traceState }),
+      ...(baggage !== undefined && { baggage }),
     },
   };
 }

@@ -2,6 +2,7 @@ import { createHmac } from 'node:crypto';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { PermanentError, RetryAfterError } from '../../core/basics/handler-errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import { withoutBaggage } from '../../core/telemetry/without-baggage.ts';
 
 export interface Webhook {
   readonly url: string | URL;
@@ -37,19 +38,21 @@ export async function sendWebhook(webhook: Webhook): Promise<void> {
     .update(`${checkedId(id)}.${timestamp}.${body}`)
     .digest('base64');
 
-  const response = await fetch(checkedUrl(url), {
-    method: 'POST',
-    redirect: 'manual',
-    signal: signal ?? null,
-    headers: {
-      'content-type': 'application/json',
-      ...headers,
-      'webhook-id': id,
-      'webhook-timestamp': timestamp,
-      'webhook-signature': `v1,${signature}`,
-    },
-    body,
-  });
+  const response = await withoutBaggage(() =>
+    fetch(checkedUrl(url), {
+      method: 'POST',
+      redirect: 'manual',
+      signal: signal ?? null,
+      headers: {
+        'content-type': 'application/json',
+        ...headers,
+        'webhook-id': id,
+        'webhook-timestamp': timestamp,
+        'webhook-signature': `v1,${signature}`,
+      },
+      body,
+    }),
+  );
   if (response.ok) {
     await response.body?.cancel();
     return;

@@ -70,6 +70,7 @@ function isSimilar(first: Submission, submission: Submission): boolean {
     submission.after.length === 0 &&
     submission.notBefore === null &&
     submission.trace?.traceParent === first.trace?.traceParent &&
-    submission.trace?.traceState === first.trace?.traceState
+    submission.trace?.traceState === first.trace?.traceState &&
+    submission.trace?.baggage === first.trace?.baggage
   );
 }

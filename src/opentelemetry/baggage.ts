@@ -1,0 +1,39 @@
+import { baggageEntryMetadataFromString, context, propagation, type Context } from '@opentelemetry/api';
+import { quietly } from './quietly.ts';
+
+/** The active baggage as a W3C header; undefined if there is none. */
+export function currentBaggage(): string | undefined {
+  const members = propagation
+    .getBaggage(context.active())
+    ?.getAllEntries()
+    .map(([key, { value, metadata }]) => {
+      return `${encoded(key)}=${encoded(value)}${metadata === undefined ? '' : `;${metadata.toString()}`}`;
+    });
+
+  return members?.join(',') || undefined;
+}
+
+/** Adds the members of a valid header to the baggage of a context. One that can't be decoded is left out. */
+export function withBaggage(given: Context, header: string | null | undefined): Context {
+  if (!header) {
+    return given;
+  }
+
+  let baggage = propagation.getBaggage(given) ?? propagation.createBaggage();
+  for (const member of header.split(',')) {
+    const [, key = '', value = '', properties] = /^([^=]*)=([^;]*)(?:;(.*))?$/.exec(member) ?? [];
+    const metadata = properties ? { metadata: baggageEntryMetadataFromString(properties) } : {};
+    baggage = quietly(() => baggage.setEntry(decoded(key), { value: decoded(value), ...metadata })) ?? baggage;
+  }
+
+  return propagation.setBaggage(given, baggage);
+}
+
+/** A key can't contain parentheses, which `encodeURIComponent` leaves. */
+function encoded(text: string): string {
+  return encodeURIComponent(String(text).toWellFormed()).replaceAll('(', '%28').replaceAll(')', '%29');
+}
+
+function decoded(text: string): string {
+  return decodeURIComponent(text.trim());
+}

@@ -1,0 +1,43 @@
+import { context } from '@opentelemetry/api';
+import type { MeasuredJobs } from '../index.ts';
+import { readEveryMs } from './load-reader.ts';
+import { untraced } from './trace-context.ts';
+
+/** Reads the problem codes of a `Jobs` for a gauge: 1 for a current problem, 0 for one that has ended. */
+export class ProblemReader {
+  readonly #jobs: MeasuredJobs;
+  /** SDKs keep reporting the last value of a series, so a code that was seen must return to 0. */
+  readonly #seen = new Set<string>();
+  #readAt = -Infinity;
+  #codes: Promise<readonly string[]> = Promise.resolve([]);
+
+  constructor(jobs: MeasuredJobs) {
+    this.#jobs = jobs;
+  }
+
+  /** Resolves within the timeout of `health()`. */
+  async read(): Promise<ReadonlyMap<string, number>> {
+    const now = performance.now();
+    if (now - this.#readAt >= readEveryMs) {
+      this.#readAt = now;
+      this.#codes = context.with(untraced, async () => (await this.#jobs.problems?.().catch(() => [])) ?? []);
+    }
+
+    return this.#valuesOf(await this.#codes);
+  }
+
+  /** Makes the next collection read again. */
+  expire(): void {
+    this.#readAt = -Infinity;
+  }
+
+  forget(): ReadonlyMap<string, number> {
+    this.expire();
+    return this.#valuesOf([]);
+  }
+
+  #valuesOf(codes: readonly string[]): ReadonlyMap<string, number> {
+    codes.forEach(code => this.#seen.add(code));
+    return new Map([...this.#seen].map(code => [code, codes.includes(code) ? 1 : 0]));
+  }
+}
