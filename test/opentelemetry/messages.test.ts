@@ -1,10 +1,14 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
-import { context, propagation, SpanKind, SpanStatusCode } from '@opentelemetry/api';
+import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { defineJob, Jobs, jobEntities, type OutgoingMessage, type Relay } from '../../src/index.ts';
 import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
-import { withoutBaggage } from '../../src/core/telemetry/without-baggage.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
+import { sendWebhook } from '../../src/transports/webhook/index.ts';
 import { Heard } from '../executor/support/heard.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
@@ -22,6 +26,28 @@ function activeBaggage(): Record<string, string> {
   const entries = propagation.getActiveBaggage()?.getAllEntries() ?? [];
   return Object.fromEntries(entries.map(([key, { value }]) => [key, value]));
 }
+
+test('an instrumented HTTP client sees the trace of a webhook, but not its baggage', async () => {
+  const recording = new Recording();
+  const server = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const secret = `whsec_${Buffer.alloc(32, 1).toString('base64')}`;
+  const seen: unknown[] = [];
+  const instrumentation = () => void seen.push(activeBaggage(), trace.getActiveSpan()?.spanContext().spanId);
+  subscribe('undici:request:create', instrumentation);
+
+  try {
+    await recording.request('job', async span => {
+      await inBaggage({ tenant: 'acme' }, () => sendWebhook({ url, secret, id: 'w-1', body: '{}' }));
+      expect(seen).toEqual([{}, span.spanContext().spanId]);
+    });
+  } finally {
+    unsubscribe('undici:request:create', instrumentation);
+    server.close().closeAllConnections();
+    await recording.end();
+  }
+});
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -120,14 +146,14 @@ forEachDriver(driver => {
       await stage(refund.create({}));
     }, { trace: { baggage: sent[0]!.baggage! } });
     const heard = new Heard(jobs.events);
-    const handler = jobs.handler(refund, () => void seen.push(activeBaggage(), withoutBaggage(activeBaggage)));
+    const handler = jobs.handler(refund, () => void seen.push(activeBaggage()));
     const executor = jobs.executor({ handlers: [handler], lease: false });
     await executor.start();
     await heard.until('attempt_settled');
     await executor.stop();
 
     expect(sent).toMatchObject([{ traceParent: null, traceState: null }]);
-    expect(seen).toEqual([entries, entries, {}]);
+    expect(seen).toEqual([entries, entries]);
   }); // prettier-ignore
 
   test('baggage that does not fit is dropped by whole entries and logged once, and none is stored unasked', async () => {
