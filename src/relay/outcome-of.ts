@@ -66,7 +66,8 @@ function failed(
     return stopped('failures_exhausted');
   }
 
+  const afterBackoff = now + microsOfMs(retryDelayMs(retry, failureCount + 1, random()));
   return why.kind === 'throttled'
-    ? again(Math.min(why.at, now + hour), text)
-    : again(now + microsOfMs(retryDelayMs(retry, failureCount + 1, random())), text);
+    ? again(Math.max(Math.min(why.at, now + hour), why.isMinimum ? afterBackoff : now), text)
+    : again(afterBackoff, text);
 }

@@ -28,8 +28,11 @@ export function verdictFor(
   }
 
   const longest = now + microsOfMs(Math.max(retry.capMs, hourInMs));
+  const afterBackoff = now + microsOfMs(retryDelayMs(retry, failures, random));
   const nextAttemptAt =
-    asked.kind === 'throttled' ? Math.min(asked.at, longest) : now + microsOfMs(retryDelayMs(retry, failures, random));
+    asked.kind === 'throttled'
+      ? Math.max(Math.min(asked.at, longest), asked.isMinimum ? afterBackoff : now)
+      : afterBackoff;
 
   return { kind: 'failed', nextAttemptAt };
 }

@@ -9,7 +9,7 @@ export type ErrorClass =
   | { readonly kind: 'transient' }
   | { readonly kind: 'permanent' }
   | { readonly kind: 'result_invalid' }
-  | { readonly kind: 'throttled'; readonly at: Micros }
+  | { readonly kind: 'throttled'; readonly at: Micros; readonly isMinimum?: true }
   | { readonly kind: 'snoozed'; readonly at: Micros };
 
 /**
@@ -39,7 +39,11 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };
       case 'RETRY_AFTER':
-        return { kind: 'throttled', at: instantOf((error as RetryAfterError).after, now) };
+        return {
+          kind: 'throttled',
+          at: instantOf((error as RetryAfterError).after, now),
+          ...('isMinimum' in error && { isMinimum: true }),
+        };
       case 'SNOOZE':
       case 'KEY_IN_PROGRESS':
         return { kind: 'snoozed', at: instantOf((error as SnoozeError | KeyInProgressError).delay, now) };

@@ -75,7 +75,8 @@ function threw(attempt: Attempt, error: unknown, context: SettlementContext): Se
     case 'throttled':
       return rescheduled(attempt, 'throttled', error, context, policy => {
         const longest = context.now + microsOfMs(Math.max(policy.capMs, hourInMs));
-        return Math.min(asked.at, longest);
+        const backoffMs = asked.isMinimum ? retryDelayMs(policy, attempt.failureCount + 1, context.random) : 0;
+        return Math.max(Math.min(asked.at, longest), context.now + microsOfMs(backoffMs));
       });
     case 'transient':
       return rescheduled(attempt, 'handler_error', error, context, policy => {

@@ -24,6 +24,12 @@ export class RetryAfterError extends JobsError {
   }
 }
 
+/** A retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would use up all attempts at once. */
+export class MinimumRetryAfterError extends RetryAfterError {
+  override readonly name = 'RetryAfterError';
+  readonly isMinimum = true;
+}
+
 /**
  * Throw this from a handler that can't do its work yet. The job runs again after the delay, or at the given time. A
  * snooze isn't a failure and doesn't use up an attempt.

@@ -1,25 +1,13 @@
-import { createHmac } from 'node:crypto';
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { PermanentError, RetryAfterError } from '../../core/basics/handler-errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
+import { MinimumRetryAfterError, PermanentError } from '../../core/basics/handler-errors.ts';
 import { withoutBaggage } from '../../core/telemetry/without-baggage.ts';
+import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
-export interface Webhook {
-  readonly url: string | URL;
-  /** The receiver's signing secret: `whsec_` followed by the key in Base64. */
-  readonly secret: string;
-  /** An id that is the same for every retry, such as the job's id. Receivers deduplicate by it. */
-  readonly id: string;
-  readonly body: string;
-  /** Pass the job's signal, so that the request is aborted together with the attempt. */
-  readonly signal?: AbortSignal;
-  /** Additional request headers. @default `content-type: application/json` */
-  readonly headers?: Readonly<Record<string, string>>;
-}
+export type { Webhook };
 
-const known: ReadonlyArray<keyof Webhook> = ['url', 'secret', 'id', 'body', 'signal', 'headers'];
-const secretPrefix = 'whsec_';
 const maxExcerpt = 500;
+/** Read beyond the excerpt, so that a credential which begins within it is complete and can be redacted. */
+const maxRead = 32_768;
+const throttlingStatuses = [429, 502, 503, 504];
 
 /**
  * Sends a webhook from a job handler, signed according to Standard Webhooks (standardwebhooks.com). Resolves on a 2xx
@@ -27,109 +15,84 @@ const maxExcerpt = 500;
  *
  * @throws InvalidOptionError for an invalid option, before the request is sent
  * @throws PermanentError on 410 Gone
- * @throws RetryAfterError on 429 or 503 with a valid `Retry-After` header
- * @throws Error on any other response or a network error, so that the job is retried according to its retry policy
+ * @throws RetryAfterError on 429, 502, 503 or 504 with a valid `Retry-After` header. The job is retried at that time or
+ * after its backoff, whichever is later
+ * @throws Error on any other response, a timeout or a network error, so that the job is retried by its retry policy
  */
 export async function sendWebhook(webhook: Webhook): Promise<void> {
-  const { url, secret, id, body, signal, headers } = checkKnown(webhook, known);
-  const key = keyOf(secret);
-  const timestamp = String(Math.floor(Date.now() / 1000));
-  const signature = createHmac('sha256', key)
-    .update(`${checkedId(id)}.${timestamp}.${body}`)
-    .digest('base64');
+  const { url, headers, timeoutMs, redact } = signedRequest(webhook);
+  const { body, signal } = webhook;
+  signal?.throwIfAborted();
 
-  const response = await withoutBaggage(() =>
-    fetch(checkedUrl(url), {
-      method: 'POST',
-      redirect: 'manual',
-      signal: signal ?? null,
-      headers: {
-        'content-type': 'application/json',
-        ...headers,
-        'webhook-id': id,
-        'webhook-timestamp': timestamp,
-        'webhook-signature': `v1,${signature}`,
-      },
-      body,
-    }),
-  );
-  if (response.ok) {
-    await response.body?.cancel();
-    return;
+  const request = new AbortController();
+  const abort = () => request.abort(signal?.reason);
+  signal?.addEventListener('abort', abort);
+  const timer = setTimeout(() => {
+    request.abort(new Error(`The receiver of the webhook did not respond within ${timeoutMs} ms (\`timeout\`).`));
+  }, timeoutMs);
+
+  try {
+    const options = { method: 'POST', redirect: 'manual', signal: request.signal, headers, body } as const;
+    const response = await withoutBaggage(() => fetch(url, options)).catch((error: unknown) => {
+      throw request.signal.aborted ? request.signal.reason : redacted(error, redact);
+    });
+    if (!response.ok) {
+      throw await refusalOf(response, redact);
+    }
+    // The webhook has arrived, even if the rest of the response doesn't.
+    await response.body?.cancel().catch(() => {});
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', abort);
   }
-
-  throw await refusalOf(response);
 }
 
-async function refusalOf(response: Response): Promise<Error> {
+/** A copy of a network error with only its messages and code. Other properties can hold raw bytes of the response. */
+function redacted(error: unknown, redact: SignedRequest['redact']): Error {
+  const { message, cause } = Object(error) as Error;
+  if (cause === undefined) {
+    return new TypeError(redact(String(message)));
+  }
+
+  const { message: reason, code } = Object(cause) as NodeJS.ErrnoException;
+  const copy = Object.assign(new Error(redact(String(reason || code))), { code });
+  return new TypeError(redact(String(message)), { cause: copy });
+}
+
+async function refusalOf(response: Response, redact: SignedRequest['redact']): Promise<Error> {
   const { status, headers } = response;
-  const what = `The receiver of the webhook answered ${status}${await excerptOf(response)}`;
+  const excerpt = redact(await beginningOf(response)).slice(0, maxExcerpt);
+  const message = `The receiver of the webhook answered ${status}${excerpt === '' ? '' : `: ${excerpt}`}`;
   if (status === 410) {
-    return new PermanentError(what);
+    return new PermanentError(message);
   }
 
-  const retryAt = status === 429 || status === 503 ? instantOf(headers.get('retry-after')) : null;
-  return retryAt === null ? new Error(what) : new RetryAfterError(retryAt, what);
+  const retryAt = throttlingStatuses.includes(status) ? instantOf(headers.get('retry-after') ?? '') : null;
+  return retryAt === null ? new Error(message) : new MinimumRetryAfterError(retryAt, message);
 }
 
-/** The beginning of what it said, however much that is. */
-async function excerptOf({ body }: Response): Promise<string> {
-  if (body === null) {
-    return '';
-  }
-
+async function beginningOf({ body }: Response): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
   try {
-    for await (const chunk of body as unknown as AsyncIterable<Uint8Array>) {
+    for await (const chunk of (body ?? []) as unknown as AsyncIterable<Uint8Array>) {
       text += decoder.decode(chunk, { stream: true });
-      if (text.length >= maxExcerpt) {
+      if (text.length >= maxRead) {
         break;
       }
     }
   } catch {
-    // The status says enough.
+    // A body that broke off may end in half a credential, which can't be recognized.
+    return '';
   }
 
-  return text === '' ? '' : `: ${text.slice(0, maxExcerpt)}`;
+  return text;
 }
 
-/** Seconds, or a date. */
-function instantOf(retryAfter: string | null): Date | null {
-  if (retryAfter === null) {
-    return null;
-  }
-  const at = /^\d+$/.test(retryAfter) ? Date.now() + Number(retryAfter) * 1000 : Date.parse(retryAfter);
-  const instant = new Date(at);
+/** Seconds or an HTTP date. `Date.parse` alone would read `1.5` as a date in 2001. */
+function instantOf(retryAfter: string): Date | null {
+  const isSeconds = /^\d+(\.\d+)?$/.test(retryAfter);
+  const instant = new Date(isSeconds ? Date.now() + Number(retryAfter) * 1000 : Date.parse(retryAfter));
 
   return Number.isNaN(instant.getTime()) ? null : instant;
-}
-
-function keyOf(secret: unknown): Buffer {
-  const encoded =
-    typeof secret === 'string' && secret.startsWith(secretPrefix) ? secret.slice(secretPrefix.length) : '';
-  if (!/^[A-Za-z0-9+/]{8,}={0,2}$/.test(encoded)) {
-    // Never with the value: errors are logged.
-    throw new InvalidOptionError('secret', `be \`${secretPrefix}\` followed by Base64`, typeof secret);
-  }
-
-  return Buffer.from(encoded, 'base64');
-}
-
-function checkedId(id: unknown): string {
-  // Anything else can't stand in a header.
-  if (typeof id !== 'string' || !/^[\x21-\x7e]{1,255}$/.test(id)) {
-    throw new InvalidOptionError('id', 'be 1 to 255 visible ASCII characters', id);
-  }
-
-  return id;
-}
-
-function checkedUrl(url: unknown): URL {
-  const parsed = URL.canParse(String(url)) ? new URL(String(url)) : null;
-  if (parsed === null || !['http:', 'https:'].includes(parsed.protocol)) {
-    throw new InvalidOptionError('url', 'begin with `https://` or `http://`', url);
-  }
-
-  return parsed;
 }
