@@ -4,21 +4,37 @@ import { slicesOf } from '../core/basics/slices.ts';
 const shrinkage = 6;
 
 /**
- * Parts a batch so that a message goes with the fewer others the more often it has failed: one of them may end the process with all that
- * are on their way. They come last, in random order, so that most of their neighbours are sent before it.
+ * Splits a claim into the calls that send it. The more often a message has failed, the smaller its call, because it may
+ * crash the process. Messages that failed or were in a rejected call go last and in random order, so that most of their
+ * neighbours are sent before them.
+ *
+ * @param maxGroupOf the largest call for a message that was in a rejected call; undefined for the others
  */
 export function groupsOf<M extends { readonly failureCount: number }>(
   messages: readonly M[],
   batchSize: number,
   random: () => number,
+  maxGroupOf: (message: M) => number | undefined = () => undefined,
 ): Array<readonly M[]> {
-  const counts = [...new Set(messages.map(({ failureCount }) => failureCount))].sort((a, b) => a - b);
+  const untried: M[] = [];
+  const bySize = new Map<number, M[]>();
 
-  return counts.flatMap(failures => {
-    const equal = messages.filter(({ failureCount }) => failureCount === failures);
-    const size = Math.max(1, Math.floor(batchSize / shrinkage ** failures));
-    return slicesOf(failures === 0 ? equal : shuffled(equal, random), size);
-  });
+  for (const message of messages) {
+    const maxGroup = maxGroupOf(message);
+    if (message.failureCount === 0 && maxGroup === undefined) {
+      untried.push(message);
+    } else {
+      const byFailures = Math.max(1, Math.floor(batchSize / shrinkage ** message.failureCount));
+      const size = Math.min(byFailures, maxGroup ?? Infinity);
+      bySize.set(size, bySize.get(size) ?? []);
+      bySize.get(size)!.push(message);
+    }
+  }
+
+  const ordered = (equal: readonly M[]) => shuffled(equal, random).sort((a, b) => a.failureCount - b.failureCount);
+  const tried = [...bySize].sort(([a], [b]) => b - a).flatMap(([size, equal]) => slicesOf(ordered(equal), size));
+
+  return [...slicesOf(untried, batchSize), ...tried];
 }
 
 function shuffled<T>(items: readonly T[], random: () => number): T[] {

@@ -1,8 +1,12 @@
+import { slicesOf } from '../core/basics/slices.ts';
 import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';
+import { timeoutDivisor, type BatchSize } from './batch-size.ts';
+import { isConnectionError } from './connection-error.ts';
+import type { Rejections } from './rejections.ts';
 
 /**
- * What is known of a message after its sending. `unknown`: the receiver may or may not have it, and it wasn't to blame. `unsent`: it was
- * never handed over.
+ * What is known of a message after a send. `unknown`: the receiver may have it, and it isn't to blame. `unsent`: it was
+ * never passed to the transport.
  */
 export type Delivery =
   | { readonly was: 'taken'; readonly receipt: string | null }
@@ -11,86 +15,168 @@ export type Delivery =
 
 export interface Published {
   readonly deliveries: ReadonlyMap<string, Delivery>;
-  /** Why nobody takes anything, as it seems; null if somebody does. */
-  readonly away: { readonly error: unknown } | null;
+  /** The cause of an outage; null if there is none. */
+  readonly outage: { readonly error: unknown } | null;
+}
+
+/** A call whose outcome is unknown. */
+export interface Rejection {
+  readonly error: unknown;
+  /** Whether it took so long that its size may be the cause. */
+  readonly isSlow: boolean;
 }
 
 export interface BatchParts {
-  /** One call of the transport: an answer for each message. Rejects if nobody knows what became of them. */
-  readonly call: (messages: readonly OutgoingMessage[]) => Promise<readonly PublishAnswer[]>;
+  /** One call of the transport. Never rejects. */
+  readonly call: (
+    messages: readonly OutgoingMessage[],
+  ) => Promise<{ readonly answers: readonly PublishAnswer[]; readonly elapsedMs: number } | Rejection>;
   /** Whether there is time for another call. */
   readonly mayCall: () => boolean;
-  /** Whether a message that was sent and rejected alone isn't to blame, as nobody takes anything. */
-  readonly isAway: (error: unknown) => boolean;
+  /** Whether the rejection of a single message counts as its failure, although nothing shows that the transport works. */
+  readonly isOwnFailure: (error: unknown) => boolean;
+  readonly rejections: Rejections;
+  readonly size: BatchSize;
   /** From 0 (inclusive) to 1. */
   readonly random: () => number;
 }
 
+type Group = readonly OutgoingMessage[];
+
 /**
- * Sends a batch. Where the transport rejects all of it, finds out why: one message, chosen at random, goes alone. If that is rejected,
- * too, the receiver is away, which is no message's fault. Else one of the others breaks the batch, and is found by halves.
+ * Sends a batch. If the transport rejects it, a single message probes the transport. If the probe is rejected too, it is
+ * an outage. Otherwise the batch was too large or contains a bad message, and is sent in smaller and smaller parts.
  */
-export async function publishBatch(messages: readonly OutgoingMessage[], parts: BatchParts): Promise<Published> {
-  const { call, mayCall, random } = parts;
-  const deliveries = new Map<string, Delivery>(messages.map(({ id }) => [id, { was: 'unsent' }]));
-  const send = async (group: readonly OutgoingMessage[]): Promise<{ readonly error: unknown } | null> => {
-    group.forEach(({ id }) => deliveries.set(id, { was: 'unknown' }));
-    try {
-      (await call(group)).forEach((answer, index) => deliveries.set(group[index]!.id, deliveryOf(answer)));
-      return null;
-    } catch (error) {
-      return { error };
-    }
-  };
-  const blame = ({ id }: OutgoingMessage, { error }: { readonly error: unknown }) => {
-    deliveries.set(id, { was: 'refused', error });
-  };
-
-  if (!mayCall()) {
-    return { deliveries, away: null };
-  }
-  const rejected = await send(messages);
-  if (rejected === null) {
-    return { deliveries, away: null };
-  }
-  if (messages.length === 1 && parts.isAway(rejected.error)) {
-    return { deliveries, away: rejected };
-  }
-  if (messages.length === 1) {
-    blame(messages[0]!, rejected);
-    return { deliveries, away: null };
-  }
-
-  const one = Math.floor(random() * messages.length);
-  const away = mayCall() ? await send([messages[one]!]) : null;
-  if (away !== null) {
-    return { deliveries, away };
-  }
-
-  const groups = halvesOf(messages.filter((_, index) => index !== one));
-  let hasBlamed = false;
-  while (groups.length > 0 && mayCall()) {
-    const group = groups.shift()!;
-    const failed = await send(group);
-
-    if (failed !== null && hasBlamed) {
-      // Two in a row: it isn't the messages any more.
-      return { deliveries, away: failed };
-    }
-    hasBlamed = failed !== null && group.length === 1;
-    if (hasBlamed) {
-      blame(group[0]!, failed!);
-    } else if (failed !== null) {
-      groups.unshift(...halvesOf(group));
-    }
-  }
-
-  return { deliveries, away: null };
+export async function publishBatch(messages: Group, parts: BatchParts): Promise<Published> {
+  const batch = new Batch(messages, parts);
+  return { outage: await batch.publish(), deliveries: batch.deliveries };
 }
 
-function halvesOf<T>(items: readonly T[]): Array<readonly T[]> {
-  const middle = Math.ceil(items.length / 2);
-  return [items.slice(0, middle), items.slice(middle)].filter(({ length }) => length > 0);
+class Batch {
+  readonly deliveries: Map<string, Delivery>;
+  readonly #parts: BatchParts;
+  readonly #queue: Group[];
+
+  constructor(messages: Group, parts: BatchParts) {
+    this.deliveries = new Map(messages.map(({ id }) => [id, { was: 'unsent' }]));
+    this.#parts = parts;
+    this.#queue = [messages];
+  }
+
+  /** @returns the cause of an outage, or null */
+  async publish(): Promise<Rejection | null> {
+    const { mayCall, rejections } = this.#parts;
+
+    while (this.#queue.length > 0 && mayCall()) {
+      const group = this.#next();
+      const wasWorking = rejections.isWorking;
+      const wasInOutage = rejections.areSeveral;
+      const rejection = await this.#send(group);
+      if (rejection === null) {
+        continue;
+      }
+
+      // A bad message can break a connection, but two broken connections in a row are an outage.
+      const isDisconnected = !wasWorking && isConnectionError(rejection.error);
+      const isSuspect = !isDisconnected && group.every(message => rejections.isSuspect(message));
+
+      if (group.length === 1) {
+        if (!isSuspect && !this.#parts.isOwnFailure(rejection.error)) {
+          return rejection;
+        }
+        rejections.blamed(group[0]!);
+        this.deliveries.set(group[0]!.id, { was: 'refused', error: rejection.error });
+      } else if (isSuspect) {
+        this.#split(group, rejection);
+      } else {
+        const outage = await this.#probe(group, rejection, wasInOutage && !isDisconnected);
+        if (outage !== null) {
+          return outage;
+        }
+      }
+    }
+
+    return null;
+  }
+
+  /** The batch size may have fallen since the group was queued. */
+  #next(): Group {
+    const group = this.#queue.shift()!;
+    const { current } = this.#parts.size;
+    if (group.length <= current) {
+      return group;
+    }
+
+    this.#queue.unshift(group.slice(current));
+    return group.slice(0, current);
+  }
+
+  async #send(group: Group): Promise<Rejection | null> {
+    const { call, rejections, size } = this.#parts;
+    const result = await call(group);
+
+    if ('error' in result) {
+      rejections.rejected(group);
+      group.forEach(({ id }) => this.deliveries.set(id, { was: 'unknown' }));
+      return result;
+    }
+
+    rejections.succeeded(group);
+    size.succeeded(group.length, result.elapsedMs);
+    result.answers.forEach((answer, index) => this.deliveries.set(group[index]!.id, deliveryOf(answer)));
+    return null;
+  }
+
+  /** The parts go last, so that groups that haven't failed don't wait for them. */
+  #split(group: Group, { isSlow }: Rejection, callSize = group.length): void {
+    const partSize = Math.ceil(group.length / (isSlow ? timeoutDivisor : 2));
+    if (isSlow) {
+      this.#parts.size.tooSlow(callSize);
+    }
+
+    this.#parts.rejections.limitGroup(group, partSize);
+    this.#queue.push(...slicesOf(group, partSize));
+  }
+
+  /** @returns the cause of an outage, or null */
+  async #probe(group: Group, rejection: Rejection, isThorough: boolean): Promise<Rejection | null> {
+    let outage: Rejection | null = null;
+
+    for (const probe of probesOf(group, isThorough, this.#parts.random)) {
+      if (!this.#parts.mayCall()) {
+        break;
+      }
+      outage = await this.#send([probe]);
+      if (outage === null) {
+        const others = group.filter(message => message !== probe);
+        this.#split(others, rejection, group.length);
+        return null;
+      }
+    }
+
+    return outage;
+  }
+}
+
+/**
+ * One message at random. A lasting outage may really be a batch of mostly bad messages, so a thorough probe adds two
+ * that are unlike the first: one with another name or destination, and the smallest.
+ */
+function probesOf(group: Group, isThorough: boolean, random: () => number): Set<OutgoingMessage> {
+  const oneOf = (messages: Group) => messages[Math.floor(random() * messages.length)]!;
+  const first = oneOf(group);
+  if (!isThorough) {
+    return new Set([first]);
+  }
+
+  const unlike = group.filter(({ name, destination }) => name !== first.name || destination !== first.destination);
+  const smallest = Math.min(...group.map(({ document }) => document.length));
+
+  return new Set([
+    first,
+    oneOf(unlike.length > 0 ? unlike : group),
+    oneOf(group.filter(({ document }) => document.length === smallest)),
+  ]);
 }
 
 function deliveryOf(answer: PublishAnswer): Delivery {

@@ -1,42 +1,41 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClaimedMessages, MessageOutcome } from '../core/contracts/outbox-store.ts';
-import { LoopHealth } from '../core/events/loop-health.ts';
+import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/outbox-store.ts';
 import { BackOff } from '../core/loops/back-off.ts';
 import { nextTurn } from '../core/loops/next-turn.ts';
 import { sleep } from '../core/loops/sleep.ts';
 import { WakeUp } from '../core/loops/wake-up.ts';
-import { groupsOf } from './groups.ts';
 import type { RelayHost } from './relay-host.ts';
 import type { ResolvedRelayOptions } from './relay-options.ts';
+import type { RelayStatus } from './relay-status.ts';
 import { Sender, type Sent } from './sender.ts';
+import { SkippedMessages } from './skipped-messages.ts';
 import { tellOutcomes } from './tell-outcomes.ts';
 
-const firstRestMs = 1000;
-const longestRestMs = 60_000;
-const firstRetryMs = 100;
-const longestRetryMs = 5000;
-/** A stop tries for so long to write the last outcomes. */
+const firstClaimRetryMs = 1000;
+const longestClaimRetryMs = 30_000;
+const firstSettleRetryMs = 100;
+const longestSettleRetryMs = 5000;
+/** How long a stop tries to write the last outcomes. */
 const lastTryMs = 2000;
 const maxRetriesInStop = 10;
 
-/** Claims a batch, sends it and writes what became of it, again and again. */
+/** Claims a batch, sends it and writes the outcomes, until it is stopped. */
 export class RelayLoop {
   readonly #host: RelayHost;
   readonly #options: ResolvedRelayOptions;
+  readonly #status: RelayStatus;
   readonly #sender: Sender;
   readonly #woken = new WakeUp();
-  readonly #database: LoopHealth;
-  readonly #receiver: LoopHealth;
-  readonly #failures = new BackOff(firstRestMs, longestRestMs);
-  /** Messages with a key and without one take turns, so that neither waits for all of the others. */
+  readonly #skipped = new SkippedMessages();
+  readonly #onRowRefused: OnRowRefused = (id, error) => this.#status.rowRefused(id, error);
+  /** Messages with and without a key take turns, so that neither kind starves the other. */
   #isOrderedNext = false;
 
-  constructor(host: RelayHost, options: ResolvedRelayOptions) {
+  constructor(host: RelayHost, options: ResolvedRelayOptions, status: RelayStatus) {
     this.#host = host;
     this.#options = options;
+    this.#status = status;
     this.#sender = new Sender(host, options);
-    this.#database = new LoopHealth('relay', host.events);
-    this.#receiver = new LoopHealth('relay', host.events);
   }
 
   /** Messages may be due. */
@@ -44,111 +43,147 @@ export class RelayLoop {
     this.#woken.notify();
   }
 
-  /** Relays until `stopping` is aborted. Resolves when it holds nothing any more. Never rejects. */
+  /** Relays until `stopping` is aborted. Resolves when it holds no more messages. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
+    const backOff = new BackOff(firstClaimRetryMs, longestClaimRetryMs);
+
     while (!stopping.aborted) {
       this.#woken.clear();
       try {
         const claimed = await this.#claim();
-        this.#database.worked();
-        if (claimed === null) {
-          await this.#waitUntilDue(stopping);
-        } else {
-          await this.#relay(claimed, stopping);
-        }
+        this.#status.worked('database');
+        backOff.reset();
+        await (claimed === null ? this.#waitUntilDue(stopping) : this.#relay(claimed, stopping));
       } catch (error) {
-        this.#database.failed(error);
-        await this.#rest(stopping);
+        this.#status.failed('database', error);
+        await sleep(backOff.next() * this.#jitter(), stopping);
       }
     }
   }
 
-  /** Polls with a single read: a claim looks twice, for messages with a key and without one. */
+  /** Null: nothing is due. */
+  async #claim(): Promise<ClaimedMessages | null> {
+    const { ids: except } = this.#skipped;
+    // Batches of a reduced size would take too long to get past the skipped messages.
+    const limit = except.size > 0 ? this.#options.batchSize : this.#sender.batchSize;
+
+    for (let turns = 0; turns < 2; turns++) {
+      const isOrdered = this.#isOrderedNext;
+      this.#isOrderedNext = !isOrdered;
+      const request = { isOrdered, limit, leaseMs: this.#options.leaseMs, except };
+      const claimed = await this.#host.store.claim(request, this.#onRowRefused);
+      if (claimed.messages.length > 0) {
+        return claimed;
+      }
+    }
+
+    if (this.#skipped.retryInMs > 0) {
+      return null;
+    }
+    except.clear();
+    return this.#claim();
+  }
+
+  /** Polls with a single read, whereas a claim takes two: for messages with and without a key. */
   async #waitUntilDue(stopping: AbortSignal): Promise<void> {
+    if (this.#skipped.ids.size > 0) {
+      return this.#woken.wait(Math.min(this.#options.pollIntervalMs, this.#skipped.retryInMs), stopping);
+    }
+
+    this.#status.idle();
     do {
       await this.#woken.wait(this.#options.pollIntervalMs, stopping);
     } while (!this.#woken.isPending && !stopping.aborted && !(await this.#host.store.isAnyDue()));
   }
 
   async #relay(claimed: ClaimedMessages, stopping: AbortSignal): Promise<void> {
-    const groups = groupsOf(claimed.messages, this.#options.batchSize, this.#host.random);
-    let away: Sent['away'] = null;
+    const groups = this.#sender.groupsOf(claimed.messages);
+    const sizeBefore = this.#sender.batchSize;
+    const released: MessageOutcome[] = [];
+    let outage: Sent['outage'] = null;
+    let hasSucceeded = false;
 
     while (groups.length > 0) {
-      const mayCall = !stopping.aborted && away === null;
+      const mayCall: boolean = !stopping.aborted && outage === null && this.#sender.hasTime(claimed);
       const messages = mayCall ? groups.shift()! : groups.splice(0).flat();
       const sent = await this.#sender.send({ ...claimed, messages }, () => mayCall && !stopping.aborted);
-      away ??= sent.away;
+      outage ??= sent.outage;
+      hasSucceeded ||= sent.hasSucceeded;
+      released.push(...sent.released);
       await this.#settle(claimed, sent.outcomes, stopping);
-      this.#judge(sent);
     }
 
-    if (away === null) {
-      // On SQLite no statement gives way to timers.
+    if (this.#sender.batchSize < sizeBefore) {
+      this.#status.batchReduced(this.#sender.batchSize);
+    }
+    if (hasSucceeded) {
+      this.#skipped.recovered();
+    }
+    if (outage !== null || !hasSucceeded) {
+      this.#skipped.add(released);
+    }
+
+    if (outage === null) {
+      // On SQLite, statements don't yield to timers.
       await nextTurn();
     } else {
-      await this.#rest(stopping);
+      this.#status.failed('transport', outage.error);
+      await sleep(this.#skipped.outage(this.#jitter()), stopping);
     }
   }
 
-  /** Tells once when the receiver takes nothing any more, and when it does again. What was refused for good is told by itself. */
-  #judge({ outcomes, away }: Sent): void {
-    const failed = outcomes.find(outcome => outcome.state === 'pending' && outcome.error !== null);
-    if (outcomes.some(({ state }) => state === 'sent')) {
-      this.#failures.reset();
-      this.#receiver.worked();
-    } else if (away !== null || failed !== undefined) {
-      this.#receiver.failed(away === null ? (failed as { readonly error: string }).error : away.error);
-    }
+  async #settle(claimed: ClaimedMessages, outcomes: readonly MessageOutcome[], stopping: AbortSignal): Promise<void> {
+    const settled = await this.#write(claimed, outcomes, stopping);
+    const written = outcomes.filter(({ id }) => settled.has(id));
+
+    tellOutcomes(this.#host.events, claimed.messages, written, this.#host.clock.now());
+    this.#status.settled(claimed.messages, written);
   }
 
-  /** Null: nothing is due. */
-  async #claim(): Promise<ClaimedMessages | null> {
-    for (let turns = 0; turns < 2; turns++) {
-      const isOrdered = this.#isOrderedNext;
-      this.#isOrderedNext = !isOrdered;
-      const { batchSize: limit, leaseMs } = this.#options;
-      const claimed = await this.#host.store.claim({ isOrdered, limit, leaseMs });
-      if (claimed.messages.length > 0) {
-        return claimed;
-      }
-    }
-
-    return null;
-  }
-
-  /** Tries until the lease ends, or for two seconds of a stop: after that, the messages are sent again. */
-  async #settle(
-    { token, leaseUntil, messages }: ClaimedMessages,
+  /**
+   * Retries for as long as the database is down, also after the lease: the token fences a late write, whereas giving up
+   * would resend the messages and count a failure for each. A stop allows two seconds.
+   */
+  async #write(
+    { token, leaseUntil }: ClaimedMessages,
     outcomes: readonly MessageOutcome[],
     stopping: AbortSignal,
-  ): Promise<void> {
-    const { store, clock, events } = this.#host;
-    const backOff = new BackOff(firstRetryMs, longestRetryMs);
+  ): Promise<ReadonlySet<string>> {
+    const { store, clock } = this.#host;
+    const backOff = new BackOff(firstSettleRetryMs, longestSettleRetryMs);
     let retriesInStop = 0;
+    let isLastTry = false;
 
     for (;;) {
       try {
-        const settled = await store.settle(token, outcomes);
-        const written = outcomes.filter(({ id }) => settled.has(id));
-        return tellOutcomes(events, messages, written, clock.now());
+        return await store.settle(token, outcomes, this.#onRowRefused);
       } catch (error) {
-        if (clock.now() >= leaseUntil || retriesInStop === maxRetriesInStop) {
+        if (isLastTry || retriesInStop === maxRetriesInStop) {
           throw error;
         }
-        this.#database.failed(error);
-        if (stopping.aborted) {
-          retriesInStop++;
-          await delay(lastTryMs / maxRetriesInStop);
-        } else {
-          await sleep(backOff.next(), stopping);
-        }
+        this.#status.failed('database', error);
+      }
+
+      if (stopping.aborted) {
+        retriesInStop++;
+        await delay(lastTryMs / maxRetriesInStop);
+      } else {
+        await sleep(backOff.next(), stopping);
+        // If only these outcomes can't be written, they must not stop the relay for good.
+        isLastTry = clock.now() >= leaseUntil && (await this.#isWritable(token));
       }
     }
   }
 
-  /** Nobody takes messages, or the database doesn't answer. Not all relays come back at once. */
-  async #rest(stopping: AbortSignal): Promise<void> {
-    await sleep(this.#failures.next() * (0.8 + 0.4 * this.#host.random()), stopping);
+  #isWritable(token: string): Promise<boolean> {
+    return this.#host.store.settle(token, []).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Keeps relays from all retrying at once. */
+  #jitter(): number {
+    return 0.8 + 0.4 * this.#host.random();
   }
 }

@@ -8,7 +8,10 @@ import type { Transport } from '../core/messages/transport.ts';
 export interface RelayOptions {
   /** The transport that publishes the messages, such as `rabbitmq({ … })`. */
   readonly transport: Transport;
-  /** The maximum number of messages per `publish()` call, 1 to 1,000. @default 500 */
+  /**
+   * The maximum number of messages per `publish()` call, 1 to 1,000. The relay sends fewer while calls exceed `timeout`.
+   * @default 500
+   */
   readonly batchSize?: number;
   /**
    * The timeout of one `publish()` call, 10 ms to 10 min. If a relay crashes, its messages are resent after four to

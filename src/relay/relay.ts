@@ -9,6 +9,7 @@ import { detachedBy } from '../core/telemetry/measured.ts';
 import { RelayLoop } from './relay-loop.ts';
 import type { RelayHost } from './relay-host.ts';
 import { resolveRelayOptions, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';
+import { RelayStatus } from './relay-status.ts';
 
 const day: Micros = 86_400_000_000;
 const pruneEveryMs = 600_000;
@@ -142,6 +143,7 @@ export class Relay {
 class StartedRelay {
   readonly #host: RelayHost;
   readonly #options: ResolvedRelayOptions;
+  readonly #status: RelayStatus;
   readonly #stopping = new AbortController();
   readonly #loops: Promise<unknown>;
   readonly #unsubscribe: () => Promise<void>;
@@ -149,7 +151,8 @@ class StartedRelay {
   constructor(host: RelayHost, options: ResolvedRelayOptions) {
     this.#host = host;
     this.#options = options;
-    const loop = new RelayLoop(host, options);
+    this.#status = new RelayStatus(host);
+    const loop = new RelayLoop(host, options, this.#status);
     // A hint comes from whoever committed: what it sets off must not run in the context of a host's transaction.
     this.#unsubscribe = host.store.subscribe(({ kind }) => {
       if (kind === 'message' || kind === 'missed') {
@@ -163,6 +166,7 @@ class StartedRelay {
     const { transport } = this.#options;
     const { logger } = this.#host;
     this.#stopping.abort();
+    this.#status.close();
     await this.#loops;
     await this.#unsubscribe();
 
@@ -180,13 +184,14 @@ class StartedRelay {
   async #prune(stopping: AbortSignal): Promise<void> {
     const { store, clock, logger } = this.#host;
     const [clockGuard, batches] = [new ClockJumpGuard(clock, logger), new PruneBatches()];
+    const onRefused = (id: string, error: unknown) => this.#status.rowRefused(id, error);
 
     while (!stopping.aborted) {
       let hasMore = false;
       try {
         const now = await clockGuard.now();
         const retention = microsOfMs(this.#options.retentionMs);
-        hasMore = now !== null && (await batches.next(limit => store.prune(now - retention, limit)));
+        hasMore = now !== null && (await batches.next(limit => store.prune(now - retention, limit, onRefused)));
       } catch (error) {
         logger.warn(
           { event: 'prune_messages_failed', error },

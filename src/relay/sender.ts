@@ -5,59 +5,95 @@ import { sha256 } from '../core/basics/sha256.ts';
 import { classify } from '../core/attempts/classification.ts';
 import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
 import { contentOf } from '../core/messages/message.ts';
+import { rejectsOnlyInOutage } from '../core/messages/outage-only.ts';
 import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';
+import { BatchSize } from './batch-size.ts';
+import { isConnectionError } from './connection-error.ts';
+import { groupsOf } from './groups.ts';
 import { outcomeOf } from './outcome-of.ts';
-import { publishBatch } from './publish-batch.ts';
+import { publishBatch, type BatchParts, type Published } from './publish-batch.ts';
+import { Rejections } from './rejections.ts';
 import type { RelayHost } from './relay-host.ts';
 import type { ResolvedRelayOptions } from './relay-options.ts';
 
-/** After so many failures a rejection is a message's own fault again: two that break every call would pass for an outage. */
-const suspectFrom = 4;
-
 export interface Sent {
   readonly outcomes: readonly MessageOutcome[];
-  /** Why nobody takes anything; null if somebody does. */
-  readonly away: { readonly error: unknown } | null;
+  /** The outcomes of messages that are due again at once, without a failure. */
+  readonly released: readonly MessageOutcome[];
+  /** Whether any call resolved. */
+  readonly hasSucceeded: boolean;
+  readonly outage: Published['outage'];
 }
 
-/** Hands claimed messages to the transport, and says what becomes of each. Writes nothing. */
+/** Passes claimed messages to the transport, and decides the outcome of each. Writes nothing. */
 export class Sender {
   readonly #host: Pick<RelayHost, 'clock' | 'random' | 'telemetry'>;
   readonly #options: ResolvedRelayOptions;
-  /** Messages that were rejected since the receiver last answered; two are enough to know that it is away. */
-  readonly #rejected = new Set<string>();
+  readonly #rejections = new Rejections();
+  readonly #size: BatchSize;
 
   constructor(host: Pick<RelayHost, 'clock' | 'random' | 'telemetry'>, options: ResolvedRelayOptions) {
     this.#host = host;
     this.#options = options;
+    this.#size = new BatchSize(options.batchSize, options.timeoutMs);
   }
 
-  /** What can't be sent any more is given back. Never rejects. @param mayCall asked before each call of the transport */
-  async send({ messages, leaseUntil }: ClaimedMessages, mayCall: () => boolean): Promise<Sent> {
+  /** How many messages to claim. */
+  get batchSize(): number {
+    return this.#size.current;
+  }
+
+  groupsOf(messages: readonly StoredMessage[]): Array<readonly StoredMessage[]> {
+    const maxGroupOf = (message: StoredMessage) => this.#rejections.maxGroupOf(message);
+    return groupsOf(messages, this.#options.batchSize, this.#host.random, maxGroupOf);
+  }
+
+  /** Whether another call would end within the lease. */
+  hasTime({ leaseUntil }: ClaimedMessages): boolean {
+    return this.#host.clock.now() <= leaseUntil - microsOfMs(this.#options.timeoutMs);
+  }
+
+  /** Messages that can't be sent within the lease are released. Never rejects. @param mayCall asked before each call */
+  async send(claimed: ClaimedMessages, mayCall: () => boolean): Promise<Sent> {
     const { clock, random } = this.#host;
-    const stopped = messages.map(message => this.#stopBefore(message));
-    const toSend = messages.filter((_, index) => stopped[index] === null);
-    const outcomes = stopped.filter(outcome => outcome !== null);
+    const stopped = claimed.messages.map(message => this.#stopBefore(message));
+    const toSend = claimed.messages.filter((_, index) => stopped[index] === null);
+    const unsendable = stopped.filter(outcome => outcome !== null);
     if (toSend.length === 0) {
-      return { outcomes, away: null };
+      return { outcomes: unsendable, released: [], hasSucceeded: false, outage: null };
     }
 
-    const lastCall = leaseUntil - microsOfMs(this.#options.timeoutMs);
-    const { deliveries, away } = await publishBatch(toSend.map(toOutgoing), {
-      call: group => this.#call(group),
-      mayCall: () => mayCall() && clock.now() <= lastCall,
-      isAway: error => {
-        const isSuspect = toSend[0]!.failureCount >= suspectFrom || classify(error, clock.now()).kind !== 'transient';
-        return this.#rejected.size > 1 && !isSuspect;
+    let hasSucceeded = false;
+    const { deliveries, outage } = await publishBatch(toSend.map(toOutgoing), {
+      call: async group => {
+        const result = await this.#call(group);
+        hasSucceeded ||= 'answers' in result;
+        return result;
       },
+      mayCall: () => mayCall() && this.hasTime(claimed),
+      isOwnFailure: error => this.#isOwnFailure(error),
+      rejections: this.#rejections,
+      size: this.#size,
       random,
     });
-    const judging = { options: this.#options, now: clock.now(), random };
+    if (outage !== null) {
+      // Small batches of hanging messages would pass for an outage forever.
+      this.#size.reset();
+    }
 
-    return {
-      outcomes: [...outcomes, ...toSend.map(message => outcomeOf(message, deliveries.get(message.id)!, judging))],
-      away,
-    };
+    const judging = { options: this.#options, now: clock.now(), random };
+    const outcomes = toSend.map(message => outcomeOf(message, deliveries.get(message.id)!, judging));
+    const released = outcomes.filter(({ id }) => ['unknown', 'unsent'].includes(deliveries.get(id)!.was));
+
+    return { outcomes: [...unsendable, ...outcomes], released, hasSucceeded, outage };
+  }
+
+  /** A custom transport may refuse a message by throwing, which looks like an outage while no other message is sent. */
+  #isOwnFailure(error: unknown): boolean {
+    if (classify(error, this.#host.clock.now()).kind !== 'transient') {
+      return true;
+    }
+    return !this.#rejections.areSeveral && !isConnectionError(error) && !rejectsOnlyInOutage(this.#options.transport);
   }
 
   /** A message that isn't to be sent any more; null: it is. */
@@ -75,8 +111,18 @@ export class Sender {
     return sha256(document) === documentSha256 && contentOf(document) !== null ? null : stop('damaged');
   }
 
-  /** One call of the transport. @throws if it rejects, is too late, or answers something that says nothing */
-  #call(messages: readonly OutgoingMessage[]): Promise<readonly PublishAnswer[]> {
+  async #call(messages: readonly OutgoingMessage[]): ReturnType<BatchParts['call']> {
+    const startedAt = performance.now();
+    try {
+      return { answers: await this.#traced(messages), elapsedMs: performance.now() - startedAt };
+    } catch (error) {
+      // Not only our own timeout: a client's may be shorter.
+      return { error, isSlow: performance.now() - startedAt >= this.#options.timeoutMs / 2 };
+    }
+  }
+
+  /** @throws if the transport rejects, times out or returns an invalid result */
+  #traced(messages: readonly OutgoingMessage[]): Promise<readonly PublishAnswer[]> {
     const { telemetry } = this.#host;
     return telemetry === undefined
       ? this.#publish(messages)
@@ -95,13 +141,7 @@ export class Sender {
 
     try {
       const answers = await Promise.race([callOf(() => transport.publish(messages, late.signal)), isLate]);
-      const checked = checkedAnswers(answers, messages);
-      this.#rejected.clear();
-
-      return checked;
-    } catch (error) {
-      messages.slice(0, 2).forEach(({ id }) => this.#rejected.size < 2 && this.#rejected.add(id));
-      throw error;
+      return checkedAnswers(answers, messages);
     } finally {
       clearTimeout(timer);
     }

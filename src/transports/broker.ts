@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import { outageOnly } from '../core/messages/outage-only.ts';
 import type { Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
 import type { HandleMessage, HandlesMessages } from './reply-of.ts';
@@ -23,6 +24,7 @@ export function brokerOf<ConsumerOptions>(
   consume: Broker<ConsumerOptions>['consume'],
 ): Broker<ConsumerOptions> {
   return Object.freeze({
+    ...outageOnly,
     publish: publisher.publish.bind(publisher),
     close: publisher.close.bind(publisher),
     consume,

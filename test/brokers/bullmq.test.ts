@@ -122,6 +122,30 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(await world.message('meanwhile-1')).toMatchObject({ state: 'sent', failureCount: 0 });
   });
 
+  test('messages above the size limit go to review, and the others are added', async () => {
+    const connection = { host: '127.0.0.1', port: server.port };
+    const limited = new Queue('billing', { connection, defaultJobOptions: { sizeLimit: 500 } });
+    await world.add([...ids(20, 'large').map(({ id }) => ({ id, content: 'x'.repeat(1000) })), ...ids(2)]);
+    await world.relay({ transport: bullmq({ queue: limited }) }).start();
+    await until(() => world.log.of('message_stopped').length === 20);
+    await limited.close();
+
+    expect(await queue.count()).toBe(2);
+    expect(await world.message('large-1')).toMatchObject({ lastError: expect.stringContaining('sizeLimit') });
+    expect(world.log.of('relay_failed')).toEqual([]);
+  });
+
+  test('an outage is no failure of the only pending message', async () => {
+    await world.add(ids(1));
+    await server.crash();
+    await world.relay({ transport: bullmq({ queue }), timeout: 100, maxFailures: 1 }).start();
+    await world.log.until('relay_failed');
+    await server.start();
+    await allSent();
+
+    expect(await world.message('m-1')).toMatchObject({ state: 'sent', failureCount: 0 });
+  });
+
   test('it needs a queue', () => {
     expect(() => bullmq({ queue: 'billing' as never })).toThrow('`queue` must be a BullMQ `Queue`');
     expect(() => bullmq({ queue, attempts: 3 } as never)).toThrow('`attempts`');

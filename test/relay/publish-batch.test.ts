@@ -1,23 +1,24 @@
 import { expect, test } from '@jest/globals';
-import type { OutgoingMessage, PublishAnswer } from '../../src/core/messages/transport.ts';
+import type { OutgoingMessage } from '../../src/core/messages/transport.ts';
+import { BatchSize } from '../../src/relay/batch-size.ts';
 import { publishBatch } from '../../src/relay/publish-batch.ts';
+import { Rejections } from '../../src/relay/rejections.ts';
 import { randomNumbers } from '../support/random.ts';
 
 const messages = Array.from({ length: 500 }, (_, index) => ({ id: `m-${index}` })) as unknown as OutgoingMessage[];
 const random = () => 0.5;
 
-function receiver(isRejected: (ids: readonly string[]) => boolean, maxCalls = Infinity) {
+function receiver(isRejected: (ids: readonly string[]) => boolean, maxCalls = Infinity, error = new Error('rejected')) {
   const calls: string[][] = [];
-  const call = async (group: readonly OutgoingMessage[]): Promise<readonly PublishAnswer[]> => {
+  const call = async (group: readonly OutgoingMessage[]) => {
     const ids = group.map(({ id }) => id);
     calls.push(ids);
-    if (isRejected(ids)) {
-      throw new Error('rejected');
-    }
-    return group.map(() => undefined);
+    return isRejected(ids) ? { error, isSlow: false } : { answers: group.map(() => undefined), elapsedMs: 1 };
   };
+  const [rejections, size] = [new Rejections(), new BatchSize(500, 15_000)];
+  const isOwnFailure = () => !rejections.areSeveral;
 
-  return { calls, call, mayCall: () => calls.length < maxCalls, isAway: () => false, random };
+  return { calls, call, mayCall: () => calls.length < maxCalls, isOwnFailure, rejections, size, random };
 }
 
 const was = (deliveries: ReadonlyMap<string, { readonly was: string }>, what: string) => {
@@ -27,9 +28,9 @@ const was = (deliveries: ReadonlyMap<string, { readonly was: string }>, what: st
 test('one message that breaks its batch is found with some twenty calls, and the others are sent', async () => {
   for (const bad of ['m-0', 'm-249', 'm-251', 'm-499']) {
     const parts = receiver(ids => ids.includes(bad));
-    const { deliveries, away } = await publishBatch(messages, parts);
+    const { deliveries, outage } = await publishBatch(messages, parts);
 
-    expect(away).toBeNull();
+    expect(outage).toBeNull();
     expect(was(deliveries, 'refused')).toEqual([bad]);
     expect(was(deliveries, 'taken')).toHaveLength(499);
     expect(parts.calls.length).toBeLessThanOrEqual(22);
@@ -38,19 +39,20 @@ test('one message that breaks its batch is found with some twenty calls, and the
 
 test('where one alone is rejected, too, the receiver is away after two calls, and no message is to blame', async () => {
   const parts = receiver(() => true);
-  const { deliveries, away } = await publishBatch(messages, parts);
+  const { deliveries, outage } = await publishBatch(messages, parts);
 
-  expect(away?.error).toEqual(new Error('rejected'));
+  expect(outage?.error).toEqual(new Error('rejected'));
   expect(parts.calls.map(({ length }) => length)).toEqual([500, 1]);
   expect(was(deliveries, 'unknown')).toHaveLength(500);
 });
 
-test('a receiver that goes away in the middle costs one innocent message a failure at most', async () => {
+test('a connection that is lost in the middle costs one innocent message a failure at most', async () => {
   const random = randomNumbers(7);
 
   for (let round = 0; round < 50; round++) {
     const lastCall = 3 + Math.floor(random() * 15);
-    const parts = receiver(ids => ids.includes('m-77') || parts.calls.length > lastCall);
+    const lost = Object.assign(new Error('lost'), { code: 'ECONNRESET' });
+    const parts = receiver(ids => ids.includes('m-77') || parts.calls.length > lastCall, Infinity, lost);
     const { deliveries } = await publishBatch(messages, parts);
 
     expect(was(deliveries, 'refused').filter(id => id !== 'm-77').length).toBeLessThanOrEqual(1);
@@ -59,12 +61,12 @@ test('a receiver that goes away in the middle costs one innocent message a failu
 });
 
 test('a message that is sent alone and rejected has failed', async () => {
-  const { deliveries, away } = await publishBatch(
+  const { deliveries, outage } = await publishBatch(
     messages.slice(0, 1),
     receiver(() => true),
   );
 
-  expect(away).toBeNull();
+  expect(outage).toBeNull();
   expect(was(deliveries, 'refused')).toEqual(['m-0']);
 });
 
@@ -87,4 +89,33 @@ test('without time for another call, what is left is neither sent nor to blame',
   );
   expect(was(deliveries, 'refused')).toEqual([]);
   expect(was(deliveries, 'unsent')).toEqual([]);
+});
+
+test.each([
+  [150, 100],
+  [1000, 30],
+  [5000, 9],
+])('a transport that takes %i ms per message gets at most %i duplicates', async (eachMs, maxDuplicates) => {
+  const parts = receiver(() => false);
+  let arrived = 0;
+  const call = async (group: readonly OutgoingMessage[]) => {
+    const elapsedMs = group.length * eachMs;
+    arrived += Math.min(group.length, 15_000 / eachMs);
+    return elapsedMs > 15_000 ? { error: 'late', isSlow: true } : { answers: group.map(() => undefined), elapsedMs };
+  };
+  const { deliveries } = await publishBatch(messages, { ...parts, call });
+
+  expect(was(deliveries, 'taken')).toHaveLength(500);
+  expect(arrived - 500).toBeLessThanOrEqual(maxDuplicates);
+  expect(parts.size.current * eachMs).toBeLessThanOrEqual(15_000);
+});
+
+test('a reduced batch size grows back when the transport is fast again', async () => {
+  const parts = receiver(() => false);
+  parts.size.tooSlow(8);
+  await publishBatch(messages, parts);
+  await publishBatch(messages, parts);
+
+  expect(parts.calls.slice(0, 4).map(({ length }) => length)).toEqual([1, 2, 4, 8]);
+  expect(parts.size.current).toBe(500);
 });

@@ -24,7 +24,7 @@ async function sendEach(...messages: Array<{ readonly id: string; readonly failu
       { token: 't', leaseUntil: clock.now() + 60_000_000, messages: [message] },
       () => true,
     );
-    if (sent.away !== null) away.push(id);
+    if (sent.outage !== null) away.push(id);
   }
 
   return away;
@@ -42,9 +42,22 @@ test('from the second message that is rejected in a row, the receiver is away, u
   expect(await sendEach(...rejected, { id: 'd' }, { id: 'b', error })).toEqual(['b', 'c', 'a']);
 });
 
-test('what has failed often, or was refused for good, is to blame nevertheless', async () => {
+test('messages that are rejected before and after a success are to blame, but only once for each success', async () => {
+  const rejected = ['a', 'b', 'c'].map(id => ({ id, error }));
+
+  expect(await sendEach(...rejected, { id: 'd' }, ...rejected)).toEqual(['b', 'c']);
+  expect(await sendEach(...rejected, { id: 'd' }, ...rejected, ...rejected)).toEqual(['b', 'c', 'a', 'b', 'c']);
+});
+
+test('a network error is an outage, also for the only pending message', async () => {
+  const refused = new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
+
+  expect(await sendEach({ id: 'a', error: refused }, { id: 'a', error: refused })).toEqual(['a', 'a']);
+});
+
+test('in an outage, only a permanent error is a failure, however often a message has failed before', async () => {
   const often = { id: 'often', failureCount: 4, error };
   const refused = { id: 'refused', error: new PermanentError('no') };
 
-  expect(await sendEach({ id: 'a', error }, often, refused, { id: 'b', error })).toEqual(['b']);
+  expect(await sendEach({ id: 'a', error }, often, refused, { id: 'b', error })).toEqual(['often', 'b']);
 });

@@ -14,22 +14,27 @@ export interface OutboxStore {
    * unfinished one of each key, the keys in turns. A message that nobody settles is due again some time after
    * `leaseUntil`.
    */
-  claim(request: MessageClaimRequest): Promise<ClaimedMessages>;
+  claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages>;
   /** Writes what became of messages, unless another relay has claimed them since. Answers the ids that it wrote. */
-  settle(token: string, outcomes: readonly MessageOutcome[]): Promise<ReadonlySet<string>>;
+  settle(token: string, outcomes: readonly MessageOutcome[], onRefused?: OnRowRefused): Promise<ReadonlySet<string>>;
   /** Deletes what was sent or discarded before an instant, at most `limit`. Answers how many. */
-  prune(finishedBefore: Micros, limit: number): Promise<number>;
+  prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number>;
   /** What no relay has ever claimed: how many, and since when the first one has waited; null if there is none. */
   neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null>;
   /** Calls back when messages were committed. @returns a function that ends this */
   subscribe(listener: HintListener): () => Promise<void>;
 }
 
+/** Called for a row that a constraint or trigger refuses to change. The other rows are changed without it. */
+export type OnRowRefused = (id: string, error: unknown) => void;
+
 export interface MessageClaimRequest {
   /** Whether it is for messages with a key. */
   readonly isOrdered: boolean;
   readonly limit: number;
   readonly leaseMs: number;
+  /** The ids of messages to skip. */
+  readonly except?: ReadonlySet<string>;
 }
 
 export interface ClaimedMessages {

@@ -1,9 +1,11 @@
 import type { Queue } from 'bullmq';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { Message } from '../../core/messages/message.ts';
-import type { OutgoingMessage, Transport } from '../../core/messages/transport.ts';
+import { outageOnly } from '../../core/messages/outage-only.ts';
+import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 
 export interface BullmqOptions {
   /** Your own BullMQ `Queue`, with its connection and default job options. You are responsible for closing it. */
@@ -25,19 +27,60 @@ export function bullmq(options: BullmqOptions): Transport {
   if (typeof (queue as unknown) !== 'object' || typeof queue?.addBulk !== 'function') {
     throw new InvalidOptionError('queue', 'be a BullMQ `Queue`', queue);
   }
-  let last: Promise<unknown> = Promise.resolve();
+  const waiting = new Set<() => void>();
+  let isAdding = false;
 
   return Object.freeze({
-    async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<void> {
-      // While Redis is away, its client keeps what it can't send: one batch is enough.
-      await last;
+    ...outageOnly,
+    async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<PublishAnswer[] | void> {
+      // While Redis is down, its client buffers commands. One buffered batch is enough.
+      while (isAdding && !signal.aborted) {
+        await woken(waiting, signal);
+      }
       signal.throwIfAborted();
 
-      const added = queue.addBulk(messages.map(jobOf));
-      last = added.catch(() => {});
-      await added;
+      isAdding = true;
+      try {
+        const answers = await add(queue, messages);
+        return answers.some(answer => answer !== undefined) ? answers : undefined;
+      } finally {
+        isAdding = false;
+        waiting.forEach(wake => wake());
+      }
     },
   });
+}
+
+/** A call that times out leaves `waiting`, so that a long outage doesn't retain a batch for each call. */
+function woken(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
+  return new Promise(resolve => {
+    const wake = () => {
+      waiting.delete(wake);
+      signal.removeEventListener('abort', wake);
+      resolve();
+    };
+    waiting.add(wake);
+    signal.addEventListener('abort', wake);
+  });
+}
+
+/** BullMQ checks `sizeLimit` before it adds any job, and doesn't say which job exceeds it. */
+async function add(queue: BullmqOptions['queue'], messages: readonly OutgoingMessage[]): Promise<PublishAnswer[]> {
+  try {
+    await queue.addBulk(messages.map(jobOf));
+    return messages.map(() => undefined);
+  } catch (error) {
+    const { message } = Object(error) as { readonly message?: unknown };
+    if (typeof message !== 'string' || !/^The size of job .* exceeds the limit/s.test(message)) {
+      throw error;
+    }
+    if (messages.length === 1) {
+      return [new PermanentError(`${message} (the queue's \`sizeLimit\`).`)];
+    }
+  }
+
+  const middle = Math.ceil(messages.length / 2);
+  return [...(await add(queue, messages.slice(0, middle))), ...(await add(queue, messages.slice(middle)))];
 }
 
 function jobOf(message: OutgoingMessage) {

@@ -6,16 +6,20 @@ import type {
   ClaimedMessages,
   MessageClaimRequest,
   MessageOutcome,
+  OnRowRefused,
   OutboxStore,
   StoredMessage,
 } from '../../../core/contracts/outbox-store.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { isRowRefused } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { firstOfKeys } from '../../sql/messages/first-of-keys.ts';
+import { deleteMessagesById, dueMessageIds, finishedMessageIds } from '../../sql/messages/outbox-ids.ts';
 import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/messages/outbox-lists.ts';
 import type { MessageClaim, MessageOutcomeRow } from '../../sql/messages/outbox-moves.ts';
 import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Row, Session } from '../../sql/session.ts';
+import { RefusedRows } from './refused-rows.ts';
 
 /** How long claims go on from where the last one stood, before they look from the beginning again. */
 const placeHoldsFor: Micros = 1_000_000;
@@ -35,6 +39,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
   #placeSince: Micros = 0;
   /** The key at which the last look ended. */
   #lastKey = '';
+  readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
   constructor(parts: {
     readonly session: Session;
@@ -61,16 +66,22 @@ export class MikroOrmOutboxStore implements OutboxStore {
     return Boolean(row!.isAnyDue);
   }
 
-  async claim({ isOrdered, limit, leaseMs }: MessageClaimRequest): Promise<ClaimedMessages> {
+  async claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages> {
+    const { isOrdered, limit, leaseMs, except = [] } = request;
     const now = this.#clock.now();
     const spread = microsOfMs(leaseMs);
     const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
-    const rows = isOrdered ? await this.#claimFirstOfKeys(mark, limit) : await this.#claimDue(mark, limit);
+    const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
+    const rows = isOrdered ? await this.#claimFirstOfKeys(claim) : await this.#claimUnordered(claim);
 
     return { token: mark.token, leaseUntil: mark.leaseUntil, messages: rows.map(toStored) };
   }
 
-  async settle(token: string, outcomes: readonly MessageOutcome[]): Promise<ReadonlySet<string>> {
+  async settle(
+    token: string,
+    outcomes: readonly MessageOutcome[],
+    onRefused?: OnRowRefused,
+  ): Promise<ReadonlySet<string>> {
     const now = this.#clock.now();
     const rows = outcomes.map(outcome => outcomeRow(outcome, now));
     // What is due at once again may stand before the place that the claims have reached.
@@ -78,12 +89,28 @@ export class MikroOrmOutboxStore implements OutboxStore {
       this.#place = 0;
     }
 
-    return new Set((await this.#dialect.settleMessages(this.#session, token, rows)).map(({ id }) => id as string));
+    const write = (some: readonly MessageOutcomeRow[]) => this.#dialect.settleMessages(this.#session, token, some);
+    return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id as string));
   }
 
-  async prune(finishedBefore: Micros, limit: number): Promise<number> {
-    const { tables, write } = this.#session;
-    return (await write(deleteFinishedMessages(tables, finishedBefore, limit))).length;
+  async prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number> {
+    const { tables, read, write } = this.#session;
+    const skipped = this.#refused.prune.ids;
+    const deleted =
+      skipped.size > 0 ? null : await unlessRefused(write(deleteFinishedMessages(tables, finishedBefore, limit)));
+    if (deleted !== null) {
+      return deleted.length;
+    }
+
+    const finished = await read(finishedMessageIds(tables, finishedBefore, limit + skipped.size));
+    const chosen = without(finished, skipped).slice(0, limit);
+    if (chosen.length > 0) {
+      const remove = (some: readonly Identified[]) => write(deleteMessagesById(tables, idsOf(some), finishedBefore));
+      await this.#refused.prune.write(chosen, remove, onRefused);
+    }
+
+    // Refused rows count, so that the caller continues with the rows behind them.
+    return chosen.length;
   }
 
   async neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null> {
@@ -95,6 +122,19 @@ export class MikroOrmOutboxStore implements OutboxStore {
 
   subscribe(listener: HintListener): () => Promise<void> {
     return this.#hints.subscribe(listener);
+  }
+
+  /** One statement, unless messages must be skipped: then the ids are read first. */
+  async #claimUnordered(claim: Claim): Promise<Row[]> {
+    const { mark, limit, skipped } = claim;
+    const rows = skipped.size > 0 ? null : await unlessRefused(this.#claimDue(mark, limit));
+    if (rows !== null) {
+      return rows;
+    }
+
+    const { tables, read } = this.#session;
+    const due = await read(dueMessageIds(tables, mark.now, limit + skipped.size));
+    return this.#claimById(without(due, skipped).slice(0, limit), claim);
   }
 
   async #claimDue(mark: Mark, limit: number): Promise<Row[]> {
@@ -120,17 +160,18 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   /** Goes from key to key, from where the last look ended, until it has found something or has seen all of them. */
-  async #claimFirstOfKeys(mark: Mark, limit: number): Promise<Row[]> {
+  async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
+    const { mark, limit, skipped } = claim;
     const { tables, read } = this.#session;
     let hasBegunAnew = this.#lastKey === '';
 
     for (;;) {
       const keys = await read(firstOfKeys(tables, this.#lastKey, limit, mark.now));
-      const ids = keys.filter(({ isDue }) => Boolean(isDue)).map(({ id }) => id as string);
+      const due = keys.filter(({ isDue }) => Boolean(isDue));
       const isLast = keys.length < limit;
       this.#lastKey = isLast ? '' : (keys.at(-1)!.key as string);
 
-      const rows = ids.length === 0 ? [] : await this.#claimRows({ ...mark, of: 'ids', ids });
+      const rows = await this.#claimById(without(due, skipped), claim);
       if (rows.length > 0 || (isLast && hasBegunAnew)) {
         return rows;
       }
@@ -139,12 +180,48 @@ export class MikroOrmOutboxStore implements OutboxStore {
     }
   }
 
+  async #claimById(messages: readonly Identified[], { mark, onRefused }: Claim): Promise<Row[]> {
+    const write = (some: readonly Identified[]) => this.#claimRows({ ...mark, of: 'ids', ids: idsOf(some) });
+    return messages.length === 0 ? [] : this.#refused.claim.write(messages, write, onRefused);
+  }
+
   #claimRows(claim: MessageClaim): Promise<Row[]> {
     return this.#dialect.claimMessages(this.#session, claim);
   }
 }
 
 type Mark = Pick<MessageClaim, 'token' | 'now' | 'leaseUntil' | 'spread'>;
+
+interface Claim {
+  readonly mark: Mark;
+  readonly limit: number;
+  readonly skipped: ReadonlySet<string>;
+  readonly onRefused: OnRowRefused | undefined;
+}
+
+interface Identified {
+  readonly id: string;
+}
+
+/** Null if a constraint or trigger refused one of the rows. */
+async function unlessRefused(statement: Promise<Row[]>): Promise<Row[] | null> {
+  try {
+    return await statement;
+  } catch (error) {
+    if (isRowRefused(error)) {
+      return null;
+    }
+    throw error;
+  }
+}
+
+function without(rows: readonly Row[], skipped: ReadonlySet<string>): Identified[] {
+  return rows.map(({ id }) => ({ id: id as string })).filter(({ id }) => !skipped.has(id));
+}
+
+function idsOf(messages: readonly Identified[]): string[] {
+  return messages.map(({ id }) => id);
+}
 
 /** Numbers may come as texts. */
 function toStored(row: Row): StoredMessage {

@@ -1,0 +1,28 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/** The due messages without a key, in the order in which a claim takes them. */
+export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement {
+  return sql`
+    select id from ${outbox}
+    where ordering_key is null and (state = 'pending' or state = 'sending') and next_send_at <= ${now}
+    order by next_send_at
+    limit ${limit}
+  `;
+}
+
+/** The messages that were sent or discarded before an instant. */
+export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: number): Statement {
+  return sql`
+    select id from ${outbox}
+    where (state = 'sent' or state = 'review') and finished_at is not null and finished_at < ${before}
+    limit ${limit}
+  `;
+}
+
+/** The condition is repeated, because a replay may have made a message pending since it was read. */
+export function deleteMessagesById({ outbox }: Tables, ids: readonly string[], before: Micros): Statement {
+  const list: Statement = { sql: ids.map(() => '?').join(', '), params: [...ids] };
+  return sql`delete from ${outbox} where id in (${list}) and finished_at < ${before} returning id`;
+}

@@ -1,0 +1,47 @@
+import { uptime } from '../../../core/basics/clock.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import type { OnRowRefused } from '../../../core/contracts/outbox-store.ts';
+import { isRowRefused } from '../../sql/database-errors.ts';
+import type { Row } from '../../sql/session.ts';
+
+const skipFor: Micros = 60_000_000;
+/** Bounds the failed statements per minute when every row is refused. */
+const maxRows = 2000;
+
+/** The messages that a constraint or trigger of the application has refused to change, for up to a minute. */
+export class RefusedRows {
+  readonly #ids = new Set<string>();
+  #since: Micros = 0;
+
+  get ids(): ReadonlySet<string> {
+    if (this.#ids.size > 0 && uptime.now() - this.#since > skipFor) {
+      this.#ids.clear();
+    }
+    return this.#ids;
+  }
+
+  /** Writes all rows that the database accepts. A refused statement is repeated in halves. */
+  async write<T extends { readonly id: string }>(
+    items: readonly T[],
+    write: (items: readonly T[]) => Promise<Row[]>,
+    onRefused: OnRowRefused | undefined,
+  ): Promise<Row[]> {
+    try {
+      return await write(items);
+    } catch (error) {
+      if (!isRowRefused(error) || items.length === 0 || this.ids.size >= maxRows) {
+        throw error;
+      }
+      if (items.length === 1) {
+        this.#since = this.#ids.size === 0 ? uptime.now() : this.#since;
+        this.#ids.add(items[0]!.id);
+        onRefused?.(items[0]!.id, error);
+        return [];
+      }
+    }
+
+    const middle = Math.ceil(items.length / 2);
+    const first = await this.write(items.slice(0, middle), write, onRefused);
+    return [...first, ...(await this.write(items.slice(middle), write, onRefused))];
+  }
+}

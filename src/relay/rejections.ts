@@ -1,0 +1,83 @@
+/** Bounds memory. A forgotten message is only isolated again. */
+const maxEntries = 20_000;
+
+interface Entry {
+  /** How many calls had succeeded when the message was rejected. */
+  successes: number;
+  maxGroup: number;
+}
+
+/**
+ * Remembers which messages were in rejected calls. This tells a bad message from an outage: in an outage no call
+ * succeeds between two rejections of a message.
+ */
+export class Rejections {
+  readonly #entries = new Map<string, Entry>();
+  /** Up to two ids that were rejected since the last successful call. */
+  readonly #recent = new Set<string>();
+  #successes = 0;
+
+  /** Whether no call has been rejected since the last successful one. */
+  get isWorking(): boolean {
+    return this.#recent.size === 0;
+  }
+
+  /** Whether more than one message has been rejected since the last successful call. */
+  get areSeveral(): boolean {
+    return this.#recent.size > 1;
+  }
+
+  succeeded(messages: readonly Identified[]): void {
+    this.#successes++;
+    this.#recent.clear();
+    if (this.#entries.size > 0) {
+      messages.forEach(({ id }) => this.#entries.delete(id));
+    }
+  }
+
+  rejected(messages: readonly Identified[]): void {
+    for (const { id } of messages) {
+      if (this.#recent.size < 2) {
+        this.#recent.add(id);
+      }
+      if (!this.#entries.has(id)) {
+        this.#entries.set(id, { successes: this.#successes, maxGroup: Infinity });
+      }
+    }
+    for (const id of this.#entries.keys()) {
+      if (this.#entries.size <= maxEntries) {
+        break;
+      }
+      this.#entries.delete(id);
+    }
+  }
+
+  /** Whether another call has succeeded since this message was rejected. */
+  isSuspect({ id }: Identified): boolean {
+    return (this.#entries.get(id)?.successes ?? Infinity) < this.#successes;
+  }
+
+  /** The next failure needs new evidence, or an outage would count against a message that once was a suspect. */
+  blamed({ id }: Identified): void {
+    this.#entries.set(id, { successes: this.#successes, maxGroup: 1 });
+  }
+
+  /** Limits the size of later calls with these messages, so that the search for a bad one outlasts a claim. */
+  limitGroup(messages: readonly Identified[], maxGroup: number): void {
+    for (const { id } of messages) {
+      const entry = this.#entries.get(id);
+      if (entry !== undefined) {
+        entry.maxGroup = maxGroup;
+      }
+    }
+  }
+
+  /** The largest call that may contain this message; undefined if it was never rejected. */
+  maxGroupOf({ id }: Identified): number | undefined {
+    return this.#entries.get(id)?.maxGroup;
+  }
+}
+
+interface Identified {
+  readonly id: string;
+}

@@ -1,0 +1,106 @@
+import { uptime } from '../core/basics/clock.ts';
+import { msBetween } from '../core/basics/time.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
+import { LoopHealth } from '../core/events/loop-health.ts';
+import type { ProblemReporter } from '../core/events/messaging-problems.ts';
+import { errorKind } from '../core/events/problems.ts';
+import type { RelayHost } from './relay-host.ts';
+
+const logWindowMs = 60_000;
+const maxCausesPerWindow = 10;
+
+/** Logs the failures of a started relay without flooding the log, and reports them to `health()` while they last. */
+export class RelayStatus {
+  readonly #host: RelayHost;
+  readonly #parts: Record<Part, { readonly health: LoopHealth; readonly problems: ProblemReporter }>;
+  /** Separate from the transport's health, so that an outage that follows a refusal is logged too. */
+  readonly #refusals: LoopHealth;
+  readonly #loggedCauses = new Set<string>();
+  #windowStart = uptime.now();
+
+  constructor(host: RelayHost) {
+    const part = () => ({ health: new LoopHealth('relay', host.events), problems: host.messagingProblems.reporter() });
+    this.#host = host;
+    this.#refusals = new LoopHealth('relay', host.events);
+    this.#parts = { database: part(), transport: part() };
+  }
+
+  /** The first failure is logged. It becomes a problem only if the retry fails too. */
+  failed(part: Part, error: unknown): void {
+    const { health, problems } = this.#parts[part];
+    if (health.isFailing) {
+      problems.report('relay_failing', `The relay's ${part} keeps failing (${errorKind(error)}). See the relay's log.`);
+    }
+    health.failed(error);
+  }
+
+  worked(part: Part): void {
+    this.#parts[part].problems.clear('relay_failing');
+    this.#parts[part].health.worked();
+  }
+
+  /** No message is waiting for the transport, whatever its state. */
+  idle(): void {
+    this.#parts.transport.problems.clear('relay_failing');
+  }
+
+  /** Logs the messages that will be retried. `message_stopped` covers the others. */
+  settled(messages: readonly StoredMessage[], outcomes: readonly MessageOutcome[]): void {
+    const isAnySent = outcomes.some(({ state }) => state === 'sent');
+    if (isAnySent) {
+      this.#refusals.worked();
+      this.worked('transport');
+    }
+
+    for (const outcome of outcomes) {
+      if (outcome.state === 'pending' && outcome.error !== null && this.#isNew(outcome.error)) {
+        const { id, name, destination, failureCount } = messages.find(message => message.id === outcome.id)!;
+        this.#host.logger.warn(
+          { event: 'message_not_sent', id, name, destination, failures: failureCount + 1, error: outcome.error },
+          'an outgoing message failed and will be retried',
+        );
+        if (!isAnySent) {
+          this.#refusals.failed(outcome.error);
+        }
+      }
+    }
+  }
+
+  rowRefused(id: string, error: unknown): void {
+    if (this.#isNew(errorKind(error))) {
+      this.#host.logger.error(
+        { event: 'outbox_row_refused', id, error },
+        'a constraint or trigger refused a change to an outgoing message; the relay continues with the others',
+      );
+    }
+  }
+
+  batchReduced(batchSize: number): void {
+    this.#host.logger.warn(
+      { event: 'relay_batch_reduced', batchSize },
+      `a batch did not finish within \`timeout\`, so the relay reduced its batches to ${batchSize}. ` +
+        'If this recurs, lower `batchSize` or raise `timeout`',
+    );
+  }
+
+  close(): void {
+    Object.values(this.#parts).forEach(({ problems }) => problems.close());
+  }
+
+  /** Each cause is logged once a minute. Their number is limited too, because an error may contain the message's id. */
+  #isNew(error: string): boolean {
+    if (msBetween(this.#windowStart, uptime.now()) >= logWindowMs) {
+      this.#windowStart = uptime.now();
+      this.#loggedCauses.clear();
+    }
+
+    const cause = error.split('\n', 1)[0]!;
+    if (this.#loggedCauses.has(cause) || this.#loggedCauses.size >= maxCausesPerWindow) {
+      return false;
+    }
+    this.#loggedCauses.add(cause);
+    return true;
+  }
+}
+
+type Part = 'database' | 'transport';

@@ -1,0 +1,50 @@
+import { uptime } from '../core/basics/clock.ts';
+import { microsOfMs, type Micros } from '../core/basics/time.ts';
+import { BackOff } from '../core/loops/back-off.ts';
+
+const firstDelayMs = 1000;
+const longestDelayMs = 60_000;
+/** How long messages that haven't been tried wait in an outage. */
+const longestUntriedDelayMs = 5000;
+const maxIds = 10_000;
+
+/**
+ * The messages of claims in which no call succeeded. They keep their place in the outbox, so that its lag stays true,
+ * and would fill every batch. Claims therefore take the messages behind them first.
+ */
+export class SkippedMessages {
+  readonly ids = new Set<string>();
+  readonly #backOff = new BackOff(firstDelayMs, longestDelayMs);
+  #retryAt: Micros = 0;
+
+  /** How long until they are retried, in ms; Infinity if there are none. */
+  get retryInMs(): number {
+    return this.ids.size === 0 ? Infinity : Math.max(0, Math.ceil((this.#retryAt - uptime.now()) / 1000));
+  }
+
+  add(messages: ReadonlyArray<{ readonly id: string }>): void {
+    messages.forEach(({ id }) => this.ids.add(id));
+    if (this.ids.size > maxIds) {
+      this.ids.clear();
+    }
+  }
+
+  /** @returns how long to wait before the next claim, in ms */
+  outage(jitter: number): number {
+    const delayMs = this.#backOff.next() * jitter;
+    if (this.#retryAt <= uptime.now()) {
+      this.#retryAt = uptime.now() + microsOfMs(Math.round(delayMs));
+    }
+
+    return this.ids.size === 0 ? delayMs : Math.min(delayMs, longestUntriedDelayMs);
+  }
+
+  /** The transport works. Messages that were skipped because of an outage go first again. */
+  recovered(): void {
+    if (this.#backOff.hasFailed) {
+      this.#backOff.reset();
+      this.#retryAt = 0;
+      this.ids.clear();
+    }
+  }
+}
