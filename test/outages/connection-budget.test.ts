@@ -210,16 +210,42 @@ forEachDriver(driver => {
   test.each([
     { concurrency: 4, callbacks: 4, warned: [] },
     { concurrency: 8, callbacks: 1, warned: [{ consumer: 'billing', connections: 10, needed: 11 }] },
-  ])('an explicit executor concurrency of $concurrency is set aside', async ({ concurrency, callbacks, warned }) => {
+    { concurrency: 12, callbacks: 2, warned: [{ needed: 14 }, { consumer: 'billing', needed: 15 }] },
+  ])('an explicit executor concurrency of $concurrency lends its idle slots, and gets them back', async each => {
+    const { concurrency, callbacks, warned } = each;
     const app = await open(driver);
-    await app.start({ concurrency });
+    await app.firstMessage();
+    const handler = app.jobs.handler(slow, () => (app.started.handlers++, app.gate.opened));
+    await app.start({ concurrency }, handler);
+    const borrowing = latch();
+    cleanups.push(async () => borrowing.open());
+    const borrow = () => (app.started.callbacks++, borrowing.opened);
+    const borrowers = times(6, index => app.jobs.unitOfWork.consume(message(`b-${index}`), 'billing', borrow));
     void app.consume(10);
-    await app.expectStarted({ handlers: 0, callbacks });
+    await app.expectStarted({ handlers: 0, callbacks: 6 });
 
-    await app.submit(8);
+    await app.submit(12);
+    await app.expectStarted({ handlers: 2, callbacks: 6 });
+    app.started.callbacks = 0;
+    borrowing.open();
+    await Promise.all(borrowers);
 
     await app.expectStarted({ handlers: concurrency, callbacks });
     expect(app.log.of('pool_too_small')).toMatchObject(warned);
+  });
+
+  test('callbacks that borrow from an explicit executor leave a default one its quarter', async () => {
+    const app = await open(driver);
+    await app.start({ concurrency: 4, queues: ['a'] });
+    await app.start({ queues: ['b'] });
+    void app.consume(10);
+    await app.expectStarted({ handlers: 0, callbacks: 4 });
+
+    await app.submit(8, 'a');
+    await app.expectStarted({ handlers: 2, callbacks: 4 });
+    await app.submit(8, 'b');
+
+    await app.expectStarted({ handlers: 4, callbacks: 4 });
   });
 
   test('the explicit concurrency of a consumer is capped, with one warning', async () => {

@@ -16,10 +16,12 @@ export interface BudgetedPool {
 /** A started executor, as the budget sees it. */
 export interface BudgetedExecutor {
   readonly concurrency: number;
-  /** An explicit `concurrency` is never lowered: its handlers may need no connection at all. */
+  /** An explicit `concurrency` isn't capped by the pool: its handlers may need no connection at all. */
   readonly isExplicit: boolean;
   /** Its running handlers, plus the slots of claims in flight. */
   readonly inUse: () => number;
+  /** Whether its last claim filled every slot that it asked for, so more jobs may be due. */
+  readonly hasBacklog: () => boolean;
   /** Called when its limit may have grown. */
   readonly wake: () => void;
 }
@@ -47,7 +49,8 @@ export interface PermitRequest {
 /**
  * Divides a connection pool between job handlers and message callbacks, so that two connections stay free for lease renewals. Each
  * handler and callback counts as one connection, as it may open a transaction at any time. Explicit executor concurrency is set
- * aside first. Of the rest, handlers and callbacks leave each other a quarter of the budget.
+ * aside first. Of the rest, handlers and callbacks leave each other a quarter of the budget. Callbacks borrow the idle slots of an
+ * explicit executor without a backlog, and it gets them back as those callbacks end.
  *
  * Callbacks, and each executor, can always run one, so nobody waits forever for another's long work. Executors aren't limited until
  * the first message is consumed.
@@ -149,12 +152,20 @@ export class ConnectionBudget {
 
   #limitOf(executor: BudgetedExecutor): number {
     const size = this.#size;
-    if (size === null || executor.isExplicit) {
+    if (size === null) {
       return Infinity;
     }
 
+    const { taken } = this.#permits;
+    const borrowed = Math.min(Math.max(taken - this.#ownCallbacks(size), 0), this.#explicitHandlers);
+    if (executor.isExplicit) {
+      const others = this.#sum(each => (each.isExplicit && each !== executor ? Math.max(each.inUse(), 1) : 0));
+      const left = size - taken - this.#keptForHandlers(this.#defaultHandlers, size) - others;
+      return borrowed === 0 ? Infinity : Math.max(left, 1);
+    }
+
     const others = this.#defaultHandlers - Math.max(executor.inUse(), 1);
-    return Math.max(this.#leftBeside(Math.max(this.#permits.taken, quarterOf(size)), size) - others, 1);
+    return Math.max(this.#leftBeside(Math.max(taken - borrowed, quarterOf(size)), size) - others, 1);
   }
 
   get #callbackLimit(): number {
@@ -163,6 +174,17 @@ export class ConnectionBudget {
       return this.#connections === 'single' ? 1 : Infinity;
     }
 
+    // An executor needs a free slot to find out that jobs are due.
+    const wanted = this.#sum(({ isExplicit, concurrency, hasBacklog, inUse }) => {
+      return isExplicit ? Math.min(hasBacklog() ? Infinity : inUse() + 1, concurrency) : 0;
+    });
+    const kept = Math.min(this.#keptForHandlers(wanted, size), this.#explicitHandlers);
+
+    return Math.max(this.#ownCallbacks(size), size - kept - this.#keptForHandlers(this.#defaultHandlers, size));
+  }
+
+  /** How many callbacks can run without borrowing. */
+  #ownCallbacks(size: number): number {
     return this.#leftBeside(this.#keptForHandlers(this.#defaultHandlers, size), size);
   }
 

@@ -24,6 +24,7 @@ export class Slots {
   #share: ExecutorShare | undefined;
   /** Slots of claims in flight, and of claimed attempts that haven't begun. Callbacks must not take their connections. */
   #claiming = 0;
+  #hasBacklog = false;
 
   constructor(parts: SlotsParts) {
     this.#parts = parts;
@@ -36,8 +37,9 @@ export class Slots {
   join({ budget, connections, isExplicit }: SharedPool): void {
     const { concurrency, running, wake, logger } = this.#parts;
     const inUse = () => running.size + this.#claiming;
+    const hasBacklog = () => this.#hasBacklog;
 
-    this.#share = budget.join({ concurrency, isExplicit, inUse, wake }, connections, logger);
+    this.#share = budget.join({ concurrency, isExplicit, inUse, hasBacklog, wake }, connections, logger);
   }
 
   leave(): void {
@@ -53,6 +55,7 @@ export class Slots {
       return answer;
     } finally {
       this.#claiming -= limit - (answer?.attempts.length ?? 0);
+      this.#hasBacklog = answer?.attempts.length === limit;
       this.freed();
     }
   }
