@@ -24,5 +24,10 @@ export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: nu
 /** The condition is repeated, because a replay may have made a message pending since it was read. */
 export function deleteMessagesById({ outbox }: Tables, ids: readonly string[], before: Micros): Statement {
   const list: Statement = { sql: ids.map(() => '?').join(', '), params: [...ids] };
-  return sql`delete from ${outbox} where id in (${list}) and finished_at < ${before} returning id`;
+
+  // MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
+  return sql`
+    with chosen as (select id from ${outbox} where id in (${list}))
+    delete from ${outbox} where id in (select id from chosen) and finished_at < ${before} returning id
+  `;
 }
