@@ -167,6 +167,16 @@ test('credentials are sent, and are in no error even if the receiver quotes them
   for (const credential of [basic, '-token', 'ss%word']) expect(error).not.toContain(credential);
 });
 
+test('credentials are in no error if they are quoted in an encoded form, or beside a very long value', async () => {
+  const token = 'first-half/second-half=';
+  answering(401, {}, `${encodeURIComponent(token)} ${token.replace('/', '\\/')}`);
+
+  await expect(send({ headers: { 'x-key': token } })).rejects.toThrow(/401: \[redacted\] \[redacted\]$/);
+  const error = await send({ url: `${url}?data=${'x'.repeat(40_000)}` }).catch((refused: unknown) => refused);
+  expect(inspect(error)).not.toContain(secret.slice('whsec_'.length, -2));
+  expect(error).not.toBeInstanceOf(SyntaxError);
+});
+
 test('a receiver that does not respond is given up after the timeout, or when the signal is aborted', async () => {
   answer = () => {};
   await expect(send({ timeout: 20 })).rejects.toThrow('did not respond within 20 ms');

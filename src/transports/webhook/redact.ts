@@ -16,11 +16,13 @@ export function redactorOf(url: URL, values: readonly string[]): (text: string) 
   ];
   const credentials = [...parts.filter(({ length }) => length >= minLength), url.username, url.password]
     .flatMap(part => [part, decoded(part).toString()])
-    .filter(part => part !== '')
-    .sort((a, b) => b.length - a.length);
-  const pattern = new RegExp(credentials.map(part => part.replace(/[^\w]/g, '\\$&')).join('|'), 'g');
+    .flatMap(part => [part, encodeURIComponent(part), part.replaceAll('/', '\\/')])
+    .filter(part => part !== '');
+  const longestFirst = [...new Set(credentials)].sort((a, b) => b.length - a.length);
 
-  return text => text.replace(pattern, '[redacted]');
+  // No regular expression: one with a very long value throws an error that quotes all credentials.
+  return text =>
+    longestFirst.reduce((pieces, part) => pieces.flatMap(piece => piece.split(part)), [text]).join('[redacted]');
 }
 
 /** The bytes of a percent-encoded string. Unlike `decodeURIComponent`, it accepts a stray `%`. */
