@@ -35,6 +35,8 @@ export interface BatchParts {
   readonly mayCall: () => boolean;
   /** Whether the rejection of a single message counts as its failure, although nothing shows that the transport works. */
   readonly isOwnFailure: (error: unknown) => boolean;
+  /** Whether the transport returns refusals as results, so that a rejection means that a destination is down. */
+  readonly rejectsOnlyInOutage: boolean;
   readonly rejections: Rejections;
   readonly size: BatchSize;
   /** From 0 (inclusive) to 1. */
@@ -65,7 +67,7 @@ class Batch {
 
   /** @returns the cause of an outage, or null */
   async publish(): Promise<Rejection | null> {
-    const { mayCall, rejections } = this.#parts;
+    const { mayCall, rejections, rejectsOnlyInOutage } = this.#parts;
 
     while (this.#queue.length > 0 && mayCall()) {
       const group = this.#next();
@@ -78,7 +80,9 @@ class Batch {
 
       // A bad message can break a connection, but two broken connections in a row are an outage.
       const isDisconnected = !wasWorking && isConnectionError(rejection.error);
-      const isSuspect = !isDisconnected && group.every(message => rejections.isSuspect(message));
+      // If only other destinations have worked, this one's messages must back off, or they would delay the others.
+      const isDown = isDisconnected || (!wasWorking && rejectsOnlyInOutage && rejections.hasJustWorked(group));
+      const isSuspect = !isDown && group.every(message => rejections.isSuspect(message));
 
       if (group.length === 1) {
         if (!isSuspect && !this.#parts.isOwnFailure(rejection.error)) {
@@ -122,6 +126,7 @@ class Batch {
     }
 
     rejections.succeeded(group);
+    rejections.taken(group.filter((_, index) => deliveryOf(result.answers[index]).was === 'taken'));
     size.succeeded(group.length, result.elapsedMs);
     result.answers.forEach((answer, index) => this.deliveries.set(group[index]!.id, deliveryOf(answer)));
     return null;

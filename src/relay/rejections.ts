@@ -16,6 +16,7 @@ export class Rejections {
   /** Up to two ids that were rejected since the last successful call. */
   readonly #recent = new Set<string>();
   #successes = 0;
+  #workingDestinations = new Set<string>();
 
   /** Whether no call has been rejected since the last successful one. */
   get isWorking(): boolean {
@@ -33,6 +34,16 @@ export class Rejections {
     if (this.#entries.size > 0) {
       messages.forEach(({ id }) => this.#entries.delete(id));
     }
+  }
+
+  /** Remembers the destinations of the messages that the last successful call delivered. */
+  taken(messages: readonly Addressed[]): void {
+    this.#workingDestinations = new Set(messages.map(destinationOf));
+  }
+
+  /** Whether the last successful call delivered to the destination of one of these messages. */
+  hasJustWorked(messages: readonly Addressed[]): boolean {
+    return messages.some(message => this.#workingDestinations.has(destinationOf(message)));
   }
 
   rejected(messages: readonly Identified[]): void {
@@ -80,4 +91,13 @@ export class Rejections {
 
 interface Identified {
   readonly id: string;
+}
+
+interface Addressed {
+  readonly name: string;
+  readonly destination: string | null;
+}
+
+function destinationOf({ name, destination }: Addressed): string {
+  return destination ?? name;
 }

@@ -72,6 +72,7 @@ export class Sender {
       },
       mayCall: () => mayCall() && this.hasTime(claimed),
       isOwnFailure: error => this.#isOwnFailure(error),
+      rejectsOnlyInOutage: rejectsOnlyInOutage(this.#options.transport),
       rejections: this.#rejections,
       size: this.#size,
       random,

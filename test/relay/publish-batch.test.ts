@@ -5,7 +5,7 @@ import { publishBatch } from '../../src/relay/publish-batch.ts';
 import { Rejections } from '../../src/relay/rejections.ts';
 import { randomNumbers } from '../support/random.ts';
 
-const messages = Array.from({ length: 500 }, (_, index) => ({ id: `m-${index}` })) as unknown as OutgoingMessage[];
+const messages = Array.from({ length: 500 }, (_, index) => ({ id: `m-${index}`, document: '{}' }) as OutgoingMessage);
 const random = () => 0.5;
 
 function receiver(isRejected: (ids: readonly string[]) => boolean, maxCalls = Infinity, error = new Error('rejected')) {
@@ -17,8 +17,9 @@ function receiver(isRejected: (ids: readonly string[]) => boolean, maxCalls = In
   };
   const [rejections, size] = [new Rejections(), new BatchSize(500, 15_000)];
   const isOwnFailure = () => !rejections.areSeveral;
+  const mayCall = () => calls.length < maxCalls;
 
-  return { calls, call, mayCall: () => calls.length < maxCalls, isOwnFailure, rejections, size, random };
+  return { calls, call, mayCall, isOwnFailure, rejectsOnlyInOutage: false, rejections, size, random };
 }
 
 const was = (deliveries: ReadonlyMap<string, { readonly was: string }>, what: string) => {
@@ -58,6 +59,36 @@ test('a connection that is lost in the middle costs one innocent message a failu
     expect(was(deliveries, 'refused').filter(id => id !== 'm-77').length).toBeLessThanOrEqual(1);
     expect(was(deliveries, 'taken').length + was(deliveries, 'unknown').length).toBeGreaterThanOrEqual(498);
   }
+});
+
+test('an outage of a built-in transport that returns after one successful call counts no failures', async () => {
+  let count = 0;
+  const parts = { ...receiver(() => ++count !== 3), isOwnFailure: () => false, rejectsOnlyInOutage: true };
+  await publishBatch(messages, parts);
+  await publishBatch(messages.slice(0, 1), parts);
+  const { deliveries, outage } = await publishBatch(messages.slice(1), parts);
+
+  expect(outage).not.toBeNull();
+  expect(was(deliveries, 'unknown')).toHaveLength(499);
+  expect(parts.calls.length).toBeLessThan(10);
+});
+
+test('if one destination of a built-in transport is down while another works, its messages back off', async () => {
+  const other = { ...messages[0]!, id: 'other', destination: 'up' };
+  const parts = { ...receiver(ids => !ids.includes('other')), isOwnFailure: () => false, rejectsOnlyInOutage: true };
+  await publishBatch(messages, parts);
+  await publishBatch([other], parts);
+  const { deliveries, outage } = await publishBatch(messages, parts);
+
+  expect(outage).toBeNull();
+  expect(was(deliveries, 'refused')).toHaveLength(500);
+});
+
+test('a message that breaks the calls of a built-in transport does not hold up the others', async () => {
+  const parts = { ...receiver(ids => ids.includes('m-77')), isOwnFailure: () => false, rejectsOnlyInOutage: true };
+  const { deliveries } = await publishBatch(messages, parts);
+
+  expect(was(deliveries, 'taken')).toHaveLength(499);
 });
 
 test('a message that is sent alone and rejected has failed', async () => {
