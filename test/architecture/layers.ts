@@ -107,7 +107,14 @@ export const layers: readonly Layer[] = [
   room(
     'transports/nats',
     ['core', ...ofBrokers],
-    ['type @mikro-orm/core', '@nats-io/jetstream', '@nats-io/transport-node'],
+    [
+      'type @mikro-orm/core',
+      '@nats-io/jetstream',
+      '@nats-io/transport-node',
+      'node:async_hooks',
+      'node:diagnostics_channel',
+      'type node:net',
+    ],
   ),
   room('transports/bullmq', ['core'], ['type bullmq']),
   room('transports/webhook', ['core'], ['node:crypto']),

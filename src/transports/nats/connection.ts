@@ -4,6 +4,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 import type { Connection } from '../lasting-connection.ts';
 import { clientOf } from '../missing-package-error.ts';
+import { closingOnFailure } from './closing-on-failure.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
 export interface OpenJetStream extends Connection {
@@ -28,14 +29,16 @@ export async function openJetStream({ connection }: ResolvedNatsOptions): Promis
     () => import('@nats-io/transport-node'),
   );
   const { jetstream } = await clientOf('@nats-io/jetstream', () => import('@nats-io/jetstream'));
-  const client = await connect({
-    ...connection,
-    timeout: connection.timeout ?? connectTimeoutMs,
-    // The client's own reconnect would hide that messages in flight have an unknown fate.
-    reconnect: false,
-    waitOnFirstConnect: false,
-    noAsyncTraces: true,
-  }).catch((error: unknown) => {
+  const client = await closingOnFailure(() =>
+    connect({
+      ...connection,
+      timeout: connection.timeout ?? connectTimeoutMs,
+      // The client's own reconnect would hide that messages in flight have an unknown fate.
+      reconnect: false,
+      waitOnFirstConnect: false,
+      noAsyncTraces: true,
+    }),
+  ).catch((error: unknown) => {
     throw withoutCredentials(error);
   });
   const close = async () => void (await settlesWithin(client.close(), closeTimeoutMs));
