@@ -1,7 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { uptime } from '../core/basics/clock.ts';
+import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/outbox-store.ts';
 import { BackOff } from '../core/loops/back-off.ts';
 import { nextTurn } from '../core/loops/next-turn.ts';
+import { isStatementTimeout } from '../core/loops/prune-batches.ts';
 import { sleep } from '../core/loops/sleep.ts';
 import { WakeUp } from '../core/loops/wake-up.ts';
 import type { RelayHost } from './relay-host.ts';
@@ -18,6 +21,7 @@ const longestSettleRetryMs = 5000;
 /** How long a stop tries to write the last outcomes. */
 const lastTryMs = 2000;
 const maxRetriesInStop = 10;
+const rowLimitLastsMs = 600_000;
 
 /** Claims a batch, sends it and writes the outcomes, until it is stopped. */
 export class RelayLoop {
@@ -30,6 +34,8 @@ export class RelayLoop {
   readonly #onRowRefused: OnRowRefused = (id, error) => this.#status.rowRefused(id, error);
   /** Messages with and without a key take turns, so that neither kind starves the other. */
   #isOrderedNext = false;
+  /** Set when a statement has timed out, because one with as many rows would time out again. */
+  #rowLimit: { readonly rows: number; readonly until: Micros } | null = null;
 
   constructor(host: RelayHost, options: ResolvedRelayOptions, status: RelayStatus) {
     this.#host = host;
@@ -55,6 +61,12 @@ export class RelayLoop {
         backOff.reset();
         await (claimed === null ? this.#waitUntilDue(stopping) : this.#relay(claimed, stopping));
       } catch (error) {
+        if (isStatementTimeout(error)) {
+          this.#rowLimit = {
+            rows: Math.ceil(this.#claimSize() / 4),
+            until: uptime.now() + microsOfMs(rowLimitLastsMs),
+          };
+        }
         this.#status.failed('database', error);
         await sleep(backOff.next() * this.#jitter(), stopping);
       }
@@ -64,15 +76,15 @@ export class RelayLoop {
   /** Null: nothing is due. */
   async #claim(): Promise<ClaimedMessages | null> {
     const { ids: except } = this.#skipped;
-    // Batches of a reduced size would take too long to get past the skipped messages.
-    const limit = except.size > 0 ? this.#options.batchSize : this.#sender.batchSize;
+    const limit = this.#claimSize();
 
     for (let turns = 0; turns < 2; turns++) {
       const isOrdered = this.#isOrderedNext;
       this.#isOrderedNext = !isOrdered;
       const request = { isOrdered, limit, leaseMs: this.#options.leaseMs, except };
-      const claimed = await this.#host.store.claim(request, this.#onRowRefused);
+      const claimed = await this.#status.awaitDatabase(this.#host.store.claim(request, this.#onRowRefused));
       if (claimed.messages.length > 0) {
+        this.#status.claimed(claimed.messages);
         return claimed;
       }
     }
@@ -84,16 +96,24 @@ export class RelayLoop {
     return this.#claim();
   }
 
+  #claimSize(): number {
+    // Batches of a reduced size would take too long to get past the skipped messages.
+    const size = this.#skipped.ids.size > 0 ? this.#options.batchSize : this.#sender.batchSize;
+
+    return this.#rowLimit !== null && uptime.now() < this.#rowLimit.until ? Math.min(size, this.#rowLimit.rows) : size;
+  }
+
   /** Polls with a single read, whereas a claim takes two: for messages with and without a key. */
   async #waitUntilDue(stopping: AbortSignal): Promise<void> {
     if (this.#skipped.ids.size > 0) {
       return this.#woken.wait(Math.min(this.#options.pollIntervalMs, this.#skipped.retryInMs), stopping);
     }
 
+    const isAnyDue = () => this.#status.awaitDatabase(this.#host.store.isAnyDue());
     this.#status.idle();
     do {
       await this.#woken.wait(this.#options.pollIntervalMs, stopping);
-    } while (!this.#woken.isPending && !stopping.aborted && !(await this.#host.store.isAnyDue()));
+    } while (!this.#woken.isPending && !stopping.aborted && !(await isAnyDue()));
   }
 
   async #relay(claimed: ClaimedMessages, stopping: AbortSignal): Promise<void> {
@@ -135,6 +155,9 @@ export class RelayLoop {
   async #settle(claimed: ClaimedMessages, outcomes: readonly MessageOutcome[], stopping: AbortSignal): Promise<void> {
     const settled = await this.#write(claimed, outcomes, stopping);
     const written = outcomes.filter(({ id }) => settled.has(id));
+    if (this.#host.clock.now() > claimed.leaseUntil) {
+      this.#status.leaseExpired();
+    }
 
     tellOutcomes(this.#host.events, claimed.messages, written, this.#host.clock.now());
     this.#status.settled(claimed.messages, written);
@@ -156,7 +179,7 @@ export class RelayLoop {
 
     for (;;) {
       try {
-        return await store.settle(token, outcomes, this.#onRowRefused);
+        return await this.#status.awaitDatabase(store.settle(token, outcomes, this.#onRowRefused));
       } catch (error) {
         if (isLastTry || retriesInStop === maxRetriesInStop) {
           throw error;

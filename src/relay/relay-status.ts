@@ -8,6 +8,7 @@ import type { RelayHost } from './relay-host.ts';
 
 const logWindowMs = 60_000;
 const maxCausesPerWindow = 10;
+const silentAfterMs = 30_000;
 
 /** Logs the failures of a started relay without flooding the log, and reports them to `health()` while they last. */
 export class RelayStatus {
@@ -37,6 +38,42 @@ export class RelayStatus {
   worked(part: Part): void {
     this.#parts[part].problems.clear('relay_failing');
     this.#parts[part].health.worked();
+  }
+
+  /** Counts a database that doesn't answer as failing, which no error would tell. */
+  async awaitDatabase<T>(statement: Promise<T>): Promise<T> {
+    let wasSilent = false;
+    const timer = setInterval(() => {
+      wasSilent = true;
+      this.failed('database', new Error(`The database did not respond within ${silentAfterMs} ms.`));
+    }, silentAfterMs).unref();
+
+    const result = await statement.finally(() => clearInterval(timer));
+    if (wasSilent) {
+      this.worked('database');
+    }
+    return result;
+  }
+
+  /** A relay that crashed logged nothing. Call it before the transport, which may crash this one too. */
+  claimed(messages: readonly StoredMessage[]): void {
+    const count = messages.filter(({ wasAbandoned }) => wasAbandoned).length;
+    if (count > 0 && this.#isNew('messages_recovered')) {
+      this.#host.logger.warn(
+        { event: 'messages_recovered', count },
+        'resending messages whose lease expired: their relay crashed, was blocked or lost the database',
+      );
+    }
+  }
+
+  leaseExpired(): void {
+    if (this.#isNew('relay_lease_expired')) {
+      this.#host.logger.warn(
+        { event: 'relay_lease_expired' },
+        'the relay held a batch beyond its lease, because the process was blocked or the database was unavailable; ' +
+          'another relay may have sent these messages too',
+      );
+    }
   }
 
   /** No message is waiting for the transport, whatever its state. */

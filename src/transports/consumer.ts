@@ -5,7 +5,7 @@ import { messagingProblemsOf } from '../core/events/messaging-problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { BackOff } from '../core/loops/back-off.ts';
 import { outside } from '../core/loops/outside.ts';
-import { sleep } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
@@ -36,14 +36,16 @@ export interface ResolvedConsumerOptions<Delivery> extends Required<ConsumerOpti
 /** A consumer that receives deliveries from a queue until it is stopped. */
 export interface RunningConsumer {
   /**
-   * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Never
-   * rejects.
+   * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Once
+   * no callback runs with a valid lease, it waits at most 30 seconds more and logs `stop_incomplete`. Never rejects.
    */
   stop(): Promise<void>;
 }
 
 /** A connection that ends sooner counts as a failed connect, so the backoff continues. */
 const stableMs = 5000;
+/** How long a stop waits while no callback runs that could still commit. */
+const lastWorkSeconds = 30;
 
 /** @throws InvalidOptionError */
 export function resolveConsumerOptions<Delivery>(
@@ -73,6 +75,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #status: ConsumerStatus;
   readonly #held: HeldMessages;
   readonly #stopping = new AbortController();
+  /** The units whose callbacks are running. */
+  readonly #units = new Set<Unit<Em>>();
   readonly #delays = new BackOff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
 
@@ -117,7 +121,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   async #run(first: Promise<Link>): Promise<void> {
     const { signal } = this.#stopping;
     // Synchronously, so that no callback starts after stop() was called.
-    const drained = new Promise(resolve => signal.addEventListener('abort', () => resolve(this.#held.stop())));
+    const drained = new Promise(resolve => signal.addEventListener('abort', () => resolve(this.#drain())));
     let link = await first.catch(() => null);
 
     while (link !== null && (await this.#outlive(link))) {
@@ -128,6 +132,19 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     await drained;
     await link?.deliveries.giveBack(this.#held.unanswered());
     this.#status.close();
+  }
+
+  /** A database that doesn't answer would hold up the end of a try forever. */
+  async #drain(): Promise<void> {
+    const drained = this.#held.stop();
+
+    for (let seconds = 0; seconds < lastWorkSeconds; seconds++) {
+      if (await settlesWithin(drained, 1000)) {
+        return;
+      }
+      if ([...this.#units].some(({ signal }) => !signal.aborted)) seconds = -1;
+    }
+    this.#status.stopIncomplete();
   }
 
   /** Resolves when the connection has ended, or with false when the consumer stops first. */
@@ -227,9 +244,14 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     }
     const key = this.#options.key(delivery) ?? null;
     const trace = this.#source.traceOf(delivery);
-    const work = (unit: Unit<Em>) => {
+    const work = async (unit: Unit<Em>) => {
       this.#held.inboxReached();
-      return this.#handle(unit, message);
+      this.#units.add(unit);
+      try {
+        return await this.#handle(unit, message);
+      } finally {
+        this.#units.delete(unit);
+      }
     };
 
     return {

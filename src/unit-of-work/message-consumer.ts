@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { begunWithin } from '../adapter/connection/begun-within.ts';
-import { errorText } from '../core/basics/error-text.ts';
+import { errorText, loggableError } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 import { baggageIn, traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
@@ -11,7 +11,7 @@ import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
 import { Inbox } from './inbox.ts';
-import { reportFailure } from './report-failure.ts';
+import { reportFailure, reportTakeover } from './report-failure.ts';
 import { ReceiptKeeper } from './receipt-keeper.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
 import type { Acquired, Receipt } from '../adapter/sql/messages/receipt.ts';
@@ -132,7 +132,9 @@ export class MessageConsumer<Em extends EntityManager> {
 
     this.#isSuspectRunning = true;
     try {
-      return await this.#follow(await this.#inbox.takeOver(call.delivery, this.#options.maxFailures), call);
+      const taken = await this.#inbox.takeOver(call.delivery, this.#options.maxFailures);
+      if (taken.answer === 'acquired') reportTakeover(taken.receipt, this.#dependencies.logger);
+      return await this.#follow(taken, call);
     } finally {
       this.#isSuspectRunning = false;
     }
@@ -249,7 +251,7 @@ export class MessageConsumer<Em extends EntityManager> {
     } catch (failure) {
       const { messageId, consumer } = receipt;
       this.#dependencies.logger.error(
-        { event: 'message_failure_not_recorded', messageId, consumer, error },
+        { event: 'message_failure_not_recorded', messageId, consumer, error: loggableError(error) },
         'could not record the outcome of a message; it can be handled again when its lease expires',
       );
       throw failure;

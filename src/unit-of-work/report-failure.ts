@@ -1,4 +1,5 @@
-import { errorText } from '../core/basics/error-text.ts';
+import type { Receipt } from '../adapter/sql/messages/receipt.ts';
+import { errorText, loggableError } from '../core/basics/error-text.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Delivery } from '../core/messages/message.ts';
 import type { BrokerCall } from './broker-call.ts';
@@ -25,7 +26,7 @@ export function reportFailure(
   const fields = { messageId: delivery.messageId, consumer: delivery.consumer };
   if (isNewFailure) {
     logger.warn(
-      { event: 'message_not_handled', ...fields, error: consumed.error },
+      { event: 'message_not_handled', ...fields, error: loggableError(consumed.error) },
       'the callback of a message failed; the message can be retried',
     );
   } else if (consumed.outcome === 'lost') {
@@ -34,8 +35,19 @@ export function reportFailure(
       'the lease of a message expired, so its callback was rolled back; the message can be retried',
     );
   } else if (consumed.outcome === 'dead_lettered' && 'error' in consumed) {
-    logger.warn({ event: 'message_rejected', ...fields, error: consumed.error }, 'a message was dead-lettered');
+    logger.warn(
+      { event: 'message_rejected', ...fields, error: loggableError(consumed.error) },
+      'a message was dead-lettered',
+    );
   }
+}
+
+/** A process that crashed logged nothing. Call it before the callback, which may crash this one too. */
+export function reportTakeover({ messageId, consumer, failureCount }: Receipt, logger: Logger): void {
+  logger.warn(
+    { event: 'message_recovered', messageId, consumer, failures: failureCount },
+    'retrying a message whose lease expired: its process crashed, was blocked or lost the database',
+  );
 }
 
 /** The name and message of an error. Its stack differs between tries. */

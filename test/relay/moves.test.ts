@@ -33,7 +33,7 @@ forEachDriver(driver => {
     world.clock.advance(leaseMs + 1);
     const again = await other.claim(due);
     expect(idsOf(again)).toEqual(['m-1', 'm-2', 'm-3']);
-    expect(again.messages[0]).toMatchObject({ sendCount: 2, failureCount: 1 });
+    expect(again.messages[0]).toMatchObject({ sendCount: 2, failureCount: 1, wasAbandoned: true });
   });
 
   test('a relay whose messages another one has claimed since changes nothing', async () => {

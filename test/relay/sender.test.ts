@@ -19,7 +19,13 @@ async function sendEach(...messages: Array<{ readonly id: string; readonly failu
 
   for (const { id, failureCount = 0, error: next } of messages) {
     error = next;
-    const message: StoredMessage = { ...freezeMessage(aMessage({ id })), sendCount: 1, failureCount, createdAt: 0 };
+    const message: StoredMessage = {
+      ...freezeMessage(aMessage({ id })),
+      sendCount: 1,
+      failureCount,
+      createdAt: 0,
+      wasAbandoned: false,
+    };
     const sent = await sender.send(
       { token: 't', leaseUntil: clock.now() + 60_000_000, messages: [message] },
       () => true,

@@ -16,15 +16,17 @@ const after = (ms: number) => new Promise(resolve => setTimeout(resolve, ms));
 const never = () => new Promise<never>(() => {});
 
 let log: Log;
+let problems: MessagingProblems;
 
 beforeEach(() => {
   jest.useFakeTimers();
   log = new Log();
+  problems = new MessagingProblems();
 });
 afterEach(() => void jest.useRealTimers());
 
 function create(concurrency: number, probe: () => Promise<boolean> = async () => true): HeldMessages {
-  const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, new MessagingProblems().reporter());
+  const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, problems.reporter());
   return new HeldMessages({ concurrency, status, inbox: { probe, markDiscarded: async () => true } });
 }
 
@@ -221,4 +223,19 @@ test('a delivery at the hold limit is requeued with the others of its key, in or
   held.release(handles[2]!);
 
   expect(requeued).toEqual(['a1', 'a2', 'a3']);
+});
+
+test('a consumer is stalled while messages wait and no callback has ended for five minutes', async () => {
+  const held = create(1);
+  for (const [index, ms] of [299_000, 400_000, 1000].entries()) {
+    deliver(held, { id: `m-${index}` }, () => after(ms).then(() => processed));
+  }
+  await jest.advanceTimersByTimeAsync(598_000);
+  expect(problems.current).toEqual([]);
+
+  await jest.advanceTimersByTimeAsync(2000);
+  expect(problems.current).toMatchObject([{ code: 'consumer_stalled' }]);
+  await jest.advanceTimersByTimeAsync(600_000);
+  expect(problems.current).toEqual([]);
+  expect(log.of('consumer_stalled')).toHaveLength(1);
 });

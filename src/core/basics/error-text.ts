@@ -19,6 +19,13 @@ export function errorText(error: unknown): string {
   return cutToBytes(storable(texts.join('\ncaused by: ')), maxErrorBytes);
 }
 
+/** The error itself, or its `errorText` if it would flood a log, for example by quoting a whole payload. */
+export function loggableError(error: unknown): unknown {
+  const lengthOf = (each: unknown) => (typeof each === 'string' ? each : (read(each, 'message') ?? '')).length;
+
+  return withCauses(error).some(each => lengthOf(each) > maxErrorBytes) ? errorText(error) : error;
+}
+
 function describe(error: unknown): string {
   if (typeof error === 'string' && error !== '') {
     return shortened(error, maxMessageLength);

@@ -48,6 +48,8 @@ export interface StoredMessage extends FrozenMessage {
   readonly sendCount: number;
   readonly failureCount: number;
   readonly createdAt: Micros;
+  /** Whether its last failure was that the lease of a relay expired. */
+  readonly wasAbandoned: boolean;
 }
 
 /** What became of a message. `wasSent`: whether the receiver may have it; if not, this time doesn't count. */

@@ -39,7 +39,7 @@ export class PruneBatches {
 }
 
 /** PostgreSQL's `statement_timeout`, node-postgres's `query_timeout` or Knex's. Not a wait for a connection or a lock. */
-function isStatementTimeout(error: unknown): boolean {
+export function isStatementTimeout(error: unknown): boolean {
   const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };
   return code === '57014' || /(statement|query( read)?) timeout/i.test(String(message));
 }

@@ -1,8 +1,9 @@
+import { loggableError } from '../../core/basics/error-text.ts';
 import { guardedLogger } from '../../core/basics/guarded-logger.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ProblemReporter } from '../../core/events/messaging-problems.ts';
 
-/** Logs what happens to a consumer, and keeps `health()` degraded while it is paused, full or disconnected. */
+/** Logs what happens to a consumer, and keeps `health()` degraded while it is paused, stalled, full or disconnected. */
 export class ConsumerStatus {
   readonly #broker: string;
   readonly #queue: string;
@@ -19,11 +20,17 @@ export class ConsumerStatus {
   }
 
   notHandled(messageId: unknown, why: string, error?: unknown): void {
-    this.#warn('message_not_handled', `${why}; the message will be retried`, { messageId, error });
+    this.#warn('message_not_handled', `${why}; the message will be retried`, {
+      messageId,
+      error: loggableError(error),
+    });
   }
 
   rejected(messageId: unknown, error: unknown): void {
-    this.#warn('message_rejected', "rejected a message; the broker won't redeliver it", { messageId, error });
+    this.#warn('message_rejected', "rejected a message; the broker won't redeliver it", {
+      messageId,
+      error: loggableError(error),
+    });
   }
 
   orderAbandoned(messageId: string): void {
@@ -38,12 +45,36 @@ export class ConsumerStatus {
 
   paused(messageId: string | undefined, error: unknown): void {
     this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', { messageId, error });
+  }
+
+  /** Only now is it a problem: a database that drops some connections causes many short pauses, and each report is a write. */
+  stillPaused(): void {
     this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
   }
 
   resumed(): void {
     this.#logger.info({ event: 'consumer_resumed', queue: this.#queue }, 'the inbox is reachable again');
     this.#problems.clear('consumer_paused');
+  }
+
+  stalled(): void {
+    const text =
+      'messages have waited for a slot for five minutes, and no callback has ended. Limit the time of calls that can ' +
+      'hang, stage a job for long work, or raise `concurrency`';
+    this.#warn('consumer_stalled', text, {});
+    this.#report('consumer_stalled', 'is stalled: messages wait, and no callback ends');
+  }
+
+  moving(): void {
+    this.#problems.clear('consumer_stalled');
+  }
+
+  stopIncomplete(): void {
+    this.#logger.error(
+      { event: 'stop_incomplete', queue: this.#queue },
+      'the consumer timed out waiting for the database, or for a callback that has lost its lease, during shutdown; ' +
+        'its unfinished messages will be redelivered',
+    );
   }
 
   /** `reason` is null when that limit is no longer reached. */

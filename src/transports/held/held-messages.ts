@@ -6,6 +6,7 @@ import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
 import { nextTryFor } from './next-try.ts';
 import { Slots } from './slots.ts';
+import { StallWatch } from './stall-watch.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 
 export interface Received {
@@ -47,6 +48,7 @@ export class HeldMessages {
   readonly #inbox: HeldMessagesParts['inbox'];
   readonly #slots: Slots<Held>;
   readonly #outage: InboxOutage;
+  readonly #stall: StallWatch;
   /** In order of arrival. */
   readonly #all = new Set<Held>();
   readonly #byId = new Map<string, Held>();
@@ -62,6 +64,7 @@ export class HeldMessages {
     this.#status = status;
     this.#inbox = inbox;
     this.#slots = new Slots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
+    this.#stall = new StallWatch(status);
     this.#outage = new InboxOutage(
       status,
       () => inbox.probe(),
@@ -129,6 +132,7 @@ export class HeldMessages {
   /** Starts no more tries. Resolves when none runs. */
   async stop(): Promise<void> {
     this.#outage.stop();
+    this.#stall.reset();
     this.#all.forEach(({ timer }) => clearTimeout(timer));
     await new Promise<void>(resolve => {
       this.#onIdle = resolve;
@@ -175,6 +179,7 @@ export class HeldMessages {
       return;
     }
     if (this.#outage.allowsTries) this.#slots.fill();
+    this.#stall.setWaiting(this.#slots.hasReady && !this.isPaused);
 
     // With every slot in use it is only a backlog. The margin keeps a consumer at its bound from logging each message.
     if (this.#load >= 1 && this.#slots.firstTries < this.#concurrency && !this.isPaused) {
@@ -192,6 +197,7 @@ export class HeldMessages {
     if (tried.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
 
     this.#slots.release(isRetry);
+    this.#stall.reset();
     this.#follow(held, tried);
     this.#advance();
   }

@@ -65,7 +65,12 @@ export class InboxOutage {
     if (this.#state === 'none') this.#status.paused(messageId, error);
     this.#state = 'waiting';
     clearTimeout(this.#timer);
-    if (!this.#stopped.signal.aborted) this.#timer = setTimeout(() => void this.#probeOnce(), this.#delays.next());
+    if (!this.#stopped.signal.aborted) this.#timer = setTimeout(() => this.#probeAgain(), this.#delays.next());
+  }
+
+  #probeAgain(): void {
+    this.#status.stillPaused();
+    void this.#probeOnce();
   }
 
   #probeOnce(): Promise<void> {

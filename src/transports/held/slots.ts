@@ -22,6 +22,10 @@ export class Slots<Item> {
     return this.#running;
   }
 
+  get hasReady(): boolean {
+    return this.#firstTries.size + this.#retries.size > 0;
+  }
+
   /** How many first tries run or wait for a slot. */
   get firstTries(): number {
     return this.#firstTries.size + this.#running - this.#runningRetries;

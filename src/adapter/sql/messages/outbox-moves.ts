@@ -29,6 +29,9 @@ export interface MessageOutcomeRow {
   readonly unsent: number;
 }
 
+/** The `last_error` of a message that a claim took over from another relay. */
+export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
+
 /** What a relay gets of a message. */
 export const claimedColumns = new Raw(
   [
@@ -46,5 +49,6 @@ export const claimedColumns = new Raw(
     'send_count as "sendCount"',
     'failure_count as "failureCount"',
     'created_at as "createdAt"',
+    `last_error = '${abandonedError}' as "wasAbandoned"`,
   ].join(', '),
 );

@@ -16,7 +16,7 @@ export function reclaimReceipt(
     set state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = null
     where message_id = ${messageId} and consumer = ${consumer}
       and name = ${name} and version = ${version} and content_hash = ${contentHash}
-      and state = 'failed' and next_attempt_at <= ${now} and coalesce(last_error, '') <> ${lapsedError}
+      and state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and coalesce(last_error, '') <> ${lapsedError}
     returning failure_count, last_error
   `;
 }

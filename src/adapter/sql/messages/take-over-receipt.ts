@@ -22,7 +22,7 @@ export function takeOverReceipt(
       failure_count = failure_count + case when state = 'processing' then 1 else 0 end, last_error = ${lapsedError}
     where message_id = ${messageId} and consumer = ${consumer}
       and ((state = 'processing' and lease_until <= ${now})
-        or (state = 'failed' and next_attempt_at <= ${now} and last_error = ${lapsedError}))
+        or (state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and last_error = ${lapsedError}))
     returning failure_count, last_error
   `;
 }

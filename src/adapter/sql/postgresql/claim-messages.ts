@@ -1,4 +1,4 @@
-import { claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
+import { abandonedError, claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
@@ -16,6 +16,7 @@ export function claimMessages(t: Tables, claim: MessageClaim): Statement {
     set state = 'sending', lock_token = ${token}, lease_until = ${leaseUntil},
         next_send_at = cast(${leaseUntil} + random() * ${spread} as bigint),
         lease_epoch = lease_epoch + 1, send_count = send_count + 1,
+        last_error = case when state = 'sending' then ${abandonedError} else last_error end,
         failure_count = failure_count + case when state = 'sending' then 1 else 0 end
     where id = any(array(${chosen(t, claim)}))
     returning ${claimedColumns}

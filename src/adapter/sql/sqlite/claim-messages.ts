@@ -1,4 +1,4 @@
-import { claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
+import { abandonedError, claimedColumns, type MessageClaim } from '../messages/outbox-moves.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
@@ -15,6 +15,7 @@ export function claimMessages(t: Tables, claim: MessageClaim): Statement {
     set state = 'sending', lock_token = ${token}, lease_until = ${leaseUntil},
         next_send_at = ${leaseUntil} + abs(random() % ${spread}),
         lease_epoch = lease_epoch + 1, send_count = send_count + 1,
+        last_error = case when state = 'sending' then ${abandonedError} else last_error end,
         failure_count = failure_count + (state = 'sending')
     where id in (${chosen(t, claim)})
     returning ${claimedColumns}

@@ -231,6 +231,7 @@ function toStored(row: Row): StoredMessage {
     sendCount: Number(row.sendCount),
     failureCount: Number(row.failureCount),
     createdAt: Number(row.createdAt),
+    wasAbandoned: Boolean(row.wasAbandoned),
   };
 }
 
