@@ -1,7 +1,11 @@
 import type { Options } from '@mikro-orm/postgresql';
-import type * as library from '../../src/index.ts';
+import type { EntityManager } from '@mikro-orm/core';
+import type { Jobs, Logger, Transport } from '../../src/index.ts';
+import type { HandleMessage, RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import type { TestOrm } from '../support/orm.ts';
+import type { BrokerProxy } from './brokers/proxy.ts';
 import type { Cell } from './harness/cell.ts';
+import type * as library from './worker/library.ts';
 
 /** A column of the matrix: a loop that works through items, such as jobs, recurring jobs or messages. */
 export interface Role {
@@ -16,20 +20,43 @@ export interface Role {
   readonly write: Write;
   /** For each flaw that an item can have, what the log must say about it; null: nothing. */
   readonly flaws: Partial<Record<Flaw, RegExp | null>>;
+  /** The flaws that keep an item pending until somebody repairs it. @default rejected and edited */
+  readonly lastingFlaws?: readonly Flaw[];
+  /** What the log must say about faults of the process. @default what an executor says */
+  readonly signs?: Signs;
+  /** The documented time for which work may be stuck before the views report it, in seconds. @default 0 */
+  readonly alarmDelay?: number;
+  /** The documented limit of `stop()` in an outage, in seconds. @default an executor's */
+  readonly stopLimit?: number;
   /** Why a fault doesn't apply, by the fault's name. */
   readonly exemptions?: Readonly<Record<string, string>>;
+  /** Why a fault isn't run on this database; null if it is. */
+  readonly exemptionOn?: (database: Database, fault: Fault) => string | null;
+  /** Each cell then has a `receiver` on this broker. */
+  readonly broker?: Broker;
   /** Only for roles that talk to a broker. Begins the outage, and returns what the log must say and how to end it. */
   readonly breakBroker?: (cell: Cell, outage: BrokerOutage) => Promise<{ cause: RegExp; restore: Restore }>;
   /** Runs in the worker process. Pass no options other than those that are required. */
-  create(app: App): Service;
+  create(app: App): Service | Promise<Service>;
   /** Stores items with these ids. */
   add(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promise<void>;
-  /** Repairs edited items. Only needed if they stay pending until then. */
+  /** Repairs items with a lasting flaw. Only needed if they stay pending until then. */
   readonly repair?: (cell: Cell, ids: readonly string[]) => Promise<void>;
   /** The state of each item. An item that is left out was lost. */
   states(cell: Cell): Promise<Map<string, ItemState>>;
   /** Every violation of safety, once all processes have stopped. */
   audit(cell: Cell): Promise<string[]>;
+}
+
+export interface Signs {
+  /** Another process has taken over the work of a dead one. */
+  readonly takeover: RegExp;
+  /** This process has lost its work to another. */
+  readonly leaseLost: RegExp;
+  /** The event loop was blocked for longer than a lease. */
+  readonly blocked: RegExp;
+  /** The database doesn't answer. */
+  readonly silence: RegExp;
 }
 
 export interface Write {
@@ -57,7 +84,10 @@ export type Restore = () => Promise<void> | void;
 export interface App {
   /** Today's library or a released one. */
   readonly library: typeof library;
-  readonly jobs: library.Jobs;
+  readonly jobs: Jobs;
+  readonly logger: Logger;
+  /** The proxy's port, and the name of the cell's queue. Only for roles with a broker. */
+  readonly receiver: { readonly port: number; readonly name: string };
   /** Tells the test that a callback was called. The record survives a kill. */
   readonly recordStart: (id: string, attempt: number) => void;
   /** Resolves when the test ends the fault, and ignores signals. */
@@ -68,6 +98,59 @@ export interface Service {
   start(): Promise<void>;
   stop(): Promise<void>;
   stopOnSignals(): unknown;
+}
+
+/** What a relay publishes to. */
+export interface Broker {
+  readonly name: string;
+  /** The server's program. */
+  readonly program: string;
+  /** The largest message that it accepts with default settings; null: no limit. */
+  readonly maxBytes: number | null;
+  /** For each outage that it can have, what the log must say. */
+  readonly causes: Partial<Record<BrokerOutage, RegExp>>;
+  isInstalled(): Promise<boolean>;
+  create(): Promise<Receiver>;
+  /** Runs in the worker process. */
+  connect(app: App): Promise<Transport>;
+}
+
+/** A broker that the library also consumes from. */
+export interface QueueBroker extends Broker {
+  create(): Promise<Queue>;
+  connect(app: App): Promise<QueueClient>;
+}
+
+export interface QueueClient extends Transport {
+  consume(jobs: Jobs, handle: HandleMessage<EntityManager>): Promise<RunningConsumer>;
+}
+
+/** The queue, stream or endpoint of one cell. Workers reach it through the proxy, and the test directly. */
+export interface Receiver {
+  /** The destination of messages for it. */
+  readonly name: string;
+  readonly proxy: BrokerProxy;
+  /** Makes the broker send what it has for its consumers. */
+  flush?(): Promise<void>;
+  /** The id of each message that has arrived, in order. Not for a queue that has a consumer. */
+  received(): Promise<readonly string[]>;
+  applyFlowControl(): Promise<Restore>;
+  /** Deletes it with its messages, and returns the function that creates it again. */
+  delete?(): Promise<Restore>;
+  drop(): Promise<void>;
+}
+
+export interface Queue extends Receiver {
+  publish(messages: readonly Incoming[]): Promise<void>;
+  /** How many messages are waiting or unacknowledged. */
+  backlog(): Promise<number>;
+}
+
+/** A message as a relay sends it. */
+export interface Incoming {
+  readonly id: string;
+  readonly key: string | null;
+  readonly document: string;
 }
 
 /** The other dimension of the columns. */

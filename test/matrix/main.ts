@@ -2,16 +2,18 @@
 //   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [pattern…]
 import { parseArgs } from 'node:util';
 import { startPostgres } from '../support/postgres.ts';
-import { loadTable, runCell, sampleOf, type TableCell } from './harness/table.ts';
+import { stopSharedServers } from './brokers/shared-servers.ts';
+import { loadTable, runCell, sampleOf, withoutMissingBrokers, type TableCell } from './harness/table.ts';
 
 const { values: flags, positionals: patterns } = parseArgs({
   allowPositionals: true,
   options: { sample: { type: 'boolean' }, list: { type: 'boolean' }, parallel: { type: 'string', default: '4' } },
 });
 const table = await loadTable();
-const selected = (flags.sample ? sampleOf(table) : table).filter(({ title }) => {
+const matching = (flags.sample ? sampleOf(table) : table).filter(({ title }) => {
   return patterns.length === 0 || patterns.some(pattern => new RegExp(pattern).test(title));
 });
+const selected = flags.list ? matching : await Promise.all(matching.map(withoutMissingBrokers));
 const exempt = selected.filter(({ exemption }) => exemption !== null);
 const cells = selected.filter(({ exemption }) => exemption === null);
 
@@ -30,6 +32,10 @@ async function runAll(all: readonly TableCell[]): Promise<number> {
   process.env.TEST_PG_URL = postgres?.url ?? '';
   // Each server of a cell registers a listener for the exit.
   process.setMaxListeners(0);
+  // Brokers have process groups of their own, which the signal doesn't reach.
+  for (const signal of ['SIGINT', 'SIGTERM']) {
+    process.once(signal, () => void stopSharedServers().then(() => process.exit(1)));
+  }
 
   const queue = all.values();
   let failed = 0;
@@ -39,6 +45,7 @@ async function runAll(all: readonly TableCell[]): Promise<number> {
     }
   };
   await Promise.all(Array.from({ length: Number(flags.parallel) }, runQueued));
+  await stopSharedServers();
   await postgres?.stop();
 
   return failed;

@@ -45,7 +45,8 @@ function badItems(name: string, flaw: Flaw, count: (cell: Cell) => number): Faul
     const cause = cell.role.flaws[flaw];
     if (cause) await expectLogged(cell, cause, allAttempts);
 
-    await (flaw === 'rejected' || flaw === 'edited' ? repair(cell, bad) : expectProgress(cell, bad, allAttempts));
+    const isLasting = (cell.role.lastingFlaws ?? ['rejected', 'edited']).includes(flaw);
+    await (isLasting ? repair(cell, bad) : expectProgress(cell, bad, allAttempts));
     // A callback that was given up may still return, and must then change nothing.
     const givenUp = await cell.itemsIn('failed');
     cell.running.forEach(worker => worker.send({ type: 'end hangs' }));

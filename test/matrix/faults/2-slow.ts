@@ -1,6 +1,6 @@
 import type { Fault } from '../contracts.ts';
 import { lease } from '../harness/cell.ts';
-import { expectAlarm, expectLogged, expectProgress } from '../harness/invariants.ts';
+import { expectAlarm, expectProgress, expectSign } from '../harness/invariants.ts';
 import { addWorkload } from '../harness/workload.ts';
 
 export const faults: Fault[] = [
@@ -34,7 +34,7 @@ export const faults: Fault[] = [
       await cell.pass(2 * lease);
       await expectAlarm(cell, 0);
       worker.resume(cell.now);
-      await expectLogged(cell, /event_loop_blocked/, lease);
+      await expectSign(cell, 'blocked', lease);
     },
   },
 ];

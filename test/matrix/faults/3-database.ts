@@ -1,13 +1,12 @@
 import type { Fault, Outage } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
-import { check, expectAlarm, expectLogged, expectStop, expectUnhealthy } from '../harness/invariants.ts';
+import { check, expectAlarm, expectLogged, expectSign, expectStop, expectUnhealthy } from '../harness/invariants.ts';
 import { addWorkload } from '../harness/workload.ts';
 import type { Worker } from '../harness/worker.ts';
 
 const shortOutage = lease - 1;
-const causes: Record<Outage, RegExp> = {
+const causes = {
   down: /Connection terminated|ECONNRESET|EPIPE|database is locked/,
-  silent: /lease_lost/,
   'read-only': /read-only/,
 };
 
@@ -118,14 +117,21 @@ async function long(cell: Cell, outage: Outage): Promise<void> {
   const restore = await cell.instance.begin(outage);
 
   await cell.pass(3 * lease);
-  await expectLogged(cell, causes[outage], 0);
+  await (outage === 'silent' ? expectSign(cell, 'silence', 0) : expectLogged(cell, causes[outage], 0));
   await expectAlarm(cell, 0);
   await restore();
+  // A session that began during the outage would stay read-only.
+  await cell.disconnect();
+  await cell.connect();
 }
 
 async function stopDuring(cell: Cell, outage: Outage): Promise<void> {
   const worker = await startWorkload(cell, 1);
+  // Without slow callbacks the workload is finished by now, so the outage must meet the poll for a new one.
+  const isIdle = !('slow' in cell.role.flaws);
+  if (isIdle) await cell.addBacklog();
   const restore = await cell.instance.begin(outage);
+  if (isIdle) await cell.pass(10);
 
   await expectStop(cell, worker);
   await expectLogged(cell, /stop_incomplete|_failed/, 0);

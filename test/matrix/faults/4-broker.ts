@@ -20,7 +20,8 @@ export const faults = (Object.keys(outages) as BrokerOutage[]).map((outage): Fau
     const { cause, restore } = await cell.role.breakBroker!(cell, outage);
     const backlog = await cell.addBacklog();
 
-    await expectLogged(cell, cause, 2 * lease);
+    // AMQP clients notice silence after two or three heartbeat intervals of a minute.
+    await expectLogged(cell, cause, (outage === 'silent' ? 3 : 2) * lease);
     await (outage === 'slow' ? expectProgress(cell, backlog) : expectAlarm(cell, 10 * lease));
     await restore();
   },

@@ -1,6 +1,6 @@
 import type { Fault } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
-import { check, expectAlarm, expectLogged, expectProgress, expectStop, stopLimit } from '../harness/invariants.ts';
+import { check, expectAlarm, expectProgress, expectSign, expectStop, stopLimit } from '../harness/invariants.ts';
 import { hasCommit } from '../harness/libraries.ts';
 import { addWorkload } from '../harness/workload.ts';
 
@@ -19,7 +19,7 @@ export const faults: Fault[] = [
       await cell.pass(1.5 * lease);
       await expectAlarm(cell, 0);
       await cell.spawn();
-      await expectLogged(cell, /executors_lapsed/);
+      await expectSign(cell, 'takeover');
     },
   },
   {
@@ -36,9 +36,9 @@ export const faults: Fault[] = [
       await cell.instance.outlastLocks?.();
 
       await expectProgress(cell, await cell.add(3));
-      await expectLogged(cell, /executors_lapsed/, 2 * lease);
+      await expectSign(cell, 'takeover', 2 * lease);
       frozen.resume(cell.now);
-      await expectLogged(cell, /lease_lost/, lease);
+      await expectSign(cell, 'leaseLost', lease);
     },
   },
   {
@@ -93,7 +93,7 @@ export const faults: Fault[] = [
       await cell.addBacklog();
       await cell.pass(6);
       await old.kill();
-      await expectLogged(cell, /executors_lapsed/, 2 * lease);
+      await expectSign(cell, 'takeover', 2 * lease);
     },
   },
   clockJump('clock jumps 31 days ahead', 31 * 24 * hour),

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import * as library from '../../../src/index.ts';
-import type { Database, DatabaseInstance, Flaw, ItemState, Restore, Role } from '../contracts.ts';
+import type { Database, DatabaseInstance, Flaw, ItemState, Receiver, Restore, Role } from '../contracts.ts';
+import * as library from '../worker/library.ts';
 import type { LogLine, Start } from '../worker/protocol.ts';
 import { libraryAt } from './libraries.ts';
 import { Operator } from './operator.ts';
@@ -32,6 +32,8 @@ export class Cell {
   readonly role: Role;
   readonly database: Database;
   readonly instance: DatabaseInstance;
+  /** Null for a role without a broker. */
+  readonly receiver: Receiver | null;
   readonly folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-matrix-'));
   readonly workers: Worker[] = [];
   /** Every item that was added, with its flaw. */
@@ -47,11 +49,13 @@ export class Cell {
   readonly #column: Column;
   #operator: Operator | null = null;
 
-  constructor(column: Column, instance: DatabaseInstance) {
+  constructor(column: Column, instance: DatabaseInstance, receiver: Receiver | null) {
     this.#column = column;
     this.role = column.role;
     this.database = column.database;
     this.instance = instance;
+    this.receiver = receiver;
+    receiver?.proxy.clock.advance(this.now);
   }
 
   get operator(): Operator {
@@ -113,9 +117,10 @@ export class Cell {
     const seed = this.workers.length + 1;
     const { roleUrl: role, databaseUrl: database } = this.#column;
     const resumeFile = path.join(this.folder, `resume-${seed}`);
-    const modules = { role, database, library: libraryAt(commit ?? null) };
-    const setup = { ...modules, address: this.instance.workerAddress, now: this.now, seed, resumeFile };
-    const worker = new Worker(setup, this.instance);
+    const modules = { role, roleName: this.role.name, database, library: libraryAt(commit ?? null) };
+    const receiver = { port: this.receiver?.proxy.port ?? 0, name: this.receiver?.name ?? '' };
+    const setup = { ...modules, address: this.instance.workerAddress, receiver, now: this.now, seed, resumeFile };
+    const worker = new Worker(setup, this.instance, this.receiver);
     this.workers.push(worker);
 
     await worker.ready();
@@ -140,6 +145,7 @@ export class Cell {
     while (this.now < end) {
       this.now = Math.min(end, this.now + (this.running.length > 1 ? 1000 : 10_000));
       for (const worker of this.running) await worker.advance(this.now);
+      this.receiver?.proxy.clock.advance(this.now);
       await this.#handleExits();
     }
   }
@@ -165,6 +171,7 @@ export class Cell {
   async close(): Promise<void> {
     await Promise.all(this.workers.map(worker => worker.kill()));
     await this.disconnect();
+    await this.receiver?.drop();
     await this.instance.drop();
     fs.rmSync(this.folder, { recursive: true, force: true });
   }

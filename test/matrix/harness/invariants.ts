@@ -1,4 +1,4 @@
-import type { Fault } from '../contracts.ts';
+import type { Fault, Signs } from '../contracts.ts';
 import { lease, type Cell } from './cell.ts';
 import type { View } from './operator.ts';
 import type { Worker } from './worker.ts';
@@ -9,8 +9,16 @@ export const stopLimit = 30 + 5 + 2;
 const recoveryLimit = 6 * lease;
 /** MikroORM's default pool, and the listener. */
 const maxConnections = 11;
+/** One for the relay and one for the consumer, and for each the one that it replaces. */
+const maxBrokerConnections = 4;
 const maxFailuresPerMinute = 1200;
 const maxLineLength = 64_000;
+const signsOfExecutors: Signs = {
+  takeover: /executors_lapsed/,
+  leaseLost: /lease_lost/,
+  blocked: /event_loop_blocked/,
+  silence: /lease_lost/,
+};
 
 /** Progress: these items leave the state `pending`, with the processes that are there. */
 export async function expectProgress(cell: Cell, ids: readonly string[], extraSeconds = 0): Promise<void> {
@@ -32,15 +40,21 @@ export async function expectLogged(cell: Cell, cause: RegExp, limit = cell.role.
   await cell.until(`Visibility: nothing in the log matches ${cause}`, limit, isLogged, 1);
 }
 
+/** Visibility: the log tells of a fault of the process, in the role's words. */
+export function expectSign(cell: Cell, sign: keyof Signs, limit?: number): Promise<void> {
+  return expectLogged(cell, (cell.role.signs ?? signsOfExecutors)[sign], limit);
+}
+
 /** Visibility: while work is stuck, no view reports that all is well. */
 export async function expectAlarm(cell: Cell, limit = 2 * lease, except: readonly View[] = []): Promise<void> {
+  const patience = limit + (cell.role.alarmDelay ?? 0);
   let content: View[] = [];
 
   await cell.until(
     () => `Visibility: all is well according to ${content.join(', ')}`,
-    limit,
+    patience,
     async () => (content = (await cell.operator.contentViews()).filter(view => !except.includes(view))).length === 0,
-    Math.max(limit / 8, 1),
+    Math.max(patience / 8, 1),
   );
 }
 
@@ -56,9 +70,10 @@ export async function expectUnhealthy(cell: Cell, worker: Worker): Promise<void>
 
 /** Bounds: `stop()` resolves within its limit. The process then ends. */
 export async function expectStop(cell: Cell, worker: Worker): Promise<void> {
+  const limit = cell.role.stopLimit ?? stopLimit;
   worker.send({ type: 'stop' });
   await worker.advance(cell.now);
-  await cell.until("Bounds: stop() doesn't resolve within its limit", stopLimit + 1, () => worker.isStopped, 1);
+  await cell.until("Bounds: stop() doesn't resolve within its limit", limit + 1, () => worker.isStopped, 1);
   await worker.kill();
 }
 
@@ -68,7 +83,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   await expectProgress(cell, [...(await cell.role.states(cell)).keys()]);
 
   if ((await cell.itemsIn('failed', 'interrupted')).length > 0) {
-    // Dead letters wait for a person; they don't make the process unhealthy.
+    // Failed jobs wait for a person; they don't make the process unhealthy.
     await expectAlarm(cell, 0, ['health()']);
   }
   await expectAllClear(cell);
@@ -85,13 +100,15 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   );
 }
 
-/** An alarm that never ends would hide the next one. */
+/** An alarm that never ends would hide the next one. Only messages that were given up keep `health()` degraded. */
 async function expectAllClear(cell: Cell): Promise<void> {
+  const hasDeadLetters = (await cell.itemsIn('failed')).length > 0;
+  const isAboutThem = (code: string) => ['messages_stopped', 'messages_dead_lettered'].includes(code);
   let checks = {};
   const isOk = async () => {
     const health = await cell.jobs.health({ timeout: '2m' });
     checks = health.checks;
-    return health.status === 'ok';
+    return health.status === 'ok' || (hasDeadLetters && health.problems?.every(isAboutThem) === true);
   };
 
   await cell.until(() => `Visibility: health() stays bad: ${JSON.stringify(checks)}`, recoveryLimit, isOk, 30);
@@ -121,12 +138,16 @@ function floods({ log, bornAt }: Worker, now: number): string[] {
   ];
 }
 
-function excesses({ usage: { peakConnections, peakFailuresPerMinute }, starts }: Worker): string[] {
+function excesses({ usage, starts }: Worker): string[] {
+  const { peakConnections, peakBrokerConnections, peakFailuresPerMinute } = usage;
   // Each start of a callback may fail a statement of its own; `maxAttempts` bounds those.
   const isStorm = peakFailuresPerMinute > maxFailuresPerMinute + starts.length;
 
   return [
     ...(peakConnections > maxConnections ? [`${peakConnections} connections were open at once`] : []),
+    ...(peakBrokerConnections > maxBrokerConnections
+      ? [`${peakBrokerConnections} connections to the broker were open at once`]
+      : []),
     ...(isStorm ? [`${peakFailuresPerMinute} statements failed in a minute`] : []),
   ];
 }

@@ -5,6 +5,8 @@ import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
+const entryFile = 'test/matrix/worker/library.ts';
+const peers = ['@mikro-orm/core', 'amqplib', '@nats-io/jetstream', '@nats-io/transport-node'];
 const bundles = new Map<string | null, string>();
 
 export function hasCommit(commit: string): boolean {
@@ -29,11 +31,12 @@ function bundle(commit: string | null): string {
   if (commit !== null) {
     const archive = execFileSync('git', ['archive', commit, 'src'], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['-x', '-C', folder], { input: archive });
+    fs.cpSync(path.join(root, entryFile), path.join(folder, entryFile));
   }
 
   const file = path.join(folder, 'library.mjs');
-  const entry = path.join(commit === null ? root : folder, 'src/index.ts');
-  const flags = ['--file', file, '--platform', 'node', '--external', '@mikro-orm/core'];
+  const entry = path.join(commit === null ? root : folder, entryFile);
+  const flags = ['--file', file, '--platform', 'node', ...peers.flatMap(peer => ['--external', peer])];
   execFileSync(process.execPath, ['node_modules/rolldown/bin/cli.mjs', entry, ...flags], { cwd: root, stdio: 'pipe' });
 
   return pathToFileURL(file).href;

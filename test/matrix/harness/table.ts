@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import type { Database, Fault, Role } from '../contracts.ts';
 import { Cell, type Column } from './cell.ts';
 import { expectRecovery } from './invariants.ts';
+import { rolesAt } from './roles-at.ts';
 
 export interface TableCell extends Column {
   readonly fault: Fault;
@@ -13,13 +14,13 @@ export interface TableCell extends Column {
 /** Every fault, role and database that has a file in its folder. `DRIVERS` narrows the databases. */
 export async function loadTable(): Promise<TableCell[]> {
   const faults = (await load<{ faults: Fault[] }>('faults')).flatMap(module => module.faults);
-  const roles = await load<{ role: Role }>('roles');
+  const roles = await Promise.all(urlsIn('roles').map(async url => (await rolesAt(url)).map(role => ({ role, url }))));
   const databases = (await load<{ database: Database }>('databases')).filter(({ database }) => {
     return process.env.DRIVERS?.split(',').includes(database.name) ?? true;
   });
 
   return faults.flatMap(fault =>
-    roles.flatMap(({ role, url: roleUrl }) =>
+    roles.flat().flatMap(({ role, url: roleUrl }) =>
       databases.map(({ database, url: databaseUrl }) => ({
         ...{ fault, role, roleUrl, database, databaseUrl },
         title: `${role.name} on ${database.name}: ${fault.name}`,
@@ -43,9 +44,20 @@ export function sampleOf(table: readonly TableCell[]): TableCell[] {
   return sample;
 }
 
+/** Exempts the cells whose broker this machine lacks. @throws instead, if `REQUIRE_SERVERS` is set */
+export async function withoutMissingBrokers(cell: TableCell): Promise<TableCell> {
+  const { broker } = cell.role;
+  if (cell.exemption !== null || broker === undefined || (await broker.isInstalled())) return cell;
+  if (process.env.REQUIRE_SERVERS) throw new Error(`${broker.program} is missing, so its cells can't run.`);
+
+  return { ...cell, exemption: `${broker.program} is not installed` };
+}
+
 /** @throws the violated invariant, with a summary of the log */
 export async function runCell({ fault, ...column }: TableCell): Promise<void> {
-  const cell = new Cell(column, await column.database.create({ needsOwnServer: fault.needsOwnServer ?? false }));
+  const receiver = (await column.role.broker?.create()) ?? null;
+  const instance = await column.database.create({ needsOwnServer: fault.needsOwnServer ?? false });
+  const cell = new Cell(column, instance, receiver);
 
   try {
     await cell.connect();
@@ -77,16 +89,21 @@ function exemptionOf(fault: Fault, role: Role, database: Database): string | nul
     role.exemptions?.[fault.name] ??
     database.exemptions[fault.name] ??
     fault.exemption?.(role) ??
-    (lacksFlaw ? `no item of the ${role.name} can have the flaw '${fault.flaw}'` : null)
+    (lacksFlaw ? `no item of the ${role.name} can have the flaw '${fault.flaw}'` : null) ??
+    role.exemptionOn?.(database, fault) ??
+    null
   );
 }
 
 async function load<Module>(folder: string): Promise<Array<Module & { readonly url: string }>> {
-  const base = new URL(`../${folder}/`, import.meta.url);
-  const modules = [];
-  for (const file of fs.readdirSync(base).sort()) {
-    modules.push({ ...((await import(new URL(file, base).href)) as Module), url: new URL(file, base).href });
-  }
+  return Promise.all(urlsIn(folder).map(async url => ({ ...((await import(url)) as Module), url })));
+}
 
-  return modules;
+function urlsIn(folder: string): string[] {
+  const base = new URL(`../${folder}/`, import.meta.url);
+
+  return fs
+    .readdirSync(base)
+    .sort()
+    .map(file => new URL(file, base).href);
 }

@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import readline from 'node:readline';
 import type { HealthStatus } from '../../../src/index.ts';
 import { spawnNode, type Child, type ChildExit } from '../../support/child.ts';
-import type { DatabaseInstance } from '../contracts.ts';
-import type { Command, LogLine, Report, Start, Usage, WorkerSetup } from '../worker/protocol.ts';
+import type { DatabaseInstance, Receiver } from '../contracts.ts';
+import type { Command, LogLine, Report, Start, Traffic, Usage, WorkerSetup } from '../worker/protocol.ts';
 
 /** Real time for one step, far above what an overloaded machine needs. Only a worker that spins or deadlocks gets here. */
 const patienceMs = 600_000;
@@ -14,7 +14,7 @@ export class Worker {
   readonly log: LogLine[] = [];
   readonly starts: Start[] = [];
   readonly bornAt: number;
-  usage: Usage = { peakConnections: 0, peakFailuresPerMinute: 0 };
+  usage: Usage = { peakConnections: 0, peakBrokerConnections: 0, peakFailuresPerMinute: 0 };
   isStarted = false;
   isStopped = false;
   isBlocked = false;
@@ -26,17 +26,20 @@ export class Worker {
   readonly #child: Child;
   readonly #resumeFile: string;
   readonly #database: DatabaseInstance;
+  readonly #receiver: Receiver | null;
   #isReady = false;
   #signals = 0;
   #isAdvancing = false;
   #advanced: Extract<Report, { type: 'advanced' }> | null = null;
   #stalled: readonly number[] = [];
+  #settled: readonly Traffic[] = [];
   #onChange = () => {};
 
-  constructor(setup: WorkerSetup, database: DatabaseInstance) {
+  constructor(setup: WorkerSetup, database: DatabaseInstance, receiver: Receiver | null) {
     this.bornAt = setup.now;
     this.#resumeFile = setup.resumeFile;
     this.#database = database;
+    this.#receiver = receiver;
     this.#child = spawnNode('test/matrix/worker/main.ts', [JSON.stringify(setup)], {
       NODE_OPTIONS: `--max-old-space-size=${heapLimitMb}`,
     });
@@ -72,17 +75,19 @@ export class Worker {
     const began = performance.now();
 
     while (this.isResponsive) {
-      if (!this.#isAdvancing) this.send({ type: 'advance', to, stalled: this.#stalled });
+      const stop = Math.min(to, this.#receiver?.proxy.clock.nextDueAt ?? to);
+      if (!this.#isAdvancing) this.send({ type: 'advance', to: stop, stalled: this.#stalled, settled: this.#settled });
       const wasSentEarlier = this.#isAdvancing;
       this.#isAdvancing = true;
       await this.#until(() => this.#advanced !== null || this.isBlocked);
       if (this.#advanced === null) return;
 
-      const { isIdle, waiting } = this.#advanced;
+      const { isIdle, now, waiting, traffic } = this.#advanced;
       this.#advanced = null;
       this.#isAdvancing = false;
       this.#stalled = waiting.length === 0 ? [] : ((await this.#database.stalled?.(waiting)) ?? []);
-      if (isIdle && !wasSentEarlier && this.#stalled.length === waiting.length) return;
+      const isSettled = await this.#settle(Math.min(now, to), traffic);
+      if (isIdle && isSettled && stop === to && !wasSentEarlier && this.#stalled.length === waiting.length) return;
       if (performance.now() - began > patienceMs) throw new Error('A worker waits for a reply that never comes.');
     }
   }
@@ -115,6 +120,23 @@ export class Worker {
   async kill(): Promise<void> {
     this.isExitExpected = true;
     this.exit = await this.#child.kill();
+  }
+
+  /** Brings the broker to the worker's time, and returns whether nothing is in transit between them. */
+  async #settle(now: number, traffic: readonly Traffic[]): Promise<boolean> {
+    if (this.#receiver === null) return true;
+
+    const { proxy } = this.#receiver;
+    proxy.clock.advance(now);
+    await proxy.untilAnswered();
+    if (!proxy.isSettled(traffic)) return false;
+
+    await this.#receiver.flush?.();
+    await proxy.untilAnswered();
+    if (!proxy.isSettled(traffic)) return false;
+
+    this.#settled = traffic;
+    return true;
   }
 
   #receive(report: Report): void {

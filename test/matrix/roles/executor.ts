@@ -82,7 +82,7 @@ export const role: Role = {
   },
 };
 
-function definitionsOf({ defineJob }: App['library']) {
+export function definitionsOf({ defineJob }: App['library']) {
   return {
     work: defineJob<Payload>()({ name: 'work' }),
     timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s' }),

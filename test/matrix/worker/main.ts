@@ -3,8 +3,9 @@ import fs from 'node:fs';
 import readline from 'node:readline';
 import { inspect } from 'node:util';
 import { seeded } from '../../processes/support/wait.ts';
-import type { App, Database, Role } from '../contracts.ts';
-import type { Command, Report, WorkerSetup } from './protocol.ts';
+import type { App, Database } from '../contracts.ts';
+import { rolesAt } from '../harness/roles-at.ts';
+import type { Command, Quiet, Report, WorkerSetup } from './protocol.ts';
 import { Sockets } from './sockets.ts';
 import { VirtualTime } from './virtual-time.ts';
 
@@ -13,11 +14,11 @@ const parent = process.ppid;
 const time = new VirtualTime(setup.now);
 const sockets = new Sockets();
 time.install();
-sockets.install();
+sockets.install(setup.receiver.port);
 Math.random = seeded(setup.seed);
 reportSignals();
 
-const { role } = (await import(setup.role)) as { role: Role };
+const role = (await rolesAt(setup.role)).find(({ name }) => name === setup.roleName)!;
 const { database } = (await import(setup.database)) as { database: Database };
 const library = (await import(setup.library)) as App['library'];
 const write = new RegExp(`\\b${role.write.verb}( into| from)? \\S*\\b${role.write.table}\\b`);
@@ -35,12 +36,15 @@ database.watch({
 });
 
 const orm = await database.open(setup.address, { entities: [...library.jobEntities] });
-const jobs = new library.Jobs({ orm, logger: { info: () => {}, warn: log, error: log } });
+const logger = { info: () => {}, warn: log, error: log };
+const jobs = new library.Jobs({ orm, logger });
 let endHangs = () => {};
 const hangs = new Promise<void>(resolve => (endHangs = resolve));
-const service = role.create({
+const service = await role.create({
   library,
   jobs: jobs as App['jobs'],
+  logger,
+  receiver: setup.receiver,
   recordStart: (id, attempt) => report({ type: 'callback', id, attempt }),
   hang: () => hangs,
 });
@@ -53,7 +57,7 @@ report({ type: 'ready' });
 async function obey(command: Command): Promise<void> {
   switch (command.type) {
     case 'advance':
-      return advance(command.to, command.stalled);
+      return advance(command.to, command);
     case 'start':
       return service.start().then(
         () => report({ type: 'started' }),
@@ -77,14 +81,18 @@ async function obey(command: Command): Promise<void> {
   }
 }
 
-async function advance(to: number, stalled: readonly number[]): Promise<void> {
+async function advance(to: number, quiet: Quiet): Promise<void> {
   let isIdle: boolean;
   do {
-    isIdle = await sockets.untilIdle(stalled);
+    isIdle = await sockets.untilIdle(quiet);
   } while (isIdle && time.fireNext(to));
 
-  const usage = { peakConnections: sockets.peak, peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()) };
-  report({ type: 'advanced', isIdle, waiting: sockets.waiting, ...usage });
+  const usage = {
+    peakConnections: sockets.peak,
+    peakBrokerConnections: sockets.peakToBroker,
+    peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()),
+  };
+  report({ type: 'advanced', isIdle, now: time.now, waiting: sockets.waiting, traffic: sockets.traffic, ...usage });
 }
 
 /** Blocks the event loop until the test resumes it. The clocks then show the time that has passed. */
@@ -111,11 +119,11 @@ function reportSignals(): void {
 }
 
 function log(
-  fields: { readonly event: string; readonly id?: unknown; readonly error?: unknown },
+  fields: { readonly event: string; readonly id?: unknown; readonly messageId?: unknown; readonly error?: unknown },
   message: string,
 ): void {
   const text = `${message} ${inspect(fields, { depth: 3, maxStringLength: null }).replaceAll(/\n\s+at .*/g, '')}`;
-  const id = typeof fields.id === 'string' ? fields.id : null;
+  const id = [fields.id, fields.messageId].find(each => typeof each === 'string') ?? null;
 
   report({ type: 'log', event: fields.event, id, text: text.slice(0, 4000), length: text.length });
 }

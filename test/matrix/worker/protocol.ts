@@ -1,4 +1,5 @@
 import type { HealthStatus } from '../../../src/index.ts';
+import type { App } from '../contracts.ts';
 
 /** The argument of a worker process, as JSON. */
 export interface WorkerSetup {
@@ -6,7 +7,9 @@ export interface WorkerSetup {
   readonly role: string;
   readonly database: string;
   readonly library: string;
+  readonly roleName: string;
   readonly address: string;
+  readonly receiver: App['receiver'];
   readonly now: number;
   readonly seed: number;
   /** A blocked worker continues when this file appears. It holds the time. */
@@ -15,20 +18,44 @@ export interface WorkerSetup {
 
 /** Lines on the worker's stdin. */
 export type Command =
-  | { readonly type: 'advance'; readonly to: number; readonly stalled: readonly number[] }
+  | ({ readonly type: 'advance'; readonly to: number } & Quiet)
   | { readonly type: 'set clock'; readonly offset: number }
   | { readonly type: 'start' | 'stop' | 'health' | 'block' | 'block after write' | 'end hangs' };
 
 /** Lines on the worker's stdout. */
 export type Report =
   | { readonly type: 'ready' | 'started' | 'stopped' | 'blocked' | 'signal' }
-  | ({ readonly type: 'advanced'; readonly isIdle: boolean; readonly waiting: readonly number[] } & Usage)
+  | ({ readonly type: 'advanced' } & Progress & Usage)
   | { readonly type: 'health'; readonly status: HealthStatus }
   | ({ readonly type: 'callback' } & Start)
   | ({ readonly type: 'log' } & LogLine);
 
+/** The connections on which nothing will happen unless time passes. */
+export interface Quiet {
+  /** The local ports of connections to the database. */
+  readonly stalled: readonly number[];
+  /** The traffic with the broker, as it was when nothing was in transit. */
+  readonly settled: readonly Traffic[];
+}
+
+export interface Progress {
+  readonly isIdle: boolean;
+  readonly now: number;
+  /** The local ports of the connections that wait for the database. */
+  readonly waiting: readonly number[];
+  readonly traffic: readonly Traffic[];
+}
+
+/** The bytes of an open connection to the broker. */
+export interface Traffic {
+  readonly port: number;
+  readonly sent: number;
+  readonly received: number;
+}
+
 export interface Usage {
   readonly peakConnections: number;
+  readonly peakBrokerConnections: number;
   readonly peakFailuresPerMinute: number;
 }
 

@@ -1,4 +1,6 @@
 import net from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
+import type { Quiet, Traffic } from './protocol.ts';
 
 // Taken before virtual time replaces them.
 const { setTimeout: setRealTimeout, clearTimeout: clearRealTimeout } = globalThis;
@@ -7,15 +9,23 @@ const askAfterMs = 40;
 
 /** Tracks the connections that this process opens, to know when it is idle. */
 export class Sockets {
-  /** The most that were open at once. */
+  /** The most that were open at once, to the database and to the broker. */
   peak = 0;
+  peakToBroker = 0;
+  /** A broker sends unasked and leaves acknowledgements unanswered, so only its proxy can tell when these are idle. */
+  readonly #toBroker = new Set<net.Socket>();
   readonly #open = new Set<net.Socket>();
   /** Those that have sent something and received nothing since. */
   readonly #waiting = new Set<net.Socket>();
   #onChange = () => {};
 
-  install(): void {
-    before('connect', socket => {
+  install(brokerPort: number): void {
+    before('connect', (socket, args) => {
+      if (portOf(args) === brokerPort) {
+        this.#toBroker.add(socket);
+        this.peakToBroker = Math.max(this.peakToBroker, this.#toBroker.size);
+        return;
+      }
       this.#open.add(socket);
       this.#waiting.add(socket);
       this.peak = Math.max(this.peak, [...this.#open].filter(each => !each.writableEnded).length);
@@ -24,6 +34,7 @@ export class Sockets {
     before('push', socket => this.#waiting.delete(socket) && this.#onChange());
     before('destroy', socket => {
       this.#open.delete(socket);
+      this.#toBroker.delete(socket);
       if (this.#waiting.delete(socket)) this.#onChange();
     });
   }
@@ -33,8 +44,18 @@ export class Sockets {
     return [...this.#waiting].map(({ localPort }) => localPort ?? 0);
   }
 
-  /** Resolves to true when nothing is left to do but to wait for timers and stalled connections, or to false if a reply is late. */
-  async untilIdle(stalled: readonly number[]): Promise<boolean> {
+  get traffic(): Traffic[] {
+    return [...this.#toBroker].map(({ localPort = 0, bytesWritten, bytesRead, writableEnded }) => {
+      // A connection that is closing matches no state of the proxy, so time waits for its end.
+      return { port: writableEnded ? 0 : localPort, sent: bytesWritten, received: bytesRead };
+    });
+  }
+
+  /**
+   * Resolves to true when nothing is left to do but to wait for timers and quiet connections, or to false if a reply is late or
+   * there was traffic with the broker.
+   */
+  async untilIdle({ stalled, settled }: Quiet): Promise<boolean> {
     for (let quietTurns = 0; quietTurns < 2;) {
       await new Promise(resolve => setImmediate(resolve));
       const isWaiting = this.waiting.some(port => !stalled.includes(port));
@@ -43,7 +64,7 @@ export class Sockets {
       quietTurns = isWaiting || hasPendingWork() ? 0 : quietTurns + 1;
     }
 
-    return true;
+    return isDeepStrictEqual(this.traffic, settled);
   }
 
   #changes(): Promise<boolean> {
@@ -61,11 +82,21 @@ function hasPendingWork(): boolean {
   return process.getActiveResourcesInfo().some(name => /^(Immediate|FSReq|CloseReq|GetAddrInfo)/.test(name));
 }
 
-function before(method: 'connect' | 'write' | 'push' | 'destroy', listener: (socket: net.Socket) => unknown): void {
+/** `connect()` takes a port, options, or an array of its own arguments. */
+function portOf(args: unknown[]): number {
+  const [first] = args.flat() as [number | { readonly port?: number | string }];
+
+  return Number(typeof first === 'object' ? first.port : first);
+}
+
+function before(
+  method: 'connect' | 'write' | 'push' | 'destroy',
+  listener: (socket: net.Socket, args: unknown[]) => unknown,
+): void {
   const original = Reflect.get(net.Socket.prototype, method) as (...args: unknown[]) => unknown;
 
   Reflect.set(net.Socket.prototype, method, function (this: net.Socket, ...args: unknown[]) {
-    listener(this);
+    listener(this, args);
     return original.apply(this, args);
   });
 }

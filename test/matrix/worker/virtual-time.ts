@@ -1,5 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
+import net from 'node:net';
 import timers from 'node:timers';
 import promises from 'node:timers/promises';
 
@@ -40,6 +41,7 @@ export class VirtualTime {
     Object.assign(promises, { setTimeout: delay });
     performance.now = () => this.now - origin;
     AbortSignal.timeout = timeoutSignal;
+    net.Socket.prototype.setTimeout = setSocketTimeout;
     syncBuiltinESMExports();
   }
 
@@ -110,6 +112,21 @@ function delay<T>(ms?: number, value?: T, { signal }: { signal?: AbortSignal } =
     if (signal?.aborted) abort();
     signal?.addEventListener('abort', abort, { once: true });
   });
+}
+
+const socketTimers = new WeakMap<net.Socket, NodeJS.Timeout>();
+
+/** Clients of brokers use it to limit a connect, so it needn't restart with traffic. */
+function setSocketTimeout(this: net.Socket, ms: number, callback?: () => void): net.Socket {
+  clearTimeout(socketTimers.get(this));
+  if (ms > 0) {
+    socketTimers.set(
+      this,
+      setTimeout(() => this.destroyed || this.emit('timeout'), ms),
+    );
+  }
+
+  return callback === undefined || ms === 0 ? this : this.once('timeout', callback);
 }
 
 function timeoutSignal(ms: number): AbortSignal {

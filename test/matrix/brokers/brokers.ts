@@ -1,0 +1,111 @@
+// Workers load this file too, so the test's side of each broker is imported only when it is needed.
+import type { OutgoingMessage, PublishAnswer } from '../../../src/index.ts';
+import type { App, Broker, QueueBroker } from '../contracts.ts';
+
+const host = '127.0.0.1';
+const timedOut = /did not respond|timeout|timed out|ETIMEDOUT|heartbeat/i;
+
+export const rabbitmqClassic = rabbitmq('classic');
+export const rabbitmqQuorum = rabbitmq('quorum');
+
+export const nats: QueueBroker = {
+  name: 'NATS',
+  program: 'nats-server',
+  maxBytes: 1024 ** 2,
+  causes: {
+    down: /ConnectionError|ECONNRESET|EPIPE/,
+    silent: timedOut,
+    slow: /relay_batch_reduced/,
+    'flow control': /maximum messages exceeded/,
+    'queue deleted': /No stream matches|consumer deleted|not found/i,
+  },
+  isInstalled: async () => (await import('../../brokers/support/nats-server.ts')).NatsServer.find() !== null,
+  create: async () => (await import('./nats-stream.ts')).NatsStream.create(),
+  connect: async ({ library, logger, receiver: { port, name } }) => {
+    await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);
+    const broker = library.nats({ connection: { servers: `${host}:${port}` }, logger });
+
+    return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { stream: name, durable: name }, handle) };
+  },
+};
+
+export const bullmq: Broker = {
+  name: 'BullMQ',
+  program: 'redis-server',
+  maxBytes: null,
+  // While Redis is away or slow, its client keeps the commands.
+  causes: { down: timedOut, silent: timedOut, slow: timedOut, 'flow control': /OOM/ },
+  isInstalled: async () => (await import('../../brokers/support/redis-server.ts')).RedisServer.find() !== null,
+  create: async () => (await import('./bullmq-queue.ts')).BullmqQueue.create(),
+  connect: async ({ library, receiver: { port, name } }) => {
+    const { Queue } = await import('bullmq');
+    const queue = new Queue(name, { connection: { host, port } }).on('error', () => {});
+
+    return library.bullmq({ queue });
+  },
+};
+
+/** The library has no webhook transport. This one is what an application writes with `sendWebhook()`. */
+export const webhook: Broker = {
+  name: 'webhooks',
+  program: 'node',
+  maxBytes: null,
+  causes: {
+    down: /fetch failed|ECONNRESET|closed/,
+    silent: timedOut,
+    slow: /relay_batch_reduced/,
+    'flow control': /429/,
+    'queue deleted': /404/,
+  },
+  isInstalled: async () => true,
+  create: async () => (await import('./webhook-endpoint.ts')).WebhookEndpoint.create(),
+  connect: async app => ({
+    publish: async (messages, signal) => {
+      const answers = [];
+      for (const message of messages) answers.push(await post(app, message, signal));
+      return answers;
+    },
+  }),
+};
+
+function rabbitmq(type: 'classic' | 'quorum'): QueueBroker {
+  return {
+    name: `RabbitMQ ${type}`,
+    program: 'rabbitmq-server',
+    maxBytes: 16 * 1024 ** 2,
+    causes: {
+      down: /ECONNRESET|EPIPE|Unexpected close|Socket closed/,
+      silent: timedOut,
+      slow: /relay_batch_reduced/,
+      'flow control': /low on memory/,
+      'queue deleted': /No queue is bound|NOT_FOUND|deleted/,
+    },
+    isInstalled: async () => (await import('../../brokers/support/rabbitmq-server.ts')).RabbitmqServer.find() !== null,
+    create: async () => (await import('./rabbitmq-queue.ts')).RabbitmqQueue.create(type),
+    connect: async ({ library, logger, receiver: { port, name } }) => {
+      await import('amqplib');
+      const broker = library.rabbitmq({ url: `amqp://guest:guest@${host}:${port}`, logger });
+
+      return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { queue: name }, handle) };
+    },
+  };
+}
+
+/** A status is the answer for this message. Without one, its fate is unknown. */
+async function post({ library, receiver }: App, message: OutgoingMessage, signal: AbortSignal): Promise<PublishAnswer> {
+  const url = `http://${host}:${receiver.port}/${message.destination}`;
+
+  try {
+    await library.sendWebhook({
+      url,
+      secret: 'whsec_c2VjcmV0IG9mIHRoZSBtYXRyaXggdGVzdHMh',
+      id: message.id,
+      body: message.document,
+      signal,
+    });
+    return undefined;
+  } catch (error) {
+    if (!/\b4\d\d\b/.test((error as Error).message)) throw error;
+    return error as Error;
+  }
+}

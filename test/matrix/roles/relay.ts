@@ -1,0 +1,132 @@
+import type { Transport } from '../../../src/index.ts';
+import { bullmq, nats, rabbitmqClassic, webhook } from '../brokers/brokers.ts';
+import type { App, Broker, Database, Fault, Flaw, ItemState, Role } from '../contracts.ts';
+import type { Cell } from '../harness/cell.ts';
+import { breakBroker, dependsOnDatabase, maxMessageLag, numberOf, overtakers } from '../harness/messaging.ts';
+
+const capacity = 500;
+/** A message with one of these flaws is addressed to a destination of that name, until it is repaired. */
+const lastingFlaws: readonly Flaw[] = ['throws', 'hangs', 'kills', 'rejected'];
+const oneCall = 'the relay cuts every call of its transport at `timeout`, a quarter of its lease';
+
+/** An item is an outbox message. It is done when it is marked as sent. */
+export const roles = [
+  relayTo(rabbitmqClassic, 'RabbitMQ', { oversized: /max size|too large/i, rejected: /No queue is bound/ }),
+  relayTo(nats, 'NATS', { oversized: /too large/, rejected: /No stream matches/ }),
+  relayTo(bullmq, 'BullMQ', { oversized: null }),
+  relayTo(webhook, 'webhooks', { oversized: null, rejected: /404/ }),
+];
+
+function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
+  return {
+    name: `relay to ${name}`,
+    capacity,
+    concurrency: 1,
+    latency: 30,
+    write: { verb: 'update', table: 'durable_outbox_message' },
+    flaws: {
+      throws: /the transport is broken/,
+      hangs: /did not respond/,
+      kills: /messages_recovered/,
+      edited: /damaged/,
+      ...refusals,
+    },
+    lastingFlaws,
+    signs: {
+      takeover: /messages_recovered/,
+      leaseLost: /relay_lease_expired/,
+      blocked: /relay_lease_expired/,
+      silence: /The database did not respond/,
+    },
+    alarmDelay: maxMessageLag,
+    exemptions: {
+      'many items kill the process': 'a message has no `onInterrupt`, so each one is like the one of its own row',
+      'many items hang without a timeout': oneCall,
+      'callbacks take longer than the lease': oneCall,
+      ...(broker === bullmq && { 'broker queue deleted': 'BullMQ creates a queue with its first job' }),
+    },
+    exemptionOn: (database, fault) => exemptionOn(broker, database, fault),
+    broker,
+    breakBroker: async (cell, outage) => {
+      // What a deleted queue had received was delivered.
+      await cell.receiver!.received();
+      return breakBroker(cell, outage);
+    },
+
+    create: async app => app.jobs.relay({ transport: withFlaws(app, await broker.connect(app)) }),
+    add,
+    repair: async cell => {
+      await cell.sql(
+        `update durable_outbox_message
+         set destination = ?, next_send_at = case when state = 'pending' then created_at else next_send_at end
+         where id like 'bad-%'`,
+        [cell.receiver!.name],
+      );
+    },
+    states,
+    audit,
+  };
+}
+
+/** A fault that never reaches the transport runs with one of them. */
+function exemptionOn(broker: Broker, database: Database, fault: Fault): string | null {
+  if (database.name === 'sqlite' && !dependsOnDatabase(fault)) {
+    return "the database doesn't matter; it runs on PostgreSQL";
+  }
+
+  const reachesTransport = /^broker|^a batch|rejected|oversized|SIGKILL|SIGTERM|^previous/.test(fault.name);
+  const isRun = broker === nats || (reachesTransport && database.name !== 'sqlite');
+  return isRun ? null : "the transport doesn't matter; it runs with NATS";
+}
+
+/** One flawed message breaks the whole call, like a bug in a transport. */
+function withFlaws(app: App, transport: Transport): Transport {
+  return {
+    close: async () => transport.close?.(),
+    publish: async (messages, signal) => {
+      const has = (flaw: Flaw) => messages.some(({ destination }) => destination === flaw);
+      if (has('throws')) throw new Error('the transport is broken');
+      if (has('kills')) process.kill(process.pid, 'SIGKILL');
+      if (has('hangs')) await app.hang();
+
+      signal.throwIfAborted();
+      return transport.publish(messages, signal);
+    },
+  };
+}
+
+async function add(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promise<void> {
+  const destination = flaw !== null && lastingFlaws.includes(flaw) ? flaw : cell.receiver!.name;
+  const content = 'x'.repeat(flaw === 'oversized' ? (cell.role.broker!.maxBytes ?? 1024 ** 2) : 1);
+  await cell.jobs.unitOfWork.execute(async ({ outbox }) => {
+    ids.forEach(id => outbox.add({ id, name: 'work', version: '1', content }, { destination, key: keyOf(id) }));
+  });
+
+  if (flaw === 'edited') {
+    await cell.sql(`update durable_outbox_message set document = '{not json' where id like 'bad-%'`);
+  }
+}
+
+function keyOf(id: string): string | null {
+  return id.startsWith('good-') && numberOf(id) % 101 === 100 ? `key-${numberOf(id) % 2}` : null;
+}
+
+const itemStates: Record<string, ItemState> = { sent: 'done', review: 'failed' };
+
+async function states(cell: Cell): Promise<Map<string, ItemState>> {
+  const messages = await cell.sql<{ id: string; state: string }>('select id, state from durable_outbox_message');
+
+  return new Map(messages.map(({ id, state }) => [id, itemStates[state] ?? 'pending']));
+}
+
+async function audit(cell: Cell): Promise<string[]> {
+  const received = await cell.receiver!.received();
+  const distinct = new Set(received);
+  const duplicates = received.length - distinct.size;
+
+  return [
+    ...(await cell.itemsIn('done')).filter(id => !distinct.has(id)).map(id => `${id} is sent, but never arrived`),
+    ...overtakers(received, keyOf).map(id => `${id} overtook an earlier message of its key`),
+    ...(duplicates > 2 * capacity ? [`${duplicates} duplicates are more than two batches`] : []),
+  ];
+}

@@ -1,0 +1,6 @@
+// What roles use of the library. It is bundled for each release, so it names only files that every release has.
+export * from '../../../src/index.ts';
+export { bullmq } from '../../../src/transports/bullmq/index.ts';
+export { nats } from '../../../src/transports/nats/index.ts';
+export { rabbitmq } from '../../../src/transports/rabbitmq/index.ts';
+export { sendWebhook } from '../../../src/transports/webhook/index.ts';
