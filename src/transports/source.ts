@@ -21,7 +21,7 @@ export interface Intake<Delivery> {
   readonly stopping: AbortSignal;
   /**
    * How many more deliveries to fetch now, to have `window` running or ready (at most 2 × `concurrency`). 0 while the
-   * consumer is busy, full, paused or stopping.
+   * consumer is busy, full or stopping, and at most 1 while it is paused.
    */
   room(window?: number): number;
   /** Whether the inbox is unreachable. */

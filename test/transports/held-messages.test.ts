@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { MessagingProblems } from '../../src/core/events/messaging-problems.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
@@ -198,7 +199,7 @@ test('a pause lasts while the probe succeeds and tries fail, and ends when a cal
   deliver(held, {}, async () => (isFull ? unavailable : (held.inboxReached(), never())));
   await jest.advanceTimersByTimeAsync(600_000);
   expect(log.entries.map(({ event }) => event)).toEqual(['message_not_handled']);
-  expect(held.room()).toBe(0);
+  expect(held.room()).toBe(1);
 
   isFull = false;
   await jest.advanceTimersByTimeAsync(30_000);
@@ -238,4 +239,44 @@ test('a consumer is stalled while messages wait and no callback has ended for fi
   await jest.advanceTimersByTimeAsync(600_000);
   expect(problems.current).toEqual([]);
   expect(log.of('consumer_stalled')).toHaveLength(1);
+});
+
+test('a try does not start in the async context of the callback that ends a pause', async () => {
+  const held = create(2);
+  const transaction = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  deliver(held, { id: 'slow' }, never);
+  deliver(held, { id: 'other' }, async () => (seen.push(transaction.getStore()) === 1 ? unavailable : processed));
+  await jest.advanceTimersByTimeAsync(0);
+
+  transaction.run('slow', () => held.inboxReached());
+
+  expect(seen).toEqual([undefined, undefined]);
+});
+
+test('a pause ends when the only held message turns out to be invalid', async () => {
+  const held = create(2);
+  const results: Tried[] = [unavailable, { outcome: 'invalid', reply: 'reject', error: 'x' }];
+  deliver(held, {}, async () => results.shift()!);
+  await jest.advanceTimersByTimeAsync(30_000);
+
+  expect([held.size, held.isPaused]).toEqual([0, false]);
+});
+
+test('a message whose error only looks like an outage does not stop the others', async () => {
+  const held = create(2);
+  let isBroken = true;
+  const broken = deliver(held, { id: 'broken' }, async () => (isBroken ? unavailable : processed));
+  await jest.advanceTimersByTimeAsync(60_000);
+  expect(held.room()).toBe(1);
+
+  const healthy = deliver(held, { id: 'healthy' }, async () => processed);
+  expect(held.room()).toBe(0);
+  await jest.advanceTimersByTimeAsync(600_000);
+  expect([healthy.isOpen, broken.isOpen, held.isPaused]).toEqual([false, true, false]);
+  expect(log.troubles).toEqual(['message_not_handled', 'message_not_handled']);
+
+  isBroken = false;
+  await jest.advanceTimersByTimeAsync(30_000);
+  expect(held.size).toBe(0);
 });

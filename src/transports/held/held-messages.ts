@@ -1,4 +1,5 @@
 import { BackOff } from '../../core/loops/back-off.ts';
+import { outside } from '../../core/loops/outside.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, Tried } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
@@ -30,6 +31,8 @@ interface Held {
   waitsForKey: boolean;
   /** Set when the broker may discard the message. Resolves when the inbox has been asked to list it. */
   flagged: Promise<unknown> | null;
+  /** Whether its last try ended as `unavailable`. */
+  wasUnavailable?: boolean;
   polls: BackOff | null;
   timer: NodeJS.Timeout | undefined;
 }
@@ -96,8 +99,8 @@ export class HeldMessages {
   room(window = Infinity): number {
     const wanted = Math.min(window, 2 * this.#concurrency);
     const { firstTries } = this.#slots;
-    const isBusy = firstTries > wanted / 2 || this.isPaused || this.#load >= 1 || this.#isStopping;
-    return isBusy ? 0 : Math.min(wanted - firstTries, maxHeld - this.#weight);
+    const isBusy = firstTries > wanted / 2 || !this.#outage.allowsFetch || this.#load >= 1 || this.#isStopping;
+    return isBusy ? 0 : Math.min(this.isPaused ? 1 : wanted - firstTries, maxHeld - this.#weight);
   }
 
   checkInbox(): Promise<void> {
@@ -107,12 +110,13 @@ export class HeldMessages {
   /** Ends a pause when a callback starts, which may be long before its try ends. */
   inboxReached(): void {
     if (this.isPaused) {
-      this.#outage.end();
-      this.#advance();
+      // The tries that start now must not inherit the callback's transaction.
+      outside(() => (this.#outage.end(), this.#advance()));
     }
   }
 
   add(received: Received, handle: DeliveryHandle): void {
+    this.#outage.fetched();
     const known = this.#byId.get(received.message.id);
     const isKnown = known !== undefined && isSame(known.received.message, received.message);
     const held = isKnown ? known : this.#hold(received, handle);
@@ -204,12 +208,20 @@ export class HeldMessages {
 
   #follow(held: Held, tried: Tried): void {
     const { id } = held.received.message;
-    if (tried.outcome === 'unavailable') {
+    // It has failed again although a pause has ended since, so the error is probably its own.
+    const isOwnError = held.wasUnavailable === true && !this.isPaused;
+    held.wasUnavailable = tried.outcome === 'unavailable';
+    if (tried.outcome === 'unavailable' && isOwnError) {
+      if (!held.polls?.hasFailed) this.#status.notHandled(id, 'a message could not be tried', tried.error);
+      void this.#outage.check();
+      return this.#retryLater(held, tried);
+    } else if (tried.outcome === 'unavailable') {
       this.#outage.tryFailed(id, tried.error);
       return this.#slots.enqueue(held, true);
     }
     // Neither of these has necessarily reached the database.
     if (tried.outcome !== 'invalid' && tried.outcome !== 'aborted') this.#outage.end();
+    else this.#outage.tryInconclusive();
 
     if (tried.reply !== 'requeue') {
       if (tried.reply === 'reject') this.#status.rejected(id, tried.error);

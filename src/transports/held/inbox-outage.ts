@@ -6,7 +6,8 @@ const probeTimeoutMs = 30_000;
 
 /**
  * Pauses a consumer while its inbox is unreachable. A probe that succeeds only lets the held messages try again: a
- * database that is read-only or full may answer it, so the pause lasts until a try gets through.
+ * database that is read-only or full may answer it, so the pause lasts until a try gets through. The held messages may
+ * also fail for reasons of their own, so each such probe admits one new message.
  */
 export class InboxOutage {
   readonly #status: ConsumerStatus;
@@ -17,6 +18,7 @@ export class InboxOutage {
   /** `waiting`: for the next probe. `trying`: the probe has succeeded, and no try has ended since. */
   #state: 'none' | 'waiting' | 'trying' = 'none';
   #hasFailedTry = false;
+  #wantsMessage = false;
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> | null = null;
 
@@ -35,6 +37,19 @@ export class InboxOutage {
     return this.#state !== 'waiting';
   }
 
+  get allowsFetch(): boolean {
+    return !this.isPaused || this.#wantsMessage;
+  }
+
+  fetched(): void {
+    this.#wantsMessage = false;
+  }
+
+  /** A try ended that says nothing about the database. It may have been the only one, so the probe's answer counts. */
+  tryInconclusive(): void {
+    if (this.#state === 'trying') this.end();
+  }
+
   /** The caller keeps the message ready, as its next try ends the pause. */
   tryFailed(messageId: string, error: unknown): void {
     this.#hasFailedTry = true;
@@ -50,7 +65,7 @@ export class InboxOutage {
     if (this.#state !== 'none') {
       clearTimeout(this.#timer);
       this.#state = 'none';
-      this.#hasFailedTry = false;
+      this.#hasFailedTry = this.#wantsMessage = false;
       this.#delays.reset();
       this.#status.resumed();
     }
@@ -85,6 +100,7 @@ export class InboxOutage {
     if (signal.aborted) {
       return;
     }
+    this.#wantsMessage = answer !== false && this.#hasFailedTry;
     if (answer === false) {
       this.#wait(undefined, new Error('A test write to the inbox failed or timed out.'));
     } else if (this.#hasFailedTry) {
