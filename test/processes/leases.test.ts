@@ -3,8 +3,9 @@ import { systemClock } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
+import { randomNumbers } from '../support/random.ts';
 import { useSeveral } from './support/several.ts';
-import { eventually, seeded } from './support/wait.ts';
+import { eventually } from './support/wait.ts';
 
 const work = defineJob<{ ms: number }>()({ name: 'work', onInterrupt: 'requeue' });
 const held = defineJob<unknown>()({ name: 'held', onInterrupt: 'requeue' });
@@ -116,7 +117,7 @@ forEachDriver(driver => {
     afterEach(async () => void (await Promise.all(children.splice(0).map(child => child.kill()))));
 
     test('that are killed at random leave every job ended, and every effect there once', async () => {
-      const random = seeded(20_260_101);
+      const random = randomNumbers(20_260_101);
       const count = driver === 'postgresql' ? 3 : 2;
       const kills = driver === 'postgresql' ? 6 : 3;
       const fleet = await Promise.all(range(count).map(index => start(`w${index}`)));

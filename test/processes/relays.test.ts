@@ -7,7 +7,8 @@ import { Jobs } from '../../src/jobs.ts';
 import { aMessage, ids } from '../relay/world.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
-import { eventually, seeded } from './support/wait.ts';
+import { randomNumbers } from '../support/random.ts';
+import { eventually } from './support/wait.ts';
 
 const rounds = 12;
 const keys = 20;
@@ -38,7 +39,7 @@ forEachDriver(driver => {
   const arrived = () => fs.readFileSync(path.join(folder, 'arrived'), 'utf8').split('\n').slice(0, -1);
 
   test('relays that are killed at random lose no message, and keep the order of each key', async () => {
-    const random = seeded(5);
+    const random = randomNumbers(5);
     const relays = await Promise.all([start(), start(), start()]);
     const added: string[] = [];
 

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import readline from 'node:readline';
 import { inspect } from 'node:util';
-import { seeded } from '../../processes/support/wait.ts';
+import { randomNumbers } from '../../support/random.ts';
 import type { App, Database } from '../contracts.ts';
 import { rolesAt } from '../harness/roles-at.ts';
 import type { Command, Quiet, Report, WorkerSetup } from './protocol.ts';
@@ -15,7 +15,7 @@ const time = new VirtualTime(setup.now);
 const sockets = new Sockets();
 time.install();
 sockets.install(setup.receiver.port);
-Math.random = seeded(setup.seed);
+Math.random = randomNumbers(setup.seed);
 reportSignals();
 
 const role = (await rolesAt(setup.role)).find(({ name }) => name === setup.roleName)!;
