@@ -14,7 +14,6 @@ await build({
   format,
   config: false,
   dts: false,
-  sourcemap: false,
   outDir: path.join(folder, 'dist'),
   logLevel: 'error',
 } as InlineConfig);
