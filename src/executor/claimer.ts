@@ -19,7 +19,7 @@ interface ClaimerParts<Em> {
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
-  /** Called when a job that it didn't ask for may be claimed again. */
+  /** Called when jobs that were excluded from claims become claimable again. */
   readonly wake: () => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly events: EventStream;
@@ -48,12 +48,12 @@ export class Claimer<Em> {
     return handlers.has(definition) && (options.queues?.includes(queue) ?? true);
   }
 
-  /** Null: the executor holds no lease. */
+  /** Resolves with null if the executor doesn't hold its lease. */
   async claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
     return this.#parts.lease.isHeld ? this.isolation.claim(this.#request(limit, lanes)) : null;
   }
 
-  /** When the next job that it would claim is due. */
+  /** When the next job that this executor can claim is due. */
   async nextDueAt(): Promise<Micros | null> {
     return (await this.#parts.store.claim(this.#request(0, 'anywhere'))).nextDueAt;
   }

@@ -27,7 +27,7 @@ export interface ExecutorHost<Em> {
   readonly telemetry?: JobsTelemetry | undefined;
 }
 
-/** The same as an executor has it. */
+/** The host as an executor uses it internally, with `events` always set. */
 export type RunningHost<Em> = ExecutorHost<Em> &
   Required<Pick<ExecutorHost<Em>, 'events'>> & {
     readonly messagingProblems?: MessagingProblems;

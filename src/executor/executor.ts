@@ -151,7 +151,7 @@ export class Executor<Em = any> {
     }
   }
 
-  /** Each handler may need a connection, so the default is lowered to what the pool has. */
+  /** Each handler may need a connection, so the default concurrency is capped by the pool size. */
   #concurrencyWith(connections: number | null): number {
     const { concurrency } = this.#options;
 

@@ -15,7 +15,7 @@ export interface Hinted {
   readonly serves: (lane: DueLane) => boolean;
 }
 
-/** Passes what the store tells to the part of an executor that has to know. */
+/** Dispatches a store notification (hint) to the executor component that handles it. */
 export function heedHint(parts: Hinted, hint: StoreHint): void {
   const { poller, scheduler, maintenance, watcher } = parts;
 

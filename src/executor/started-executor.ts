@@ -31,10 +31,10 @@ import { StallWatch } from './attempts/stall-watch.ts';
 import { tellStarted } from './attempts/tell-started.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
-/** How long a stop waits for the database after its budget, for the last try. */
+/** How long a shutdown waits for its final database writes after the shutdown deadline. */
 export const lastTryMs = 2000;
 
-/** An executor from its start to its stop: one registration, one poller, the attempts that it holds. */
+/** One run of an executor, from start to stop: its registration, its poller and its attempts. */
 export class StartedExecutor<Em> {
   readonly #host: RunningHost<Em>;
   readonly #options: ResolvedExecutorOptions;
@@ -43,7 +43,7 @@ export class StartedExecutor<Em> {
     this.#slots.freed();
   });
   readonly #slots: Slots;
-  /** Attempts that the stop interrupted: neither running nor to be settled. */
+  /** Attempts interrupted by the shutdown. They are recovered instead of settled. */
   readonly #interrupted = new Map<string, RunningAttempt>();
   readonly #publisher: ProblemPublisher;
   readonly #problems: Problems;
@@ -55,9 +55,9 @@ export class StartedExecutor<Em> {
   readonly #runner: AttemptRunner<Em>;
   readonly #poller: Poller;
   readonly #stopping = new AbortController();
-  /** Aborted when nothing is held any more: renewals go on until then. */
+  /** Aborted when the executor holds no more jobs. Lease renewals continue until then. */
   readonly #released = new AbortController();
-  /** Aborted when the time for writing what is left is over. */
+  /** Aborted at the shutdown deadline, which ends the retries of pending writes. */
   readonly #budget = new AbortController();
   readonly #lease: LeaseKeeper;
   readonly #unknown: UnknownAttempts;
@@ -154,7 +154,7 @@ export class StartedExecutor<Em> {
     });
   }
 
-  /** Leaves nothing behind when it rejects. @param pool null if there is none, or its size is unknown */
+  /** Starts the loops, or cleans up and rejects. @param pool null if there is no pool, or its size is unknown */
   async open(pool: SharedPool | null): Promise<void> {
     const { store, events } = this.#host;
     const { name, leaseMs, concurrency } = this.#options;
@@ -162,7 +162,7 @@ export class StartedExecutor<Em> {
 
     try {
       await this.#lease.open();
-      // Before this executor declares others dead: those that aren't are back soon.
+      // Record the other executors before declaring any dead: live ones soon register again.
       await this.#shared.clockCheck.look();
       const recovered = await recoverOrphans(this.#host, leaseMs !== null);
       const { executorId } = this.#lease;
@@ -172,7 +172,7 @@ export class StartedExecutor<Em> {
       throw error;
     }
 
-    // A hint comes from whoever committed: what it sets off must not run in the context of a host's transaction.
+    // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
     const hinted = {
       poller: this.#poller,
       scheduler: this.#shared.scheduler,
@@ -191,7 +191,7 @@ export class StartedExecutor<Em> {
     this.#renewing = this.#lease.run(this.#released.signal);
   }
 
-  /** Never rejects: what could not be written is logged, and left to the recovery of the next start. */
+  /** Never rejects: failed writes are logged and left to the recovery at the next start. */
   async close(): Promise<void> {
     const { drainTimeoutMs, abortGraceMs } = this.#options;
     const { environment } = this.#host;
@@ -206,7 +206,7 @@ export class StartedExecutor<Em> {
     if (!environment.isClosed) {
       await sleep(null, this.#budget.signal, wake => void rest.then(wake, wake));
     }
-    // A handler may hold the only connection: then nothing can be written, and recovery decides.
+    // A handler may hold the only connection. Nothing can be written then, so the jobs are left to recovery.
     if (!(await settlesWithin(rest, environment.isClosed ? 0 : lastTryMs))) {
       this.#letGo();
     }
@@ -215,7 +215,7 @@ export class StartedExecutor<Em> {
     this.#slots.leave();
   }
 
-  /** Whatever still hangs, nothing of the executor keeps the process alive. */
+  /** Abandons the shutdown, so that the executor doesn't keep the process alive while a call hangs. */
   #letGo(): void {
     const { environment, logger } = this.#host;
     const why = environment.isClosed
@@ -226,7 +226,7 @@ export class StartedExecutor<Em> {
       `${why}; its jobs will be recovered by another executor or by the next start`,
     );
 
-    // Where it was closed, its budget isn't spent: what is tried again would be forever.
+    // If the ORM was closed, the deadline hasn't passed yet, and writes would be retried forever.
     this.#budget.abort();
     this.#released.abort();
     this.#lease.letGo();
@@ -235,7 +235,7 @@ export class StartedExecutor<Em> {
   }
 
   async #writeWhatIsLeft(): Promise<void> {
-    // First, as it cuts their transactions: those may have all connections, and what follows needs one.
+    // First, to abort the handlers' transactions: they may hold all connections, and the next steps need one.
     this.#giveUpRunning();
     await this.#stalls.close();
     await this.#watcher.close([...this.#interrupted.values()]);
@@ -282,7 +282,7 @@ export class StartedExecutor<Em> {
     return [this.#running, this.#settler, this.#interrupted].some(held => held.has(token));
   }
 
-  /** Whatever these handlers still do, their jobs are no longer theirs. */
+  /** Marks the running attempts as lost, so that their handlers can no longer change their jobs. */
   #giveUpRunning(): void {
     for (const run of [...this.#running]) {
       run.lose();

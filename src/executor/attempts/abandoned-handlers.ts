@@ -13,8 +13,8 @@ interface AbandonedHandlersParts {
 }
 
 /**
- * Counts the abandoned handlers that are still running. Each keeps its memory and sockets, so a definition that reaches the limit is
- * suspended until half of them have ended. Other definitions keep running.
+ * Counts the abandoned handlers that are still running. Each keeps its memory and sockets, so a definition that reaches
+ * the limit is suspended until half of them have ended. Other definitions keep running.
  */
 export class AbandonedHandlers {
   readonly #parts: AbandonedHandlersParts;

@@ -2,27 +2,27 @@ import type { Progress } from '../../core/contracts/attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { cutToBytes, storable } from '../../core/basics/text.ts';
 
-/** Where an attempt is that has reported nothing. */
+/** The progress of an attempt that has reported none. */
 const begun: Progress = Object.freeze({ value: 0, message: null });
 
 const maxMessageBytes = 1024;
 
-/** The progress of one attempt as its handler reported it: only ever forward. The watcher sends what has changed. */
+/** The progress that a handler has reported for one attempt. It never decreases. `AttemptWatcher` stores changes. */
 export class AttemptProgress {
   #current: Progress | null = null;
   #sent: Progress | null = null;
 
-  /** Null: none was reported. */
+  /** Null if none was reported. */
   get current(): Progress | null {
     return this.#current;
   }
 
-  /** What the store hasn't been told yet. */
+  /** The progress that hasn't been sent to the store yet, if any. */
   get unsent(): Progress | null {
     return this.#current === this.#sent ? null : this.#current;
   }
 
-  /** A value below the last one is ignored with its message. Without a message the last one stays. */
+  /** Ignores a report whose value is below the last one. If `message` is omitted, the last message is kept. */
   report(percent: number, message?: string): void {
     const value = checkedPercent(percent);
     const last = this.#current ?? begun;

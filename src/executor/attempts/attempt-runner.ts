@@ -21,19 +21,19 @@ export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
   readonly handlers: HandlerList<Em>;
   readonly middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly running: RunningAttempts;
-  /** Takes what is to be written, and what it was decided by. */
+  /** Receives the settlement to store, and the outcome from which it was derived. */
   readonly settle: (ended: Ended, outcome: Outcome) => void;
-  /** Takes what a stop interrupted. */
+  /** Receives an attempt that the shutdown interrupted. */
   readonly interrupt: (run: RunningAttempt) => void;
   /** How long a handler may still run after its timeout. */
   readonly abortGraceMs: number;
-  /** Takes a handler that is no longer waited for, as a promise that settles if it ends. */
+  /** Receives an abandoned handler, as a promise that settles if the handler ever ends. */
   readonly abandon: (attempt: Attempt, handler: Promise<unknown>) => void;
   readonly random: () => number;
   readonly events: EventStream;
 }
 
-/** Runs one attempt: the payload is read, the handler called, what happened judged. */
+/** Runs one attempt: parses the payload, calls the handler and determines the outcome. */
 export class AttemptRunner<Em> {
   readonly #parts: AttemptRunnerParts<Em>;
 
@@ -42,9 +42,9 @@ export class AttemptRunner<Em> {
   }
 
   /**
-   * Resolves when the handler has ended or was abandoned, and its outcome was handed on.
+   * Resolves when the handler has ended or was abandoned, and its outcome was passed on.
    *
-   * @returns whether there was nothing to hand on because `job.transactional` had settled it
+   * @returns whether `job.transactional()` had already settled the attempt
    */
   async run(attempt: Attempt): Promise<boolean> {
     const handler = this.#parts.handlers.of(attempt);
@@ -83,7 +83,7 @@ export class AttemptRunner<Em> {
         }
         return value;
       } finally {
-        // Its EntityManager is good for as long as its transaction is open, whether or not the handler waited.
+        // Keep the EntityManager usable until `job.transactional()` ends, even if the handler didn't await it.
         const ending = completion.handlerEnded();
         if (ending !== null) await ending;
         lazy.handlerEnded?.();
@@ -219,7 +219,7 @@ export class AttemptRunner<Em> {
   }
 }
 
-/** Without `await`, which makes two promises: each costs as long as an `AsyncLocalStorage` is in use. */
+/** Avoids `await`, which creates two promises: each has a cost while an `AsyncLocalStorage` is in use. */
 function endingIn<Em>(
   environment: ExecutorEnvironment<Em>,
   work: (lazy: LazyEm<Em>) => Promise<unknown>,

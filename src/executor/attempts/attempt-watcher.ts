@@ -11,8 +11,8 @@ import type { RunningAttempts } from './running-attempts.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
 /**
- * Tells the store how far the running attempts are, and the attempts what the store knows of them: that a cancel was
- * requested, or that they lost their job. Ticks only while something runs.
+ * Writes the progress of running attempts to the store, and aborts attempts whose job has a cancel request or is no
+ * longer theirs. Its loop runs only while attempts are running.
  */
 export class AttemptWatcher {
   readonly #store: Pick<JobStore, 'progress' | 'status'>;
@@ -27,7 +27,7 @@ export class AttemptWatcher {
   readonly #hurry = new WakeUp();
   #watching: Promise<void> | null = null;
   #isStatusWanted = false;
-  /** Whether a cancelled job wasn't found here. The answer of a claim may just be bringing it. */
+  /** Whether a cancel notification matched no running attempt. An in-flight claim may be about to return that job. */
   #mayBeginCancelled = false;
 
   constructor(
@@ -42,7 +42,7 @@ export class AttemptWatcher {
     this.#events = events;
     this.#problems = problems;
     this.#tickMs = progressIntervalMs;
-    // With a lease, its renewals tell.
+    // With a lease, renewals report the statuses, so no polling is needed.
     this.#ticksPerStatus = leaseMs === null ? Math.floor(renewEveryMs / progressIntervalMs) : Infinity;
     this.#progressHealth = new LoopHealth('progress', events, problems);
     this.#statusHealth = new LoopHealth('status', events, problems);
@@ -54,13 +54,13 @@ export class AttemptWatcher {
       this.#mayBeginCancelled = false;
       this.#readStatusNow();
     }
-    // With nothing to watch, the loop would have ended before it is assigned here.
+    // With no running attempts, the loop would end before the assignment and leave `#watching` set.
     if (this.#running.size > 0) {
       this.#watching ??= this.#tickWhileRunning();
     }
   }
 
-  /** Heeds what a renewal told of an attempt. */
+  /** Handles an attempt's status as reported by a lease renewal. */
   heed(token: string, status: AttemptStatus): void {
     const run = this.#running.get(token);
     if (run !== undefined) {
@@ -73,10 +73,7 @@ export class AttemptWatcher {
     this.#isStatusWanted = true;
   }
 
-  /**
-   * To be called when a hint says that this job was cancelled. It may be wrong or late, so the mark in the database is
-   * read.
-   */
+  /** Call on a cancel notification. It may be wrong or stale, so the cancel request is verified in the database. */
   readMarkOf(key: JobKey): void {
     if (this.#running.of(key).length > 0) {
       this.#readStatusNow();
@@ -85,7 +82,7 @@ export class AttemptWatcher {
     }
   }
 
-  /** Ends the ticks and sends the last progress of attempts that no settlement will carry. */
+  /** Stops the loop and writes the last progress of attempts that won't be settled. */
   async close(unsettled: readonly RunningAttempt[]): Promise<void> {
     this.#closing.abort();
     await this.#watching;
@@ -106,7 +103,7 @@ export class AttemptWatcher {
       }
     }
     this.#watching = null;
-    // With nothing to watch, no later tick would clear them.
+    // The loop has ended, so no later tick would clear these problems.
     this.#problems.clear('progress_failed');
     this.#problems.clear('status_failed');
   }
@@ -138,7 +135,7 @@ export class AttemptWatcher {
       const answers = await this.#store.progress(changed.map(({ run, progress }) => ({ ...run.ref, ...progress })));
       answers.forEach(({ status, written }, index) => {
         const { run, progress } = changed[index]!;
-        // An open transaction may hold the job: then it is sent again.
+        // An open transaction may have locked the job; the progress is then resent on the next tick.
         if (written || status !== 'active') {
           run.progress.markSent(progress);
         }
@@ -187,7 +184,7 @@ export class AttemptWatcher {
     }
   }
 
-  /** An attempt that has ended by itself since it was asked about is not lost. */
+  /** An attempt that has ended normally since the status query was sent isn't lost. */
   #lose(run: RunningAttempt): void {
     if (!run.isOver && !run.isSettling && !run.wasAborted('lost')) {
       run.lose();

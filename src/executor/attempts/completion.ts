@@ -12,7 +12,8 @@ import { settledEvent } from './settled-event.ts';
 import type { Ending } from './verdict.ts';
 
 /**
- * `job.transactional`: what the handler writes and the settlement of its attempt, in one transaction, once per attempt.
+ * Implements `job.transactional()`: commits the handler's writes and the attempt's settlement in one transaction, at
+ * most once per attempt.
  */
 export class Completion<Em> {
   readonly #run: RunningAttempt;
@@ -46,14 +47,15 @@ export class Completion<Em> {
   /**
    * To be called when the handler has ended.
    *
-   * @returns resolves when its transaction has ended, too, even if the handler didn't await it; null: there was none
+   * @returns a promise that resolves when the transaction has ended, even if the handler didn't await it; null if there
+   *   was no transaction
    */
   handlerEnded(): Promise<unknown> | null {
     this.#hasHandlerEnded = true;
     return this.#committing?.catch(() => {}) ?? null;
   }
 
-  /** @throws what `RunningJob.transactional` says, as a rejection */
+  /** @throws as a rejection, the errors documented on `RunningJob.transactional` */
   transactional<T extends string | void>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
     const result = this.#begin(em, work);
     // A handler that doesn't await it must not end the process with an unhandled rejection; its attempt fails visibly.
@@ -62,10 +64,7 @@ export class Completion<Em> {
     return result;
   }
 
-  /**
-   * The handler's ending, unless the transaction says otherwise: its failure counts also where the handler swallowed
-   * it.
-   */
+  /** Returns the handler's ending, or the transaction's failure, which counts even if the handler swallowed it. */
   endingWith(ending: Ending): Ending {
     const isSwallowed = ending.kind === 'returned' || this.#failure?.kind === 'returned';
 
@@ -100,7 +99,7 @@ export class Completion<Em> {
 
       return result;
     } catch (thrown) {
-      // A statement that was cut, and whatever came of that, only says that it was.
+      // After an abort, the error of the cancelled statement is only a symptom: report the abort reason.
       const error: unknown = cut.aborted ? cut.reason : thrown;
       this.#failure ??= { kind: 'threw', error };
       this.#run.failCompleting();

@@ -10,7 +10,7 @@ interface Definition {
 export class HandlerList<Em> {
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
-  /** @throws InvalidOptionError for an empty list, something else than a handler, or two handlers of one name and version */
+  /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */
   constructor(handlers: ReadonlyArray<RegisteredHandler<Em>>) {
     if (!Array.isArray(handlers) || handlers.length === 0) {
       throw new InvalidOptionError('handlers', 'be an array with at least one handler', handlers);

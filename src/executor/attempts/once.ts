@@ -26,7 +26,7 @@ export interface OnceParts<Em> {
   readonly logger: Logger;
 }
 
-/** `job.once` of one attempt: work outside the database, done under a key that is claimed before and completed after. */
+/** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
 export class Once<Em> {
   readonly #run: RunningAttempt;
   readonly #lazy: LazyEm<Em>;
@@ -39,7 +39,7 @@ export class Once<Em> {
     this.#parts = parts;
   }
 
-  /** @throws what `RunningJob.once` says, as a rejection */
+  /** @throws as a rejection, the errors documented on `RunningJob.once` */
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
     const result = this.#begin(key, options, work);
     // A handler that doesn't await it must not end the process with an unhandled rejection.
@@ -64,7 +64,7 @@ export class Once<Em> {
     }
   }
 
-  /** Ends in the second round at the latest, unless others keep taking an expired claim. */
+  /** Loops at most twice, unless other attempts keep taking over an expired claim. */
   async #valueOf(
     key: string,
     { ttlMs, claimTtlMs }: ReturnType<typeof resolveOnce>,
@@ -114,7 +114,7 @@ export class Once<Em> {
     }
   }
 
-  /** The work is done: what is not written now would be done again, so it is tried for as long as the attempt may go on. */
+  /** Retries for as long as the attempt may run, because the side effect is repeated if its result isn't stored. */
   #complete(key: string, complete: () => Promise<'completed' | 'lost'>): Promise<'completed' | 'lost'> {
     let hasFailed = false;
 
@@ -136,7 +136,7 @@ export class Once<Em> {
     }, this.#run.signal);
   }
 
-  /** Only for others' sake: when this attempt has ended, they take the key anyway. */
+  /** Best effort, to unblock other jobs early: they can take over the key anyway once this attempt has ended. */
   async #release(key: string): Promise<void> {
     if (this.#isGone) {
       return;
@@ -153,7 +153,7 @@ export class Once<Em> {
     }
   }
 
-  /** The transaction of the handler's, or the one that settles it, may have the only connection. */
+  /** The handler's own transaction, or that of `job.transactional()`, may hold the only connection. */
   #refuseTransaction(): void {
     const advice = 'Call it before the transaction.';
     if (this.#run.isCompleting) {
@@ -162,7 +162,7 @@ export class Once<Em> {
     this.#parts.environment.refuseTransaction(this.#lazy.em, 'job.once()', advice);
   }
 
-  /** Nothing is sent for an attempt that has lost its job, or that is over. */
+  /** Throws if the attempt has lost its job or has ended, so that no query is sent for it. */
   #check(): void {
     if (this.#run.wasAborted('lost')) {
       throw this.#run.abort('lost');

@@ -4,12 +4,12 @@ import { StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
 import { longestTimerMs } from '../../core/basics/duration.ts';
 import { AttemptProgress } from './attempt-progress.ts';
 
-/** An attempt from its start until its outcome is decided: its signal, its time limit, its progress. */
+/** The state of an attempt from its start until its outcome is decided: abort signal, timeout and progress. */
 export class RunningAttempt {
   readonly attempt: Attempt;
   readonly progress = new AttemptProgress();
   readonly #aborts: AttemptAbortedError[] = [];
-  /** Made when somebody looks at the signal, or fires it. */
+  /** Created lazily, when the signal is first read or aborted. */
   #made: AbortController | null = null;
   #timeout: NodeJS.Timeout | undefined;
   #phase: 'running' | 'completing' | 'settling' | 'over' = 'running';
@@ -37,17 +37,17 @@ export class RunningAttempt {
     return (this.#made ??= new AbortController());
   }
 
-  /** Whether its outcome is decided or taken from it: nothing that the handler still does changes anything. */
+  /** Whether the outcome is decided or the attempt was given up. The handler can no longer affect it. */
   get isOver(): boolean {
     return this.#phase === 'over';
   }
 
-  /** Whether its `job.transactional` is at work. */
+  /** Whether `job.transactional()` is running. */
   get isCompleting(): boolean {
     return this.#phase === 'completing' || this.isSettling;
   }
 
-  /** Whether `job.transactional` is about to settle it, so that only that call can tell "ended" from "lost". */
+  /** Whether `job.transactional()` is settling the attempt. Only that call can then distinguish "ended" from "lost". */
   get isSettling(): boolean {
     return this.#phase === 'settling';
   }
@@ -66,8 +66,9 @@ export class RunningAttempt {
   }
 
   /**
-   * Fires the signal. All reasons are remembered, as the outcome goes by their rank; the signal keeps the first one. When it is
-   * over it still fires, as the handler may be at work after `transactional`, but no longer counts.
+   * Aborts the signal. All reasons are recorded, because their precedence decides the outcome; the signal keeps the
+   * first. After the attempt is over, the signal still fires, as the handler may keep running after `transactional()`,
+   * but the reason isn't recorded.
    */
   abort(why: AbortWhy, cause?: JobsError): AttemptAbortedError {
     const { scope, id, attempt } = this.attempt;
@@ -85,7 +86,7 @@ export class RunningAttempt {
     return reason;
   }
 
-  /** Fires the signal because the attempt no longer owns its job. */
+  /** Aborts the signal because the attempt no longer owns its job. */
   lose(cause?: JobsError): AttemptAbortedError {
     const { scope, id, attempt } = this.attempt;
     return this.abort('lost', cause ?? new StaleAttemptError({ scope, id }, attempt));
@@ -93,7 +94,7 @@ export class RunningAttempt {
 
   /**
    * @param ms at most 2^31-1, as definitions and submissions guarantee
-   * @returns fires when the handler is abandoned, because it is still running `graceMs` after the timeout
+   * @returns a signal that fires when the handler is abandoned, because it is still running `graceMs` after the timeout
    */
   limitTime(ms: number, graceMs: number): AbortSignal {
     const abandonment = (this.#abandonment = new AbortController());
@@ -105,7 +106,7 @@ export class RunningAttempt {
     };
 
     this.#timeout = setTimeout(() => {
-      // A commit that is under way gets a second grace period, so that its job isn't reported as both failed and succeeded.
+      // A commit in progress gets a second grace period, so that its job isn't reported as both failed and succeeded.
       afterGrace(() => (this.isSettling ? afterGrace(abandon) : abandon()));
       if (!this.isOver) {
         this.abort('timed_out');
@@ -116,10 +117,11 @@ export class RunningAttempt {
   }
 
   /**
-   * What was aborted before doesn't cut it: a handler that begins it after its time may still save what it has.
+   * Marks the start of `job.transactional()`. Earlier aborts don't affect the transaction, so a handler can still save
+   * its work after a timeout.
    *
-   * @returns fires when it can't complete the job any more: its time is up, a cancel was requested, the job is lost. Not for a stop: until
-   *   its grace is over, when the job is lost, the work may end.
+   * @returns a signal that fires when the transaction can no longer complete the job: on a timeout, a cancel request or
+   *   the loss of the job. A shutdown fires it only after the grace period, when the job is lost.
    */
   beginCompleting(): AbortSignal {
     this.#phase = 'completing';
@@ -128,7 +130,7 @@ export class RunningAttempt {
     return this.#cut.signal;
   }
 
-  /** From here on the database decides. */
+  /** From here on, the result of the settlement statement decides the outcome. */
   beginSettling(): void {
     this.#phase = 'settling';
   }
@@ -139,7 +141,7 @@ export class RunningAttempt {
     }
   }
 
-  /** `job.transactional` has settled it. The time limit stays, because the handler still holds its slot. */
+  /** `job.transactional()` has settled the attempt. The timeout stays armed: the handler still holds its slot. */
   complete(): void {
     this.#phase = 'over';
   }

@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
-/** The attempts whose handlers run, by token: a job that was recovered and started again is another attempt. */
+/** The attempts with a running handler. Keyed by fencing token, as a recovered job may run again as another attempt. */
 export class RunningAttempts implements Iterable<RunningAttempt> {
   readonly #byToken = new Map<string, RunningAttempt>();
   readonly #onRemoved: () => void;

@@ -14,7 +14,7 @@ interface JobParts<P, Em> {
   readonly payload: P;
   readonly lazy: LazyEm<Em>;
   readonly completion: Completion<Em>;
-  /** Made with the first call. */
+  /** Creates the instance on the first call. */
   readonly once: () => Once<Em>;
   readonly logger: Logger;
 }
@@ -27,8 +27,8 @@ interface Sourced {
   readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy'>;
 }
 
-// The same getters for all jobs. Those of an object literal are new ones each time, which V8 keeps, and the attempt with them, until
-// it collects the whole heap.
+// Getters shared by all jobs. An object literal would create new ones per job, which V8 retains, together with the
+// attempt, until a full garbage collection.
 const signalProperty = {
   enumerable: true,
   get(this: Sourced) {
@@ -42,7 +42,7 @@ const emProperty = {
   },
 };
 
-/** What a handler is given: plain, frozen, and its functions work detached. */
+/** Creates the `job` argument of a handler: a plain, frozen object whose functions can be destructured. */
 export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const { run, lazy, completion, once, logger } = parts;
   const writing: Pick<RunningJob<P, Em>, Writing> = {
@@ -54,7 +54,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   return Object.freeze(withGetters(Object.assign(fieldsOf(parts), writing), parts));
 }
 
-/** The same without what writes, as middleware sees it. */
+/** Creates the `job` argument of middleware, which lacks the functions that write. */
 export function seenJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, Writing> {
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }
@@ -76,9 +76,9 @@ function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<R
   };
 }
 
-/** Properties of its own, so that `{ ...job }` has them. */
+/** Defines the getters as own properties, so that `{ ...job }` copies them. */
 function withGetters<Job, P, Em>(job: Job, parts: JobParts<P, Em>): Job & Pick<RunningJob<P, Em>, Lazy> {
-  // Behind a function, as whoever logs a job with what is hidden must not show its token.
+  // Wrapped in a function, so that inspecting a job with `showHidden` doesn't reveal its fencing token.
   Object.defineProperty(job, source, { value: () => parts });
   Object.defineProperty(job, 'signal', signalProperty);
   Object.defineProperty(job, 'em', emProperty);

@@ -4,7 +4,7 @@ import type { JobState } from '../../core/job/states.ts';
 import { dateOf, msBetween, type Micros } from '../../core/basics/time.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 
-/** An attempt that has ended, on its way to the store. */
+/** An attempt that has ended and whose settlement is yet to be stored. */
 export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;
@@ -19,7 +19,7 @@ export function settledEvent({ attempt, settlement, endedAt }: Ended, state: Job
     state,
     failureReason: 'failureReason' in settlement ? settlement.failureReason : null,
     error: 'error' in settlement ? settlement.error : null,
-    // A cancel that came first leaves no next start.
+    // If a cancel was committed first, the job has no next run.
     nextRunAt: 'nextRunAt' in settlement && state === 'queued' ? dateOf(settlement.nextRunAt) : null,
     trace: attempt.trace,
     waitMs: waitMsOf(attempt),

@@ -8,29 +8,30 @@ import { BackOff } from '../../core/loops/back-off.ts';
 import { settledEvent, type Ended } from './settled-event.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
-/** In groups of 100, a job costs a fifth more. */
+/** The maximum batch size. With batches of 100, each job costs 20% more. */
 const maxGroup = 500;
-/** Under load the groups follow each other no sooner, unless one is full. */
+/** The minimum interval between batches under load, unless a batch is full. */
 const groupEveryMs = 5;
 const firstDelayMs = 100;
 const longestDelayMs = 30_000;
-/** Nobody tells when a transaction ends that holds a job. */
+/** Kept short, because there is no notification when the transaction that locks a job ends. */
 const longestLockedDelayMs = 1000;
 /** With this many failures, an outcome has been failing for more than a second. */
 const persistentFailures = 5;
 
 interface Entry extends Ended {
-  /** Made when it has to be tried again. */
+  /** Created on the first retry. */
   backOff?: BackOff;
-  /** Whether it was logged that it could not be written. */
+  /** Whether the delay in storing this outcome was logged. */
   isTold?: boolean;
-  /** Runs while it waits to be tried again. */
+  /** Set while a retry is pending. */
   timer?: NodeJS.Timeout;
 }
 
 /**
- * Writes outcomes in groups: at once when idle; under load what comes within 5 ms, or while a group is on its way, goes
- * together. What the store refuses is tried again by itself and later, so that it takes no other with it.
+ * Stores outcomes in batches. When idle, it writes immediately; under load, it batches the outcomes that arrive within
+ * 5 ms or while a write is in flight. If a batch fails, its outcomes are retried individually, then with backoff, so
+ * that one bad outcome doesn't block the others.
  */
 export class Settler {
   readonly #store: Pick<JobStore, 'settle'>;
@@ -41,20 +42,20 @@ export class Settler {
   /** The outcomes that fail persistently. Others may be written meanwhile, so one success doesn't clear the problem. */
   readonly #stuck = new Set<Entry>();
   readonly #settled = new WakeUp();
-  /** All that is not settled yet, by token. */
+  /** All outcomes that aren't stored yet, by token. */
   readonly #entries = new Map<string, Entry>();
-  /** What goes with the next group. */
+  /** The outcomes for the next batch. */
   readonly #due: Entry[] = [];
   readonly #full = new WakeUp();
   readonly #closing = new AbortController();
   #sending: Promise<void> | null = null;
-  /** What is sent by itself. */
+  /** In-flight writes of single outcomes whose job was locked. */
   readonly #alone = new Set<Promise<void>>();
   /** Whether the last write failed. Further failures aren't logged until one works. */
   #isFailing = false;
   #hasLetGo = false;
 
-  /** @param onSettled is called when an outcome needn't be written any more */
+  /** @param onSettled called when an outcome no longer needs to be written */
   constructor(
     store: Pick<JobStore, 'settle'>,
     events: EventStream,
@@ -83,7 +84,7 @@ export class Settler {
     this.#send(entry);
   }
 
-  /** Tries what is postponed now: the database is back, and a lease may be near its end. */
+  /** Retries postponed outcomes now: the database is reachable again, and the lease may be about to expire. */
   sendPostponed(): void {
     for (const entry of this.#entries.values()) {
       if (entry.timer !== undefined) {
@@ -93,8 +94,8 @@ export class Settler {
   }
 
   /**
-   * Goes on until all is settled or the budget is over; then what is left gets a last try and is given up: it stays
-   * running in the database, where recovery finds it.
+   * Waits until all outcomes are stored or `budget` is aborted. The remaining ones get a last try and are then given
+   * up: their jobs stay running in the database until they are recovered.
    *
    * @returns how many were given up
    */
@@ -111,7 +112,7 @@ export class Settler {
     return this.#giveUp();
   }
 
-  /** Lets the process end although some outcomes are still to be tried again. */
+  /** Unrefs the retry timers, so that pending outcomes don't keep the process alive. */
   letGo(): void {
     this.#hasLetGo = true;
     this.#entries.forEach(({ timer }) => timer?.unref());
@@ -128,7 +129,7 @@ export class Settler {
   }
 
   async #sendAll(): Promise<void> {
-    // What ends in one turn goes together.
+    // Batch the attempts that end in the same event loop iteration.
     await nextTurn();
     while (this.#due.length > 0) {
       const group = this.#due.splice(0, maxGroup);
@@ -156,7 +157,7 @@ export class Settler {
       return this.#postpone(group[0]!, error);
     }
 
-    // The database may refuse one of them for good.
+    // One outcome may fail permanently, so write them individually.
     for (const entry of group) {
       await this.#sendGroup([entry]);
     }
@@ -187,7 +188,7 @@ export class Settler {
       const fields = { event: 'settle_recovered', ...attemptFields(entry.settlement) };
       this.#logger.info(fields, 'stored a job outcome that had been delayed');
     }
-    // The log wants a job's first failure.
+    // Emitted even without a listener, because a job's first failure is logged.
     if (this.#events.hears(answer.state) || entry.settlement.outcome === 'rescheduled') {
       this.#events.emit(settledEvent(entry, answer.state));
     }
@@ -207,7 +208,7 @@ export class Settler {
     this.#after(Math.min(delayMs, longestLockedDelayMs), entry, () => this.#sendAlone(entry));
   }
 
-  /** The store waits a moment for the lock: a group would wait with it. */
+  /** The store waits briefly for the lock, which would delay a whole batch. */
   #sendAlone(entry: Entry): void {
     entry.timer = undefined;
     const sent = this.#sendGroup([entry]).finally(() => this.#alone.delete(sent));

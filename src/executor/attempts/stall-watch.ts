@@ -9,9 +9,9 @@ import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 
 const stalledAfterMs = 60_000;
-/** A look for due jobs that takes this long probably waits for a connection that the handlers hold. */
+/** A query for due jobs that takes this long is probably waiting for a connection that the handlers hold. */
 const longestLookMs = 5000;
-/** How many jobs a log entry names. */
+/** The maximum number of jobs listed in a log entry. */
 const maxNamed = 10;
 
 interface StallWatchParts {
@@ -35,8 +35,9 @@ interface Observation {
 }
 
 /**
- * Reports handlers that the executor has to keep waiting for: those that ignore a cancel, and those that hold every slot while jobs
- * are due. It has its own timer, because a hung handler may hold the connection that the other loops wait for.
+ * Reports handlers that the executor has to keep waiting for: those that ignore a cancel, and those that hold every
+ * slot while jobs are due. It has its own timer, because a hung handler may hold the connection that the other loops
+ * wait for.
  */
 export class StallWatch {
   readonly #parts: StallWatchParts;
@@ -131,7 +132,7 @@ export class StallWatch {
 
   async #lookForDueJobs(): Promise<void> {
     const { nextDueAt, clock } = this.#parts;
-    // If the look fails, the handlers may hold all connections as well, which is no reason to stay silent.
+    // A failed query counts as a due job: the handlers may be holding all connections, which is a stall too.
     const dueAt = await nextDueAt().catch(() => 0);
     const now = clock.now();
 

@@ -1,16 +1,16 @@
 import type { AbortWhy } from '../../core/attempts/abort-reason.ts';
 import type { Outcome } from '../../core/attempts/outcome.ts';
 
-/** How a handler ended, before it is judged. */
+/** How a handler ended, before aborts are taken into account. */
 export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'payload_invalid' }>;
 
-/** What to do about it. `recover`: the stop interrupted it, so its job goes by its `onInterrupt`. */
+/** How to conclude an attempt. `recover`: the shutdown interrupted it, so the job's `onInterrupt` applies. */
 export type Verdict =
   { readonly kind: 'settle'; readonly outcome: Outcome } | { readonly kind: 'recover' } | { readonly kind: 'nothing' };
 
 /**
- * Judges by what happened, in this order. Only aborts of ours count, never the name of an error: a handler may throw an
- * AbortError of its own.
+ * Decides how to conclude an attempt; the checks are in order of precedence. Only the executor's own aborts count,
+ * never an error's name, because a handler may throw an unrelated AbortError.
  */
 export function verdictFor(
   aborted: { wasAborted(why: AbortWhy): boolean; signal: AbortSignal },

@@ -14,13 +14,13 @@ import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 
-/** How long suspects wait for other handlers to end, and how long a job runs apart after its second crash. */
+/** How long suspects wait for other handlers to end, and how long a job is isolated after its second crash. */
 const patienceMs = 5000;
-/** Each further crash multiplies that time, until it exceeds the time that the culprit needs to kill the process. */
+/** Each further crash multiplies the probation, until it exceeds the time the culprit needs to kill the process. */
 const probationFactor = 4;
-/** Deployments count as interruptions too. Without a limit, jobs that have been through many would run one at a time for good. */
+/** Deployments also count as interruptions. Without a limit, often interrupted jobs would run serially forever. */
 const longestProbationMs = 80_000;
-/** Skipped jobs stay due, so the store can't say when to ask again. */
+/** Skipped jobs stay due, so the store's `nextDueAt` can't say when to poll again. */
 const retryMs = 500;
 const reportAfterMs = 60_000;
 
@@ -42,26 +42,26 @@ interface RunningSuspect {
   readonly isOnProbation: () => boolean;
 }
 
-/** By token. A crash ends all executors of the process, so they share this. */
+/** Running suspects, by token. Shared by all executors of the process, because a crash ends them all. */
 const suspects = new Map<string, RunningSuspect>();
-/** Claims of this process that may hold suspects which they are about to release. */
+/** In-flight claims of this process. They may hold suspects that they are about to release. */
 const undecided = new Set<Promise<unknown>>();
 
 /**
- * Keeps jobs that crashed together from crashing together again, so that one that kills its process doesn't use up the attempts of
- * the others. Jobs that didn't crash are never held back.
+ * Isolates suspects (jobs that were running during a crash) from each other, so that a job that kills its process
+ * doesn't use up the attempts of the others. Jobs that didn't crash are never delayed.
  *
- * - After one crash, jobs with a start to spare run together at once: most crashes have no culprit.
- * - After another, they start one at a time, each when the one before has ended or has outlived its probation.
- * - On its last start, a job runs beside no other job that has crashed.
+ * - After one crash, jobs with a spare attempt run together immediately: most crashes aren't caused by a job.
+ * - After another, they start one at a time, each when the previous one has ended or survived its probation.
+ * - On its last attempt, a job never runs concurrently with another suspect.
  *
- * A suspect waits in the queue, never in the executor, because a claimed job loses its start in a crash.
+ * A suspect waits in the queue, never in the executor, because a crash costs a claimed job an attempt.
  */
 export class CrashIsolation {
   readonly #parts: CrashIsolationParts;
-  /** Since when suspects are known to be due. */
+  /** When due suspects were first seen. */
   #foundAt: Micros | null = null;
-  /** Whether the next due job is probably a suspect, so that a claim of several would have to release all but one. */
+  /** Whether the next due job is probably a suspect, in which case a batch claim would release all jobs but one. */
   #isSuspectNext = false;
   #skippingSince: Micros | null = null;
 
@@ -81,7 +81,7 @@ export class CrashIsolation {
     return answer;
   }
 
-  /** To be called when the outcome of an attempt is stored or given up. Until then, a crash would still cost its start. */
+  /** Call when an attempt's outcome is stored or given up. Until then, a crash would still cost the attempt. */
   ended({ token }: Pick<Attempt, 'token'>): void {
     if (suspects.delete(token)) {
       this.#parts.wake();
@@ -124,7 +124,7 @@ export class CrashIsolation {
       return 'none';
     }
 
-    // What runs now may be another job that kills its process, and hasn't done so yet.
+    // A running job may itself be about to kill the process for the first time.
     const waitsForOthers = isBusy && this.#foundAt !== null && this.#isWithin(this.#foundAt, patienceMs);
     if (waitsForOthers || running.some(suspect => suspect.isOnProbation())) {
       return 'crashed_once';
@@ -133,7 +133,7 @@ export class CrashIsolation {
     return running.length > 0 ? 'crashed_again' : 'last_start';
   }
 
-  /** Releases the others before any handler begins, as it may kill the process at once. */
+  /** Returns the attempts that may begin. Releases the rest first, as a handler may kill the process immediately. */
   async #admit(claimed: readonly Attempt[]): Promise<Attempt[]> {
     const together = claimed.filter(attempt => !runsApart(attempt));
     const apart = claimed.filter(runsApart);

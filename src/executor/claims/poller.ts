@@ -16,15 +16,18 @@ import { ToldLanes } from './told-lanes.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
 export interface PollerParts {
-  /** Null: nothing may be claimed now, and `wake` will tell when it may. */
+  /** Resolves with null if claiming isn't allowed now; `wake` is called when it is allowed again. */
   readonly claim: (limit: number, lanes: DueLanes) => Promise<ClaimAnswer | null>;
-  /** Begins a claimed attempt and returns at once. */
+  /** Starts the handler of a claimed attempt without waiting for it. */
   readonly begin: (attempt: Attempt) => void;
-  /** Gives back what was claimed and never began. */
+  /** Returns claimed attempts to the queue before their handlers have started. */
   readonly release: (attempts: readonly Attempt[]) => Promise<unknown>;
-  /** Ends attempts that the store lists for this executor and that it doesn't know. Never called while a claim is in flight. */
+  /**
+   * Ends attempts that the store lists for this executor but that it isn't running. Never called while a claim is in
+   * flight.
+   */
   readonly reconcile: (hasClaimFailed: boolean) => Promise<unknown>;
-  /** Told when claims go on giving nothing although something is due: perhaps they are refused. */
+  /** Called when claims repeatedly return nothing although a job is due: the store may be rejecting this executor. */
   readonly onVain: () => void;
   /** How many more attempts may begin. */
   readonly freeSlots: () => number;
@@ -36,23 +39,25 @@ export interface PollerParts {
 }
 
 const shortestBackOffMs = 50;
-/** A larger claim costs no less for each of its jobs, and its answer comes later. */
+/** A larger claim is no cheaper per job and has a higher latency. */
 const maxClaim = 500;
-/** So many polls in a row may get nothing because others were faster. */
+/** This many consecutive empty polls are normal when other executors claim the jobs first. */
 const commonMisses = 2;
 const nothing: ClaimAnswer = Object.freeze({ attempts: [], nextDueAt: null, isHeldBack: false });
 
 interface SentClaim {
   readonly limit: number;
   readonly lanes: DueLanes;
-  /** Null: it failed. */
+  /** Resolves with null if the claim failed. */
   readonly answer: Promise<ClaimAnswer | null>;
 }
 
 /**
- * Claims as many jobs as there are free slots, up to 500, and begins them at once. Sleeps until the next job is due, somebody wakes it,
- * or the poll interval is over; while all slots are taken, until one is free. Woken while it rests by somebody who says where jobs
- * are due, it claims there without a look, and goes on resting.
+ * The claim loop. Claims one job per free slot, up to 500, and starts them immediately. It then sleeps until the next
+ * job is due, `wake()` is called, or the poll interval ends; if all slots are taken, until one is free.
+ *
+ * If a notification names lanes (queue + name + version + priority) during the sleep, the poller claims from them
+ * directly, skipping the poll query, and resumes sleeping.
  */
 export class Poller {
   readonly #parts: PollerParts;
@@ -62,13 +67,13 @@ export class Poller {
   readonly #room = new RoomWatch(() => this.wake('anywhere'));
   readonly #health: LoopHealth;
   readonly #failures: BackOff;
-  /** Counts polls that got nothing although something was due: somebody else holds it. */
+  /** Backoff for polls that claimed nothing although a job was due, because another transaction holds it. */
   readonly #misses: BackOff;
   /** Whether to reconcile as soon as every claimed attempt has begun. */
   #isInDoubt = false;
-  /** Stays set: a claim whose connection broke may be committed after the reconciliation that it caused. */
+  /** Never reset: a claim whose connection broke may commit after the reconciliation that it triggered. */
   #hasClaimFailed = false;
-  /** Nothing that it was not told of is due before. */
+  /** When the current sleep ends. Until then, jobs are due only if a notification says so. */
   #restsUntil: Micros = 0;
 
   constructor(parts: PollerParts) {
@@ -78,13 +83,13 @@ export class Poller {
     this.#misses = new BackOff(shortestBackOffMs, parts.pollIntervalMs);
   }
 
-  /** Something may be due there. */
+  /** Signals that jobs may be due in these lanes. */
   wake(lanes: DueLanes): void {
     this.#told.add(lanes);
     this.#due.notify();
   }
 
-  /** The store lists an attempt for this executor that it doesn't know. */
+  /** Requests a reconciliation: the store lists an attempt for this executor that it isn't running. */
   doubt(): void {
     this.#isInDoubt = true;
     this.#freed.notify();
@@ -102,12 +107,12 @@ export class Poller {
     this.#freed.notify();
   }
 
-  /** A job that counted for a cap has ended elsewhere. */
+  /** A job that counted against a concurrency limit has ended in another process. */
   roomMade(): void {
     this.#room.endedElsewhere();
   }
 
-  /** Polls until `stopping` is aborted, and then gives back what it claimed in vain, until the budget is over. Never rejects. */
+  /** Polls until `stopping` is aborted, then releases unstarted attempts, retrying until `budget` is. Never rejects. */
   async run(stopping: AbortSignal, budget: AbortSignal): Promise<void> {
     while (!stopping.aborted) {
       this.#freed.clear();
@@ -132,7 +137,7 @@ export class Poller {
     try {
       await this.#parts.reconcile(this.#hasClaimFailed);
       this.#isInDoubt = false;
-      // Otherwise the claim that follows decides.
+      // With a free slot, the next claim determines the loop's health instead.
       if (this.#parts.freeSlots() <= 0) {
         this.#health.worked();
       }
@@ -142,7 +147,7 @@ export class Poller {
     }
   }
 
-  /** Claims for these slots, and goes on as long as a whole claim more fits. */
+  /** Claims jobs for these slots, and pipelines further claims while a full batch fits. */
   async #poll(slots: number, stopping: AbortSignal, budget: AbortSignal): Promise<void> {
     let claim: SentClaim | null = this.#send(slots);
 
@@ -160,7 +165,7 @@ export class Poller {
     return { limit, lanes, answer: this.#claim(limit, lanes) };
   }
 
-  /** Begins what was claimed. @returns the next claim, whose answer comes while the handlers are at work */
+  /** Starts the claimed attempts. @returns the next claim, which is in flight while their handlers run */
   async #begin(claim: SentClaim, stopping: AbortSignal, budget: AbortSignal): Promise<SentClaim | null> {
     const answer = await claim.answer;
     if (answer === null) {
@@ -174,7 +179,7 @@ export class Poller {
     }
     const next = isFull && !stopping.aborted ? this.#sendNext(answer.attempts.length) : null;
     if (next !== null) {
-      // Handlers that begin in this one would hold it up.
+      // Yield, so that the handlers started below don't delay sending the next claim.
       await nextTurn();
     }
     if (stopping.aborted) {
@@ -183,7 +188,7 @@ export class Poller {
     }
 
     answer.attempts.forEach(attempt => this.#parts.begin(attempt));
-    // On SQLite no statement gives way to timers.
+    // SQLite is synchronous: yield to the event loop so that timers can fire.
     await nextTurn();
     if (!isFull) {
       await (claim.lanes === 'anywhere' ? this.#rest(answer, stopping) : this.#restOn(answer, claim.lanes, stopping));
@@ -191,7 +196,7 @@ export class Poller {
     return next;
   }
 
-  /** A small one isn't worth it: when these have begun, many slots may be free again. */
+  /** Pipelines only a full batch: once the claimed attempts have started, many more slots may be free. */
   #sendNext(unbegun: number): SentClaim | null {
     const slots = this.#parts.freeSlots() - unbegun;
     return slots >= maxClaim && !this.#isInDoubt ? this.#send(slots) : null;
@@ -206,7 +211,10 @@ export class Poller {
     }
   }
 
-  /** After a claim of what it was told of: if that gave less, somebody else has the rest, or a cap or a pause holds it back. */
+  /**
+   * Resumes the sleep after a claim from notified lanes. If it returned fewer jobs than notified (another executor has
+   * them, or a concurrency limit or pause blocks them), requests a full poll instead.
+   */
   async #restOn(answer: ClaimAnswer, lanes: readonly DueLane[], stopping: AbortSignal): Promise<void> {
     const restMs = this.#restLeftMs;
 
@@ -217,7 +225,7 @@ export class Poller {
     }
   }
 
-  /** A clock that was set back must not make it longer: what is due meanwhile is found by a look only. */
+  /** The remaining sleep. A clock that was set back must not prolong it: only a poll finds jobs that become due. */
   get #restLeftMs(): number {
     const { clock, pollIntervalMs } = this.#parts;
     const leftMs = Math.ceil((this.#restsUntil - clock.now()) / 1000);
@@ -230,7 +238,7 @@ export class Poller {
       this.#room.claiming();
       const answer = await this.#parts.claim(limit, lanes);
       if (answer === null) {
-        // Says nothing about the database.
+        // No query was sent, so the loop's health is unchanged.
         return nothing;
       }
       if (lanes === 'anywhere') {
@@ -273,7 +281,7 @@ export class Poller {
     const untilDueMs = Math.ceil((nextDueAt - clock.now()) / 1000);
     if (untilDueMs > 0) {
       this.#misses.reset();
-      // Timers may fire a millisecond early, and would poll in vain.
+      // Timers may fire a millisecond early, before the job is due.
       return Math.min(untilDueMs + 1, pollIntervalMs);
     }
 

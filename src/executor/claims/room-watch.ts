@@ -2,14 +2,14 @@ import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { BackOff } from '../../core/loops/back-off.ts';
 
 /**
- * Knows whether a cap holds jobs back, and then has the poller look again when a job has ended, which may have made room. Of many
- * executors that hear of an end elsewhere few get that room: those that got nothing look less and less often.
+ * Tracks whether a concurrency limit is blocking jobs. If so, wakes the poller whenever a job ends, as that may free
+ * capacity. Many executors are notified when a job ends elsewhere, but few get the capacity, so the others back off.
  */
 export class RoomWatch {
   readonly #look: () => void;
   readonly #vainLooks = new BackOff(10, 250);
   #isHeldBack = false;
-  /** What an end asked for while nothing was held back: the claim under way may have seen the cap as still reached. */
+  /** A wake-up requested while no job was known to be blocked. The in-flight claim may still see the limit reached. */
   #postponed: (() => void) | null = null;
   #pauseMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -28,12 +28,12 @@ export class RoomWatch {
     this.#heed(() => this.#lookAfterPause());
   }
 
-  /** A claim begins, and sees what has ended before it. */
+  /** Call when a claim starts. It sees all jobs that ended earlier, so no deferred wake-up is needed. */
   claiming(): void {
     this.#postponed = null;
   }
 
-  /** To be told of claims that looked everywhere. */
+  /** Call with the result of each full poll, but not of a claim from notified lanes. */
   claimed({ attempts, isHeldBack }: ClaimAnswer): void {
     this.#isHeldBack = isHeldBack;
     if (isHeldBack && attempts.length === 0) {
@@ -48,7 +48,7 @@ export class RoomWatch {
     }
   }
 
-  /** Nobody looks any more. */
+  /** Stops waking the poller. */
   close(): void {
     this.#isHeldBack = false;
     clearTimeout(this.#timer);

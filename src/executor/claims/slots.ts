@@ -18,11 +18,15 @@ export interface SharedPool {
   readonly isExplicit: boolean;
 }
 
-/** How many handlers an executor may run: its `concurrency`, or less while it shares the pool with message callbacks. */
+/**
+ * How many handlers an executor may run: its `concurrency`, or less while it shares the pool with message callbacks.
+ */
 export class Slots {
   readonly #parts: SlotsParts;
   #share: ExecutorShare | undefined;
-  /** Slots of claims in flight, and of claimed attempts that haven't begun. Callbacks must not take their connections. */
+  /**
+   * Slots of claims in flight, and of claimed attempts that haven't begun. Callbacks must not take their connections.
+   */
   #claiming = 0;
   #hasBacklog = false;
 

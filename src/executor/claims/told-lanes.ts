@@ -1,9 +1,9 @@
 import { mergedLanes, type DueLane, type DueLanes } from '../../core/contracts/due-lane.ts';
 
-/** While all slots of an executor are taken, any number of hints may come. */
+/** Bounds the buffer: while all slots are taken, any number of notifications may arrive. */
 const mostKept = 1000;
 
-/** What hints have said since the last claim: in which lanes jobs are due, or only that some may be. */
+/** Buffers the notifications since the last claim: the lanes with due jobs, or `'anywhere'` if they are unknown. */
 export class ToldLanes {
   #lanes: DueLane[] = [];
   #mayBeAnywhere = true;
@@ -17,7 +17,7 @@ export class ToldLanes {
     }
   }
 
-  /** Returns where the next claim has to look, and forgets it. Without any hint that is everywhere. */
+  /** Returns the lanes for the next claim and clears the buffer. Without a notification, returns `'anywhere'`. */
   take(): DueLanes {
     const lanes = this.#mayBeAnywhere || this.#lanes.length === 0 ? 'anywhere' : mergedLanes(this.#lanes);
     this.#lanes = [];

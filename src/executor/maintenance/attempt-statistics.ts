@@ -9,13 +9,13 @@ import type { JobState } from '../../core/job/states.ts';
 
 const periodMs = 300_000;
 const writeEveryMs = 60_000;
-/** Further ones are counted together. */
+/** Definitions beyond this number share one set of counters. */
 const maxDefinitions = 100;
 
 interface Period {
   readonly since: Micros;
   readonly definitions: Map<string, DefinitionCounts>;
-  /** Most attempts are counted where the one before was. */
+  /** Caches the last lookup, because consecutive attempts usually have the same definition. */
   last: { readonly definition: CountedDefinition; readonly counts: DefinitionCounts } | null;
   isWritten: boolean;
 }
@@ -30,22 +30,22 @@ interface Ended {
 
 export interface AttemptStatisticsParts {
   readonly store: StatisticsQueries;
-  /** Under which name the numbers are stored. */
+  /** The ID under which the counters are stored. */
   readonly executorId: () => string;
-  /** `statistics: false`: it counts nothing. */
+  /** With `statistics: false`, nothing is counted. */
   readonly options: Pick<ResolvedExecutorOptions, 'statistics'>;
   readonly clock: Clock;
 }
 
 /**
- * Counts what an executor does, in memory; once a minute what has changed is written. So a settlement costs no more than without
- * it, and a crash loses the last minute's numbers.
+ * Counts an executor's attempts in memory and writes the changed counters once a minute. This adds no database work to
+ * a settlement, but a crash loses the last minute's counts.
  */
 export class AttemptStatistics {
   readonly #parts: AttemptStatisticsParts;
   #periods: Period[] = [];
   #writtenAt: Micros;
-  /** The first one: after a lost lease the executor has another, and what was counted would count twice. */
+  /** The ID of the first write. It changes after a lost lease, and writing under the new one would count twice. */
   #executorId: string | null = null;
 
   constructor(parts: AttemptStatisticsParts) {
@@ -53,7 +53,7 @@ export class AttemptStatistics {
     this.#writtenAt = parts.clock.now();
   }
 
-  /** To be told of each attempt that begins. */
+  /** Call for each attempt that begins. */
   started(attempt: Attempt): void {
     if (this.#parts.options.statistics) {
       const counts = this.#countsOf(attempt);
@@ -62,19 +62,19 @@ export class AttemptStatistics {
     }
   }
 
-  /** To be told what the store has answered for each attempt that has ended. */
+  /** Call with the store's result for each settlement. */
   settled({ attempt, endedAt, settlement }: Ended, answer: SettleAnswer): void {
     if (answer.answer === 'settled') {
       this.#ended(attempt, endedAt, answer.state, settlement.outcome === 'rescheduled');
     }
   }
 
-  /** To be told of each attempt that `job.transactional()` has settled. */
+  /** Call for each attempt that `job.transactional()` has settled. */
   completed(attempt: Attempt): void {
     this.#ended(attempt, this.#parts.clock.now(), 'succeeded', false);
   }
 
-  /** To be called often: writes what has changed once a minute. */
+  /** Writes the changed counters at most once a minute. Call it frequently. */
   async writeInTime(): Promise<void> {
     const now = this.#parts.clock.now();
     if (Math.abs(now - this.#writtenAt) >= microsOfMs(writeEveryMs)) {
@@ -83,7 +83,7 @@ export class AttemptStatistics {
     }
   }
 
-  /** Writes the last numbers. They aren't worth a stop that fails. */
+  /** Writes the final counters. Errors are ignored, because statistics must not fail a shutdown. */
   async close(): Promise<void> {
     await this.#write().catch(() => {});
   }
@@ -119,7 +119,7 @@ export class AttemptStatistics {
     }
   }
 
-  /** By the time at which it is counted: what was written of earlier minutes is complete. */
+  /** Counts in the current period, not that of the attempt's start, so that earlier periods stay final. */
   #countsOf(attempt: CountedDefinition): DefinitionCounts {
     const period = this.#currentPeriod();
     if (period.last === null || !isSame(period.last.definition, attempt)) {

@@ -10,14 +10,14 @@ export interface ClockCheckParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
-  /** Null: this is the only process, and nobody can contradict. */
+  /** Null without a lease: this is the only process, so there are no other clocks to compare with. */
   readonly leaseMs: number | null;
 }
 
 /** An instant that has certainly passed. */
 export interface TrustedTime {
   readonly at: Micros;
-  /** False while the clock is unconfirmed: `at` is then an earlier instant that other executors vouch for. */
+  /** False while the clock is unconfirmed: `at` is then an earlier instant, taken from other executors' clocks. */
   readonly isNow: boolean;
 }
 
@@ -35,15 +35,15 @@ interface Wait {
 }
 
 /**
- * Decides by which time an executor may prune. The clock must not have jumped, and other executors must not contradict it.
- * To a clock that is far ahead, all others seem dead. Those that aren't register again within a lease, with a start time
- * long before this executor began to wait for them.
+ * Determines the time that an executor may use for pruning. Its clock must not have jumped, and must agree with those
+ * of other executors. If it is far ahead, all other leases seem expired. Live executors then register again within a
+ * lease, with a start time long before this executor began to wait for them, which exposes the skew.
  */
 export class ClockCheck {
   readonly #parts: ClockCheckParts;
   readonly #jumps: ClockJumpGuard;
   #waiting: Wait | null = null;
-  /** When nobody contradicted. */
+  /** When the clock was last confirmed. */
   #confirmed: Moment | null = null;
   #isContradicted = false;
 
@@ -76,7 +76,7 @@ export class ClockCheck {
     return null;
   }
 
-  /** What the last comparison said, unless the clock was set since. */
+  /** Whether the last confirmation still holds: the wall clock hasn't been set ahead since. */
   #isConfirmed({ now, up }: Moment): boolean {
     const { leaseMs } = this.#parts;
     const last = this.#confirmed;
@@ -122,7 +122,7 @@ export class ClockCheck {
 }
 
 /**
- * Whether an executor seems dead, but hasn't had the time to show otherwise. A lapsed row's `leaseUntil` is when it was
+ * Whether an executor seems dead but hasn't had time to register again. A lapsed row's `leaseUntil` is when it was
  * declared dead; a live executor would have replaced that row within a lease.
  */
 function mayBeAlive({ state, leaseUntil }: ExecutorSnapshot, now: Micros, lease: Micros): boolean {

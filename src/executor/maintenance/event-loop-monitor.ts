@@ -15,7 +15,7 @@ export class EventLoopMonitor {
     this.#timer = setInterval(() => this.check(), Math.min(thresholdMs / 10, 500)).unref();
   }
 
-  /** For a timer that may fire before this monitor's own after a stall. */
+  /** Checks for a stall now. Call it from timers that may fire before the monitor's own after a stall. */
   check(): void {
     const now = uptime.now();
     const blockedMs = Math.round(msBetween(this.#checkedAt, now));

@@ -6,9 +6,9 @@ import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { FiringPass } from './firing-pass.ts';
 
-/** How many jobs are made in one transaction: on SQLite, nothing else happens in the process meanwhile. */
+/** The maximum number of jobs created per transaction. On SQLite, the transaction blocks the process. */
 const jobsAtOnce = 250;
-/** How many expressions are worked out before timers have their turn. */
+/** How many cron expressions are evaluated before yielding to the event loop. */
 const plansAtOnce = 10;
 
 export interface FiringParts {
@@ -18,22 +18,22 @@ export interface FiringParts {
 }
 
 export interface Fired {
-  /** When the next one is due, of those that could be fired; may be now. Null: none will be. */
+  /** When the next recurring job is due, ignoring those that failed to fire. May be now; null if there is none. */
   readonly nextFireAt: Micros | null;
-  /** Of those that could not be fired, which are still due. */
+  /** The errors of the recurring jobs that failed to fire. These are still due. */
   readonly errors: readonly unknown[];
 }
 
-/** A due recurring job, and what to do about it. */
+/** A due recurring job and its planned firing. */
 interface Due {
   readonly job: RecurringJob;
   readonly firing: Firing;
 }
 
 /**
- * Fires the next recurring jobs that are due, many in one transaction. One that can't be fired stops no other.
+ * Fires the next batch of due recurring jobs, many per transaction. A failure of one doesn't block the others.
  *
- * @param pass the same for one call after the other, as long as the answer says that more are due
+ * @param pass reuse it for consecutive calls, as long as the result says that more jobs are due
  */
 export async function fireDue(
   parts: FiringParts,
@@ -89,7 +89,7 @@ async function fireGroups(
   return fired;
 }
 
-/** Without those that this process can't read: another one may know the time zone, or be of a newer version. */
+/** Plans the firings. Skips unreadable jobs: another process may know the time zone, or run a newer version. */
 async function planned({ clock, events }: FiringParts, pass: FiringPass, due: readonly RecurringJob[]): Promise<Due[]> {
   const plans: Due[] = [];
 
@@ -134,7 +134,7 @@ function* groupsOf(due: readonly Due[], isOneByOne: boolean): Generator<Due[]> {
   }
 }
 
-/** Where one can't be fired, half of them at a time, so that it fails alone in the end. */
+/** Stores the firings. If a batch fails, bisects it to isolate the failing ones. */
 async function answersTo(
   store: FiringParts['store'],
   firings: readonly Firing[],
@@ -151,7 +151,7 @@ async function answersTo(
       ...(await answersTo(store, firings.slice(0, half))),
       ...(await answersTo(store, firings.slice(half))),
     ];
-    // After an error, a transaction that was open already refuses everything: the first one says why.
+    // In an outer transaction, every statement fails after the first error, so report that error as the cause.
     return answers.every(answer => 'error' in answer) ? answers.map(() => ({ error })) : answers;
   }
 }

@@ -9,22 +9,22 @@ const batch = 100;
 const maxSchedules = 1000;
 
 /**
- * Looks at what is due, batch by batch, until nothing more is. In one pass each occurrence is tried once: what can't be fired, or
- * can't be read here, is still due, and would hide what comes after it.
+ * Pages through the due recurring jobs until none is left. A pass tries each occurrence once, because a job that fails
+ * to fire or is unreadable stays due and would otherwise hide the jobs after it.
  */
 export class FiringPass {
   readonly refused = new RefusedFirings();
-  /** What was tried and is still due, with its occurrence. */
+  /** The recurring jobs that were tried and are still due, with the time of that occurrence. */
   readonly #left = new Map<string, Micros | null>();
-  /** Reading an expression takes longer than all else that is done for an occurrence here, and many have the same. */
+  /** Caches parsed cron expressions: parsing is the most expensive step here, and many jobs share an expression. */
   readonly #schedules = new Map<string, Schedule>();
-  /** What can't be read here was told of once. */
+  /** The unreadable schedules that were already reported, by job key. */
   readonly #told = new Map<string, string>();
   #broken = 0;
   #hasMore = false;
   #since: Micros = 0;
 
-  /** When it began to look. */
+  /** When this pass began. */
   get since(): Micros {
     return this.#since;
   }
@@ -39,7 +39,7 @@ export class FiringPass {
     return this.#hasMore;
   }
 
-  /** What is due and wasn't tried, and when the next one will be; goes on with the pass, or begins a new one. */
+  /** Returns the untried due jobs and the next due time. Continues the current pass, or begins a new one. */
   async look(
     store: Pick<RecurringStore, 'dueRecurring'>,
     clock: Clock,
@@ -64,7 +64,7 @@ export class FiringPass {
     this.#left.set(keyText(job), job.nextFireAt);
   }
 
-  /** @throws InvalidOptionError where this process can't read it */
+  /** @throws InvalidOptionError if this process can't parse the cron expression or doesn't know the time zone */
   scheduleOf({ cron, timeZone }: RecurringJob): Schedule {
     const key = scheduleKey({ cron, timeZone });
     const schedule = this.#schedules.get(key) ?? new Schedule(cron, timeZone);

@@ -17,19 +17,19 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 export interface LeaseKeeperParts {
   readonly store: Pick<JobStore, 'register' | 'renew' | 'retire'> & Partial<Pick<JobQueries, 'executors'>>;
   readonly options: ResolvedExecutorOptions;
-  /** Definitions, queues and concurrency, for people. */
+  /** Definitions, queues and concurrency, for the admin API. */
   readonly metadata: Readonly<Record<string, unknown>>;
-  /** What runs now, by token: a renewal can only tell of what was there when it began. */
+  /** The tokens of the running attempts. Read before a renewal, whose result can't include attempts claimed later. */
   readonly runningTokens: () => string[];
-  /** The statuses of what ran when the renewal began; what the store doesn't know of any more is `ended`. */
+  /** Receives the status of each attempt that was running when the renewal began; `ended` if it is no longer listed. */
   readonly heed: (token: string, status: 'active' | 'cancel_requested' | 'ended') => void;
-  /** All that the store has as running for this executor. */
+  /** Receives all attempts that the store lists as running for this executor. */
   readonly onRenewed: (attempts: ReadonlyArray<{ readonly token: string }>) => void;
-  /** Everything that runs is lost. */
+  /** Called when the lease is lost, and with it all running attempts. */
   readonly onLost: () => void;
-  /** Jobs may be started again. */
+  /** Called when jobs may be started again. */
   readonly onHeld: () => void;
-  /** The database answers again. */
+  /** Called when the database is reachable again. */
   readonly onBack: () => void;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
@@ -37,10 +37,10 @@ export interface LeaseKeeperParts {
 }
 
 /**
- * An executor's registration and, unless it has none, its lease: one row, renewed for all that it runs. A renewal that
- * fails is tried again and loses nothing before the lease's time is over. One that was lost is never taken up again:
- * everything under it is given up, and the executor registers anew. So it does when its row is gone, as in a test suite that
- * empties all tables between two tests.
+ * Maintains an executor's registration and its lease, if it has one: a single row whose renewal covers all running
+ * jobs. A failed renewal is retried, and nothing is lost until the lease expires. A lost lease is never resumed: its
+ * attempts are given up, and the executor registers under a new ID. It also does so when its row is deleted, as by a
+ * test suite that truncates all tables between tests.
  */
 export class LeaseKeeper {
   readonly #parts: LeaseKeeperParts;
@@ -51,9 +51,9 @@ export class LeaseKeeper {
   #executorId = '';
   #isHeld = false;
   #hasLetGo = false;
-  /** Null: only when in doubt. */
+  /** The delay before the next renewal. Null: wait until `doubt()` is called. */
   #pauseMs: number | null;
-  /** The latest end that the store may have. A renewal with an earlier one follows a clock that was set back. */
+  /** The latest expiry that the store may hold. A renewal with an earlier one means that the clock was set back. */
   #latestEnd: Micros = 0;
   #renewalsSent = 0;
   #lastAnswered = 0;
@@ -62,7 +62,7 @@ export class LeaseKeeper {
   constructor(parts: LeaseKeeperParts) {
     this.#parts = parts;
     this.#health = new LoopHealth('renew', parts.events);
-    // Several tries fit into the time to reconnect.
+    // Several retries must fit into the reconnect window.
     this.#backOff = new BackOff(200, reconnectMs(parts.options) / 3);
     this.#term = new LeaseTerm({ ...parts, onExpired: () => this.#lose() });
     this.#pauseMs = this.#pauseAfter(uptime.now());
@@ -72,7 +72,7 @@ export class LeaseKeeper {
     return this.#executorId;
   }
 
-  /** Whether jobs may be started: not while the lease is lost and the executor not yet registered anew. */
+  /** Whether jobs may be started. False from the lease's expiry until it is renewed or the executor registers again. */
   get isHeld(): boolean {
     return this.#isHeld && !this.#term.isOver;
   }
@@ -82,7 +82,7 @@ export class LeaseKeeper {
     return !this.#isHeld;
   }
 
-  /** Whether the lease's time is over, as after a blocked event loop, but a renewal may still save it. */
+  /** Whether the lease has expired, as after a blocked event loop, but a renewal may still save it. */
   get isOverdue(): boolean {
     return this.#isHeld && this.#term.isOver;
   }
@@ -111,19 +111,19 @@ export class LeaseKeeper {
       if (!ended.aborted) {
         this.#pauseMs = 0;
         turn = this.#turn();
-        // A connection can hang for minutes after a network partition has ended: the next turn takes another one.
+        // A connection can hang for minutes after a network partition, so stop waiting and retry on another one.
         await sleep(this.#patienceMs, ended, wake => void turn.then(wake));
       }
     }
     await turn;
   }
 
-  /** The registration may be gone: asks at once. */
+  /** Verifies the registration immediately, because it may have been lost. */
   doubt(): void {
     this.#doubted.notify();
   }
 
-  /** Does nothing more, except for a call that still hangs. The next start in this process may recover what is left. */
+  /** Stops all activity without waiting for a hanging call. The next start in this process may recover the jobs. */
   letGo(): void {
     this.#hasLetGo = true;
     this.#isHeld = false;
@@ -131,7 +131,7 @@ export class LeaseKeeper {
     liveExecutors.delete(this.#executorId);
   }
 
-  /** What is left under this registration is nobody's any more. Logs instead of rejecting. */
+  /** Deregisters the executor, leaving its remaining jobs to recovery. Logs errors instead of rejecting. */
   async close(): Promise<void> {
     this.letGo();
 
@@ -184,7 +184,7 @@ export class LeaseKeeper {
       return this.doubt();
     }
 
-    // However late it is: the store renews only an executor that nobody has declared dead, so its jobs are still its own.
+    // Even a late renewal is valid: the store renews only an executor that wasn't declared dead, so it owns its jobs.
     this.#lastAnswered = ordinal;
     this.#latestEnd = ordinal === this.#renewalsSent ? leaseUntil : this.#latestEnd;
     const wasOverdue = this.isOverdue;
@@ -196,7 +196,7 @@ export class LeaseKeeper {
     this.#parts.onRenewed(answer.attempts);
   }
 
-  /** Without a lease there is nothing to renew. */
+  /** Without a lease there is nothing to renew, so this only checks that the executor's row still exists. */
   async #lookForRow(): Promise<void> {
     const active = await this.#parts.store.executors?.({ onlyActive: true });
     if (active !== undefined && !active.some(({ id }) => id === this.#executorId) && !this.#hasLetGo) {
@@ -210,7 +210,7 @@ export class LeaseKeeper {
     known.forEach(token => this.#parts.heed(token, statuses.get(token) ?? 'ended'));
   }
 
-  /** Never to be taken up again: what was given up under this registration must not come back to life. */
+  /** Gives up the registration permanently, so that its lost attempts can't become valid again. */
   #lose(): void {
     if (!this.#isHeld) {
       return;
@@ -233,19 +233,22 @@ export class LeaseKeeper {
     }
   }
 
-  /** What is left under this registration is recovered by whoever finds it. */
+  /** Any executor may then recover the jobs left under this registration. */
   async #retire(): Promise<void> {
     liveExecutors.delete(this.#executorId);
     await this.#parts.store.retire(this.#executorId);
   }
 
-  /** Counts from the start of a renewal, as its lease does. */
+  /** The delay before the next renewal. Like the lease, it is measured from the start of the last renewal. */
   #pauseAfter(began: Micros): number | null {
     const { leaseMs, renewEveryMs } = this.#parts.options;
     return leaseMs === null ? null : Math.max(renewEveryMs - msBetween(began, uptime.now()), 0);
   }
 
-  /** How long a renewal may hang before another is sent beside it: each takes a connection, so only a few times per lease. */
+  /**
+   * How long a renewal may hang before another is sent concurrently. Each takes a connection, so this happens only a
+   * few times per lease.
+   */
   get #patienceMs(): number | null {
     const { leaseMs } = this.#parts.options;
     return leaseMs === null || !this.#isHeld ? null : Math.min(leaseMs / 4, this.#term.lastTryInMs ?? Infinity);

@@ -5,7 +5,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, msBetween, type Micros } from '../../core/basics/time.ts';
 import { EventLoopMonitor } from './event-loop-monitor.ts';
 
-/** After a blocked event loop, a renewal has this long to show that nobody has taken over. */
+/** After a blocked event loop, a renewal has this long to confirm that no other executor has taken over. */
 const graceMs = 2000;
 
 export interface LeaseTermParts {
@@ -21,17 +21,17 @@ export function reconnectMs({ renewEveryMs }: Pick<ResolvedExecutorOptions, 'ren
 }
 
 /**
- * When a lease ends. `lease` is the longest outage that it survives. An outage can begin just before a renewal is due, so
- * the stored end is later by `renewEvery`, the time to reconnect, and `clockSkew`. The holder gives up `clockSkew` before
- * the stored end, because whoever takes over may have a clock that is ahead.
+ * Tracks when a lease expires. `lease` is the longest outage that it survives. An outage can begin just before a
+ * renewal is due, so the stored expiry adds `renewEvery`, the time to reconnect, and `clockSkew`. The holder gives up
+ * `clockSkew` before the stored expiry, because the executor that takes over may have a clock that is ahead.
  */
 export class LeaseTerm {
   readonly #parts: LeaseTermParts;
   #until: Micros | null = null;
-  /** Fires also while a renewal hangs. */
+  /** A separate timer, so that the lease expires even while a renewal hangs. */
   #expiry: NodeJS.Timeout | undefined;
   #stalls: EventLoopMonitor | null = null;
-  /** By `uptime`. Granted once per renewal, so that repeated stalls can't extend a lease forever. */
+  /** On the monotonic clock. Granted once per renewal, so that repeated stalls can't extend a lease forever. */
   #graceUntil: Micros | null = null;
 
   constructor(parts: LeaseTermParts) {
@@ -42,13 +42,13 @@ export class LeaseTerm {
     return this.#until !== null && this.#leftMs(this.#until) <= 0;
   }
 
-  /** The time until the longest outage that the lease survives has ended, in ms; null if that has passed. */
+  /** The time until the end of the longest outage that the lease survives, in ms; null if that has passed. */
   get lastTryInMs(): number | null {
     const ms = this.#until === null ? 0 : this.#leftMs(this.#until) - reconnectMs(this.#parts.options);
     return ms > 0 ? Math.ceil(ms) + 1 : null;
   }
 
-  /** The end to store for a lease that is taken or renewed now; null without a lease. */
+  /** The expiry to store for a lease that is acquired or renewed now; null without a lease. */
   nextEnd(): Micros | null {
     const { clock, options } = this.#parts;
     const { leaseMs, renewEveryMs, clockSkewMs } = options;
@@ -67,7 +67,7 @@ export class LeaseTerm {
     }
   }
 
-  /** Takes an end that the store has confirmed. One that has passed already changes nothing. */
+  /** Extends the lease to an expiry that the store has confirmed. An expiry in the past is ignored. */
   extend(until: Micros): void {
     if (this.#leftMs(until) > 0) {
       this.#hold(until);
@@ -94,7 +94,7 @@ export class LeaseTerm {
   #expire(): void {
     this.#stalls?.check();
     const graceLeftMs = this.#graceUntil === null ? 0 : msBetween(uptime.now(), this.#graceUntil);
-    // Time is also left when the clock was set back, or when no timer is as long as the lease.
+    // The timer also fires early if the clock was set back, or if the lease exceeds the maximum timer delay.
     const leftMs = Math.max(this.#leftMs(this.#until!), graceLeftMs);
 
     return leftMs > 0 ? this.#expireIn(leftMs) : this.#parts.onExpired();

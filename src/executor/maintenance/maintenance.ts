@@ -4,13 +4,13 @@ import { LoopHealth } from '../../core/events/loop-health.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
-/** A task that any executor may do for all of them, from time to time. */
+/** A periodic task that any executor may run on behalf of all. */
 export interface MaintenancePart {
-  /** Named in the events about its failures. */
+  /** The name used in its failure events. */
   readonly name: ExecutorLoop;
-  /** 1: in every turn; 2: in every second one. */
+  /** Runs in every nth turn (iteration) of the maintenance loop. */
   readonly every: number;
-  /** Resolves with `false` if it hasn't finished, and is to go on in the next turn. */
+  /** Resolves with `false` if the task is unfinished and should continue in the next turn. */
   readonly run: () => Promise<unknown>;
 }
 
@@ -20,8 +20,8 @@ interface GuardedPart extends MaintenancePart {
 }
 
 /**
- * Runs its parts one after the other, again and again. A part that fails doesn't stop the others, and runs in the next
- * turn.
+ * Runs the maintenance tasks sequentially in a loop. A task that fails doesn't stop the others, and is retried in the
+ * next turn.
  */
 export class Maintenance {
   readonly #parts: readonly GuardedPart[];
@@ -39,17 +39,17 @@ export class Maintenance {
     this.#intervalMs = intervalMs;
   }
 
-  /** Runs all parts soon, even those whose turn it isn't. */
+  /** Runs all tasks soon, regardless of their `every`. */
   wake(): void {
     this.#woken.notify();
   }
 
-  /** For a part that is running: shortens the pause after this turn. */
+  /** Shortens the pause after the current turn. To be called by a running task. */
   runAgainWithin(ms: number): void {
     this.#pauseMs = Math.min(this.#pauseMs, ms);
   }
 
-  /** Resolves once stopping is aborted and the part that runs then has ended. Never rejects. */
+  /** Resolves once `stopping` is aborted and the running task has ended. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
     for (let turn = 0; !stopping.aborted; turn++) {
       const isWoken = this.#woken.isPending;

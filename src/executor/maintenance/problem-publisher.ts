@@ -8,11 +8,11 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 export interface ProblemPublisherParts {
   readonly store: Pick<JobStore, 'updateExecutor'>;
   readonly executorId: () => string;
-  /** What the executor registered with. */
+  /** The metadata that the executor registered with. */
   readonly metadata: Readonly<Record<string, unknown>>;
   readonly retryMs: number;
   readonly events: Pick<EventStream, 'emit'>;
-  /** Consumers and relays have no row of their own. */
+  /** The problems of consumers and relays, which have no row of their own. */
   readonly messagingProblems?: MessagingProblems;
 }
 

@@ -8,11 +8,11 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck } from './clock-check.ts';
 
-/** After this many rows, or this long, the other maintenance steps have their turn. */
+/** After this many rows, or this long, pruning yields to the other maintenance tasks. */
 const maxRowsPerTurn = 20_000;
 const maxTurnMs = 15_000;
 const restMs = 600_000;
-/** Stopped and lapsed executors are for people, who ask after the last days. */
+/** Rows of stopped and lapsed executors are kept so that operators can inspect the last few days. */
 const executorsKeptMs = 7 * 86_400_000;
 
 export interface PrunerParts {
@@ -23,7 +23,9 @@ export interface PrunerParts {
   readonly clockCheck: Pick<ClockCheck, 'look'>;
 }
 
-/** Deletes what has been kept long enough. Every executor does, every ten minutes, or with each turn while there is more. */
+/**
+ * Deletes jobs and executors past their retention. Runs every ten minutes, or in every turn while there is a backlog.
+ */
 export class Pruner {
   readonly #parts: PrunerParts;
   readonly #batches = new PruneBatches();
@@ -35,10 +37,10 @@ export class Pruner {
 
   async run(stopping: AbortSignal): Promise<void> {
     const { clock, clockCheck, logger } = this.#parts;
-    // Also while it rests, so that a suspension is reported and cleared without delay.
+    // Checked between pruning runs too, so that a suspension is reported and cleared without delay.
     const time = await clockCheck.look();
     const restLeft = this.#restsUntil - clock.now();
-    // A clock that was set back must not put it off for longer.
+    // A clock that was set back must not postpone pruning beyond the interval.
     if (time === null || (restLeft > 0 && restLeft <= microsOfMs(restMs))) {
       return;
     }
@@ -72,7 +74,7 @@ export class Pruner {
       if (!(await this.#batches.next(prune))) {
         return { ...total, isDone: true };
       }
-      // SQLite's statements don't yield to timers.
+      // SQLite is synchronous: yield to the event loop so that timers can fire.
       await nextTurn();
     }
 
@@ -80,7 +82,7 @@ export class Pruner {
   }
 }
 
-/** @returns a function that tells whether the pruning that begins now may go on in this turn */
+/** @returns a function that reports whether pruning that starts now still has time in this maintenance turn */
 export function turnBudget(): () => boolean {
   const began = uptime.now();
   return () => msBetween(began, uptime.now()) < maxTurnMs;

@@ -16,8 +16,8 @@ interface Parts {
 }
 
 /**
- * Recovers what a stop has interrupted. Jobs that an open transaction holds are tried again until the budget is over. What
- * can't be recovered is logged.
+ * Recovers the attempts that a shutdown interrupted. Jobs locked by an open transaction are retried until `budget` is
+ * aborted. Failures are logged.
  *
  * @returns how many were recovered
  */

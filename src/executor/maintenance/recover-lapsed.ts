@@ -6,9 +6,9 @@ import { tellRecovered } from './recover.ts';
 const pageSize = 500;
 
 /**
- * Declares executors dead whose leases are over, and recovers what they, or stopped ones, left running.
+ * Declares executors with an expired lease dead, and recovers the jobs that dead or stopped executors left running.
  *
- * @param watch is told when the next lease ends, if that is no later than its horizon
+ * @param watch receives the next lease expiry, if that is no later than its `horizon`
  * @returns how many attempts were recovered
  */
 export async function recoverLapsed(

@@ -6,15 +6,15 @@ import { recoverLapsed } from './recover-lapsed.ts';
 import { recover } from './recover.ts';
 
 /**
- * The executors of this process that have started and not stopped. Of those without a lease nothing in the
- * database tells whether they are alive.
+ * The IDs of this process's running executors. Without a lease, the database doesn't show whether an executor is alive.
  */
 export const liveExecutors = new Set<string>();
 
 const pageSize = 100;
 
 /**
- * Recovers what killed processes left running: at once without leases, where no other process can be at work; else what has lapsed.
+ * Recovers the jobs that killed processes left running. Without a lease, no other process can be running jobs, so they
+ * are recovered immediately. Otherwise, only jobs under an expired lease are.
  *
  * @returns how many attempts were recovered
  */
@@ -41,7 +41,7 @@ export async function recoverOrphans(
 }
 
 /**
- * Recovers what executors without a lease left running. Jobs of other executors of this process are left alone.
+ * Recovers the jobs that executors without a lease left running, except those of this process's live executors.
  *
  * @returns how many were recovered
  */
@@ -50,7 +50,7 @@ async function recoverRunning(
   isAlive: (executorId: string) => boolean,
   events: EventStream,
 ): Promise<number> {
-  /** Attempts that stay running. Each page is longer by their number, or it might never show any others. */
+  /** Attempts that stay running. The page size grows by their number, so that they can't fill every page. */
   const kept = new Set<string>();
   let recovered = 0;
 

@@ -6,7 +6,7 @@ import { isRecovered } from '../../core/contracts/recovered-of.ts';
 import type { JobStore, RecoverAnswer, Recovered } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 
-/** Ends attempts that nobody runs any more; each job goes by its `onInterrupt`. */
+/** Ends attempts that no executor is running any more, and applies each job's `onInterrupt` policy. */
 export async function recover(
   store: Pick<JobStore, 'recover'>,
   attempts: ReadonlyArray<AttemptRef & EventAttempt>,
@@ -35,7 +35,7 @@ export function tellRecovered(
   failureReason: FailureReason,
 ): void {
   if (events.hears(state)) {
-    // A cancel that came first is why it ended.
+    // If a cancel was requested first, it is the reason why the job ended.
     const reason = state === 'cancelled' ? 'cancel_requested' : failureReason;
     events.emit({ event: 'attempt_recovered', ...eventAttempt(attempt), state, failureReason: reason });
   }

@@ -4,8 +4,8 @@ import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
 const probesPerBatch = 5;
 
 /**
- * Due recurring jobs whose last firing failed. Retrying all of them in every pass would cost two failed transactions each, every few
- * seconds. So a few are retried in turn, and the others once one of these succeeds.
+ * Tracks due recurring jobs whose last firing failed. Retrying all of them in every pass would cost two failed
+ * transactions each, every few seconds. So a few are retried round-robin as probes, and the rest once a probe succeeds.
  */
 export class RefusedFirings {
   readonly #refusals = new Map<string, { readonly error: unknown; readonly sequence: number }>();
@@ -32,7 +32,7 @@ export class RefusedFirings {
     [...this.#refusals.keys()].filter(key => !stillDue.has(key)).forEach(key => this.#refusals.delete(key));
   }
 
-  /** `fresh` ones haven't failed. `probes` are those whose last try is the oldest. */
+  /** `fresh` jobs haven't failed. `probes` are the failed jobs that were tried least recently. */
   partition<Due extends { readonly job: RecurringJob }>(
     due: readonly Due[],
   ): Record<'fresh' | 'probes' | 'postponed', Due[]> {

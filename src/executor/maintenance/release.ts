@@ -4,7 +4,7 @@ import type { EventAttempt } from '../../core/events/events.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 
-/** Gives back attempts whose handlers never began. */
+/** Returns claimed attempts whose handlers never started to the queue. */
 export async function release(
   store: Pick<JobStore, 'release'>,
   attempts: ReadonlyArray<AttemptRef & EventAttempt>,

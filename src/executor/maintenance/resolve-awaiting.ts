@@ -1,13 +1,16 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 
 /**
- * The sweep over waiting jobs is for what a crash left behind. More often, and the loops of an idle executor together would send
- * more than one statement in three seconds.
+ * The sweep is only needed after a crash. If it ran more often, an idle executor would send more than one statement
+ * every three seconds.
  */
 export const turnsPerSweep = 8;
 const pageSize = 1000;
 
-/** Looks over all jobs that wait for parents, for whatever a crash left behind: who commits and who ends jobs look after their own. */
+/**
+ * Sweeps all jobs that await their dependencies, to resolve those that a crash left behind. Normally, the process that
+ * commits or finishes a job resolves them.
+ */
 export async function resolveAwaiting(store: Pick<JobStore, 'resolve'>): Promise<void> {
   let moved;
   do {

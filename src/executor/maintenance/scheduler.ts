@@ -6,16 +6,16 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 
 const longestAfterFailureMs = 5000;
 const shortestAfterFailureMs = 1000;
-/** What another process has made due is to be found within the minute after which an occurrence was missed. */
+/** A job scheduled by another process must be found within a minute, after which its occurrence counts as missed. */
 const longestRestMs = 59_000;
 
 export interface SchedulerParts extends FiringParts {
-  /** How long it sleeps at most, for what other processes change; no longer than a minute in any case. */
+  /** The longest sleep, so that changes by other processes are noticed. Capped at a minute. */
   readonly intervalMs: number;
   readonly problems?: Pick<Problems, 'report' | 'clear'>;
 }
 
-/** Fires recurring jobs when they are due. Every executor does; the store lets one of them win each occurrence. */
+/** Fires recurring jobs when they are due. Every executor runs one; the store lets only one fire each occurrence. */
 export class Scheduler {
   readonly #parts: SchedulerParts;
   readonly #changed = new WakeUp();
@@ -32,7 +32,7 @@ export class Scheduler {
     this.#changed.notify();
   }
 
-  /** Resolves when stopping is aborted and nothing of it is under way. Never rejects. */
+  /** Resolves once `stopping` is aborted and the current firing has ended. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
     while (!stopping.aborted) {
       this.#changed.clear();
@@ -40,7 +40,7 @@ export class Scheduler {
     }
   }
 
-  /** @returns how long nothing will be due, in ms */
+  /** @returns how long to sleep, in ms */
   async #fireDue(stopping: AbortSignal): Promise<number> {
     const { clock } = this.#parts;
     const intervalMs = Math.min(this.#parts.intervalMs, longestRestMs);
@@ -55,7 +55,7 @@ export class Scheduler {
       }
 
       this.#health.failed(errors[0]);
-      // What fails is still due, and more of it than is looked at would keep the loop turning.
+      // Failed jobs stay due. Without a minimum delay, more than a batch of them would cause a busy loop.
       return Math.min(Math.max(restMs, shortestAfterFailureMs), longestAfterFailureMs, intervalMs);
     } catch (error) {
       this.#health.failed(error);

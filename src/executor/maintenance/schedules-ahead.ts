@@ -7,18 +7,19 @@ import { microsOfMs } from '../../core/basics/time.ts';
 
 export interface PutBackParts {
   readonly recurring: Pick<RecurringStore, 'farthest' | 'putBack'>;
-  /** So far ahead of this clock others may be. */
+  /** How far other executors' clocks may be ahead of this one. */
   readonly clockSkewMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A clock that is ahead may be at work for some turns after it was noticed. */
+/** An executor whose clock is ahead may keep firing for a few maintenance turns after it was noticed. */
 const turnsOfSuspicion = 5;
 
 /**
- * An executor whose clock is far ahead fires what isn't due, and moves recurring jobs on for everybody. These are put back to the
- * next occurrence by this clock: after the start, and when somebody has declared this executor dead although it lives.
+ * An executor whose clock is far ahead fires recurring jobs early and advances their schedules for all executors. This
+ * resets them to the next occurrence by the local clock. It runs after the start, and after this executor was wrongly
+ * declared dead.
  */
 export class SchedulesAhead {
   readonly #parts: PutBackParts;
@@ -28,12 +29,12 @@ export class SchedulesAhead {
     this.#parts = parts;
   }
 
-  /** Somebody's clock may be ahead. */
+  /** Signals that another executor's clock may be ahead. */
   suspect(): void {
     this.#turnsLeft = turnsOfSuspicion;
   }
 
-  /** To be called with every turn of the maintenance. */
+  /** Call in every maintenance turn. */
   async putBack(): Promise<void> {
     const { recurring } = this.#parts;
     if (this.#turnsLeft === 0 || recurring.farthest === undefined) {
@@ -60,7 +61,7 @@ export class SchedulesAhead {
     const schedule = readable(cron, timeZone);
     const now = clock.now();
     const next = schedule?.next(now) ?? null;
-    // What a clock has fired that is a little ahead is right.
+    // A firing by a clock that is ahead by no more than `clockSkew` is valid.
     const after = schedule?.next(now + microsOfMs(clockSkewMs)) ?? null;
     if (next === null || after === null || nextFireAt <= after) {
       return;
@@ -77,7 +78,7 @@ export class SchedulesAhead {
   }
 }
 
-/** Null: whoever fires them tells of it. */
+/** Returns null for an unreadable schedule, which the scheduler reports when it is due. */
 function readable(cron: string, timeZone: string): Schedule | null {
   try {
     return new Schedule(cron, timeZone);

@@ -21,7 +21,7 @@ import { SidePruner } from './side-pruner.ts';
 import type { UnknownAttempts } from './unknown-attempts.ts';
 import { UnservedWarning } from './unserved-warning.ts';
 
-/** Timers may fire early, and the turn would be in vain. */
+/** Timers may fire early, before the lease has expired. */
 const lapseSlackMs = 50;
 
 export interface SharedWorkParts {
@@ -38,7 +38,7 @@ export interface SharedWorkParts {
   readonly logger: Logger;
 }
 
-/** An executor's periodic work: recovery, pruning and recurring jobs, which all executors share, and its own bookkeeping. */
+/** An executor's periodic work: the shared tasks (recovery, pruning, recurring jobs) and its own bookkeeping. */
 export class SharedWork {
   readonly clockCheck: ClockCheck;
   readonly schedulesAhead: SchedulesAhead;
@@ -59,7 +59,7 @@ export class SharedWork {
     this.maintenance = new Maintenance(this.#steps(), maintenanceIntervalMs, parts.events, parts.problems);
   }
 
-  /** Resolves once stopping is aborted and both loops have ended. Never rejects. */
+  /** Resolves once `stopping` is aborted and both loops have ended. Never rejects. */
   async run(): Promise<void> {
     await Promise.all([this.maintenance.run(this.#stopping), this.scheduler.run(this.#stopping)]);
   }
@@ -82,7 +82,7 @@ export class SharedWork {
     ];
   }
 
-  /** Also has the next turn begin when a lease ends that isn't being renewed. */
+  /** Also schedules the next maintenance turn for the expiry of a lease that isn't being renewed. */
   async #recoverLapsed(): Promise<void> {
     const { store, options, lease, clock, events } = this.#parts;
     // After a blocked event loop this executor would declare itself dead, ahead of the renewal that saves its jobs.

@@ -17,7 +17,7 @@ export interface SidePrunerParts {
   readonly clockCheck: Pick<ClockCheck, 'look'>;
 }
 
-/** Prunes the tables beside the jobs. Each method returns whether it has finished. */
+/** Prunes idempotency keys, statistics and the audit trail. Each method returns whether it has finished. */
 export class SidePruner {
   readonly #parts: SidePrunerParts;
   readonly #keys = new PruneBatches();
@@ -28,13 +28,13 @@ export class SidePruner {
     this.#parts = parts;
   }
 
-  /** Expired keys of `job.once()`. The store reads the clock itself, so this needs a confirmed one. */
+  /** Prunes expired `job.once()` keys. The store reads the clock itself, so the clock must be confirmed. */
   pruneKeys(stopping: AbortSignal): Promise<boolean> {
     const { idempotency } = this.#parts;
     return this.#prune(this.#keys, stopping, async ({ isNow }, limit) => (isNow ? idempotency.pruneKeys(limit) : 0));
   }
 
-  /** Statistics after a week, and the audit trail after its retention. */
+  /** Prunes statistics after a week, and the audit trail after its retention period. */
   async pruneHistory(stopping: AbortSignal): Promise<boolean> {
     const { store, retention } = this.#parts;
     const { audit } = retention;

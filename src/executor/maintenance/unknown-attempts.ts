@@ -18,7 +18,7 @@ export interface UnknownAttemptsParts {
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isLost'>;
   /** Whether the attempt's handler is running, or its outcome is still to be written. */
   readonly knows: (token: string) => boolean;
-  /** Asks for a call of `reconcile()`. */
+  /** Requests a call of `reconcile()`. */
   readonly onFound: () => void;
   readonly limit: number;
   readonly events: EventStream;
@@ -42,7 +42,7 @@ export class UnknownAttempts {
   /** The latest start among the attempts that the ring buffer has dropped. */
   #forgottenUpTo: Micros | null = null;
   #suspects: ReadonlySet<string> = new Set();
-  /** Tokens whose attempt row was deleted: the store refuses to end these, and says so once. */
+  /** Tokens whose attempt row was deleted. The store can't end these attempts, which is reported once. */
   readonly #unrecoverable = new Set<string>();
 
   constructor(parts: UnknownAttemptsParts) {
@@ -60,7 +60,10 @@ export class UnknownAttempts {
     this.#begunTimes[index] = startedAt;
   }
 
-  /** Takes what the store lists as running. A token must be unknown twice: once can be a claim or settlement in flight. */
+  /**
+   * Checks the attempts that the store lists as running. A token must be unknown twice in a row, because a claim or
+   * settlement in flight can explain the first time.
+   */
   observe(attempts: ReadonlyArray<{ readonly token: string }>): void {
     const unknown = attempts.map(({ token }) => token).filter(token => this.#isUnknown(token));
     if (unknown.some(token => this.#suspects.has(token))) {
@@ -69,7 +72,7 @@ export class UnknownAttempts {
     this.#suspects = new Set(unknown);
   }
 
-  /** Reads what to observe, for an executor that has no lease and thus no renewals. */
+  /** Queries the running attempts for `observe()`, for an executor that has no lease and thus no renewals. */
   async poll(): Promise<void> {
     const { store, lease, limit } = this.#parts;
     if (this.#begunCount > 0) {
@@ -88,7 +91,7 @@ export class UnknownAttempts {
     const { executorId } = lease;
     const listed = await store.running({ executorId, limit, withStartedAt: true });
     const unknown = listed.filter(({ token }) => this.#isUnknown(token));
-    // What is left under a lost lease is recovered like the jobs of any dead executor.
+    // Attempts under a lost lease are recovered like those of any dead executor.
     if (unknown.length === 0 || lease.isLost || lease.executorId !== executorId) {
       return;
     }

@@ -5,7 +5,7 @@ import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import { unservedJobs, type UnknownJobs } from '../../core/contracts/unserved-jobs.ts';
 
 interface Parts {
-  /** One without reads for people is not asked. */
+  /** The check is skipped for a store that doesn't implement the admin queries. */
   readonly store: Partial<JobQueries>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -13,13 +13,13 @@ interface Parts {
   readonly patienceMs: number;
 }
 
-/** A store that lists no lanes counts all that is queued. */
+/** The check is rare, because a store without `lanes()` has to count all queued jobs. */
 const restMs = 3_600_000;
 const maxNamed = 3;
 
 /**
- * Warns of queued jobs that no active executor serves, once for each definition: otherwise a forgotten handler and a
- * misspelt queue look like jobs that do nothing.
+ * Warns once per definition about queued jobs that no active executor handles. Otherwise, a missing handler or a
+ * misspelled queue would go unnoticed.
  */
 export class UnservedWarning {
   readonly #parts: Parts;
@@ -32,7 +32,7 @@ export class UnservedWarning {
     this.#looksAt = this.#soon();
   }
 
-  /** Has it look soon: there are new jobs that this executor doesn't serve. */
+  /** Schedules a check soon, because there are new jobs that this executor doesn't handle. */
   suspect(jobs: ReadonlyArray<Pick<UnknownJobs, 'name' | 'version'>>): void {
     const fresh = jobs.map(keyOf).filter(key => !this.#suspected.has(key));
     if (fresh.length > 0) {
@@ -49,7 +49,7 @@ export class UnservedWarning {
     }
 
     this.#looksAt = now + microsOfMs(restMs);
-    // An idle executor asks no more than this.
+    // Nothing is queued: an idle executor sends only this query.
     if ((await store.lanes?.())?.lanes.length === 0) {
       return;
     }
@@ -82,7 +82,7 @@ function hasQueries(store: Partial<JobQueries>): store is JobQueries {
   return store.counts !== undefined && store.executors !== undefined;
 }
 
-/** As JSON, so that no name and version run together. */
+/** JSON keeps the boundary between name and version unambiguous. */
 function keyOf({ name, version }: Pick<UnknownJobs, 'name' | 'version'>): string {
   return JSON.stringify([name, version]);
 }
