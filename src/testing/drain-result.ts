@@ -48,7 +48,7 @@ export function drainResult(
       cancelled: unusual('cancelled'),
       lost: unusual('lost'),
       errors: { value: Object.freeze([...errors]), enumerable: errors.length > 0 },
-      // Set to it, a clock has reached it.
+      // Rounded up, so that the job is due when the clock is set to this date.
       nextDueAt: { value: nextDueAt === null ? null : new Date(Math.ceil(nextDueAt / 1000)) },
     }),
   );

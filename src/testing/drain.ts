@@ -33,7 +33,7 @@ export interface DrainOptions<Em> {
   readonly throwErrors?: boolean;
 }
 
-/** One after the other, what is due first: each claim sees what the attempts before it have staged. */
+/** Runs due jobs one at a time, so that each claim sees the jobs that earlier attempts have staged. */
 export class Drain<Em> {
   readonly #bench: TestBench<Em>;
   readonly #handlers: HandlerList<unknown>;
@@ -66,7 +66,7 @@ export class Drain<Em> {
     return drainResult(this.#endings, this.#errors, nextDueAt);
   }
 
-  /** Without a lease: time may be moved by years while a handler runs. */
+  /** Registers without a lease, because a test may advance the clock by years while a handler runs. */
   async #register(store: JobStore): Promise<void> {
     await store.register({
       id: this.#executorId,
@@ -77,7 +77,7 @@ export class Drain<Em> {
     });
   }
 
-  /** What an executor does beside its jobs: fires recurring ones, looks after those that wait for parents. */
+  /** Does an executor's maintenance: fires recurring jobs and resolves job dependencies. */
   async #maintain({ recurring }: TestPlace, store: JobStore): Promise<void> {
     const { clock, logger } = this.#bench;
     const events = new EventStream(logger);
@@ -94,7 +94,7 @@ export class Drain<Em> {
     await resolveAwaiting(store);
   }
 
-  /** @returns when the next job is due that was not run */
+  /** @returns when the next remaining job is due */
   async #runDue(place: TestPlace): Promise<Micros | null> {
     for (;;) {
       const { attempts, nextDueAt } = await this.#claim(place.store());

@@ -11,11 +11,11 @@ import type { DrainError, Ending } from './drain-result.ts';
 
 export interface AttemptEnd {
   readonly ending: Ending;
-  /** Of what failed, be it to be tried again. */
+  /** The error of a failed attempt, even if the job will be retried. */
   readonly error: DrainError | null;
 }
 
-/** Runs one attempt as an executor does, and writes at once how it ended. */
+/** Runs one attempt as an executor does, and stores its outcome immediately. */
 export async function runAttempt(
   attempt: Attempt,
   handlers: HandlerList<unknown>,
@@ -33,19 +33,19 @@ export async function runAttempt(
     idempotency: place.idempotency,
     running,
     settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
-    // Only a stop interrupts, and a drain has none.
+    // Only a shutdown interrupts attempts, and a drain has none.
     interrupt: () => {},
     abortGraceMs: defaultAbortGraceMs,
     // A drain runs one job at a time and has a limit of its own, so abandoned handlers need none.
     abandon: () => {},
     clock,
-    // In the middle of the jitter, so that it moves nothing.
+    // The midpoint of the jitter range, so that delays are exact.
     random: () => 0.5,
     logger,
   });
 
   const stopHearing = bench.hear(hint => {
-    // Only what this process has committed is heard here, so the mark is there.
+    // Only this process's commits are notified here, so the cancel request needn't be verified in the store.
     if (hint.kind === 'cancel') {
       running.of(hint.key).forEach(run => run.abort('cancelled'));
     }
@@ -67,12 +67,12 @@ async function settle(store: JobStore, settlement: Settlement): Promise<Ending> 
     return 'lost';
   }
 
-  // A cancel that was committed first beats the outcome; `interrupted` is written for nothing else here.
+  // A cancel that was committed first overrides the outcome. In a drain, only a cancel results in `interrupted`.
   return settled.state === 'cancelled' || settlement.outcome === 'interrupted' ? 'cancelled' : settlement.outcome;
 }
 
 function errorOf({ scope, id, name, attempt }: Attempt, settlement: Settlement, outcome: Outcome): DrainError {
-  // A result that is none was returned, so nothing was thrown: what is stored says it.
+  // If the handler returned an invalid result, nothing was thrown: report the stored error.
   const stored = 'error' in settlement ? settlement.error : null;
 
   return Object.freeze({ scope, id, name, attempt, error: 'error' in outcome ? outcome.error : stored });
