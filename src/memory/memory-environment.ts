@@ -1,7 +1,7 @@
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 
-/** Handlers without a database: they get no EntityManager, and no transaction to roll back. */
+/** Runs handlers without a database: they get no EntityManager and no transaction to roll back. */
 export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
   readonly #store: Pick<JobStore, 'settle'>;
 
@@ -13,14 +13,14 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
     return { connections: null };
   }
 
-  /** There is none. */
+  /** Never throws, because there are no transactions. */
   refuseTransaction(): void {}
 
   run<T>(work: (em: undefined) => Promise<T>): Promise<T> {
     return work(undefined);
   }
 
-  /** Nothing that `work` did is undone when it, or the settlement after it, fails. */
+  /** Nothing is rolled back if `work` or the settlement fails. */
   async transactional<T>(
     em: undefined,
     work: (em: undefined) => Promise<T>,

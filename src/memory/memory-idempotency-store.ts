@@ -82,7 +82,7 @@ export class MemoryIdempotencyStore implements IdempotencyStore {
     return this.#database.keys.get(uniqueHash(scope, key));
   }
 
-  /** What the attempt holds and has not completed. */
+  /** Returns the key if this attempt has claimed it and not completed it yet. */
   #heldBy(attempt: AttemptRef, key: string): StoredKey | null {
     const held = this.#held(attempt, key);
     return held?.state === 'in_progress' && held.owner.token === attempt.token ? held : null;

@@ -33,7 +33,7 @@ import { attemptSnapshotOf, detailsOf, snapshotOf } from './tables/snapshots.ts'
 import { executorSnapshotOf } from './tables/stored-executor.ts';
 import type { StoredJob } from './tables/stored-job.ts';
 
-/** The reads for people, in memory. */
+/** The in-memory implementation of the admin queries. */
 export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;
@@ -137,7 +137,7 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
 
   async writeStatistics(counts: PeriodCounts): Promise<void> {
     const { since, executorId } = counts;
-    // A copy: an executor goes on counting.
+    // Store a copy, because the executor keeps mutating its counters.
     this.#database.atomically(() => {
       this.#database.statistics.put(`${since} ${executorId}`, structuredClone(counts));
     });

@@ -10,7 +10,7 @@ import { matcherOf } from './moves/matcher-of.ts';
 import { groupBy } from './tables/group-by.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 
-/** What is queued, in memory: all of it is counted. */
+/** The in-memory queries about queued jobs. Lane counts are exact, because all jobs are scanned. */
 export class MemoryLaneQueries implements LaneQueries {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

@@ -205,7 +205,7 @@ function byKey(a: JobKey, b: JobKey): number {
   return compareTexts(a.scope, b.scope) || compareTexts(a.id, b.id);
 }
 
-/** By the next occurrence, what has none last, then by id and scope. */
+/** Orders by the next occurrence (nulls last), then by ID and scope. */
 function bySoonest(a: StoredRecurringJob, b: StoredRecurringJob): number {
   const order = (a.nextFireAt ?? Infinity) - (b.nextFireAt ?? Infinity);
 

@@ -7,7 +7,7 @@ import { leavingFor } from './owned-attempt.ts';
 import { resolveChildren } from './resolve-jobs.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Cancels what hasn't started, and marks what runs; a running job keeps its first mark. */
+/** Cancels a job that hasn't started, or records a cancel request on a running one. The first request is kept. */
 export function cancelJob(
   database: MemoryDatabase,
   job: StoredJob,

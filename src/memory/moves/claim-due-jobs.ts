@@ -8,7 +8,7 @@ import { QueueRooms } from './queue-rooms.ts';
 import { startJob } from './start-job.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Starts what is due, the most urgent first, below the caps of the queues; nothing for an executor that isn't active. */
+/** Claims due jobs in claim order, within the queues' concurrency limits. An inactive executor gets none. */
 export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): ClaimAnswer {
   const rooms = new QueueRooms(database);
   const matching = database.jobs
@@ -51,7 +51,7 @@ function definitionKey({ name, version }: { readonly name: string; readonly vers
   return `${name.length}:${name}${version}`;
 }
 
-/** Highest priority, longest due, oldest. */
+/** Orders by highest priority, then earliest due time, then earliest creation. */
 export function byClaimOrder(a: StoredJob, b: StoredJob): number {
   return b.priority - a.priority || a.nextRunAt - b.nextRunAt || a.createdAt - b.createdAt;
 }

@@ -2,10 +2,10 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /**
- * Deletes finished jobs with their attempts, at most so many, and none that an awaiting one waits for. The children of one that
- * succeeded have nothing left to wait for; those of the others find it gone.
+ * Deletes up to `limit` finished jobs with their attempts, except those that an awaiting job depends on. A succeeded
+ * job is removed from its children's dependencies; any other job remains there as a missing parent.
  *
- * @returns those that were deleted
+ * @returns the deleted jobs
  */
 export function deleteFinishedJobs(
   database: MemoryDatabase,

@@ -6,7 +6,7 @@ export function isActive(database: MemoryDatabase, executorId: string): boolean 
   return database.executors.get(executorId)?.state === 'active';
 }
 
-/** Declares executors dead: a lease lives while it is later than now. @returns their ids */
+/** Marks executors with an expired lease as lapsed. @returns their IDs */
 export function lapseExecutors({ executors }: MemoryDatabase, now: Micros): string[] {
   const lapsed = executors
     .all()
@@ -16,7 +16,7 @@ export function lapseExecutors({ executors }: MemoryDatabase, now: Micros): stri
   return lapsed.map(({ id }) => id);
 }
 
-/** The first end of an active executor's lease, unless it is later than the horizon. */
+/** The earliest lease expiry of an active executor, unless it is later than `horizon`. */
 export function nextLapse({ executors }: MemoryDatabase, horizon: Micros): { readonly nextLapseAt?: Micros } {
   const ends = executors.all().flatMap(({ state, leaseUntil }) => (state === 'active' ? (leaseUntil ?? []) : []));
   const nextLapseAt = Math.min(...ends);
@@ -24,7 +24,7 @@ export function nextLapse({ executors }: MemoryDatabase, horizon: Micros): { rea
   return nextLapseAt <= horizon ? { nextLapseAt } : {};
 }
 
-/** Executors that are gone, and hold nothing that is still to be recovered. @returns how many were deleted */
+/** Deletes old inactive executors that have no jobs left to recover. @returns how many were deleted */
 export function deleteExecutors(database: MemoryDatabase, before: Micros, limit: number): number {
   const gone = database.executors
     .all()

@@ -4,7 +4,7 @@ import type { JobTable } from '../tables/job-table.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** All that waited for each other, the closest first. */
+/** Returns a job's dependency graph in breadth-first order, up to `limit` jobs. */
 export function familyOf(jobs: JobTable, key: JobKey, limit: number): JobFamily {
   const first = jobs.get(key);
   const members = new Set<StoredJob>(first === undefined ? [] : [first]);

@@ -14,7 +14,10 @@ import { resolveJobs } from './resolve-jobs.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import { newJob, type StoredJob } from '../tables/stored-job.ts';
 
-/** Inserts submissions, or gets what holds their identities and unique keys; answers by position. To be called in an atom. */
+/**
+ * Inserts the submissions, or returns the existing jobs with the same identity or unique key. Results are in input
+ * order. Call it inside `atomically()`.
+ */
 export function insertOrGet(
   database: MemoryDatabase,
   submissions: readonly Submission[],
@@ -32,7 +35,7 @@ export function insertOrGet(
   }
   const created = met.filter(({ matched }) => matched === 'none').map(({ key }) => key);
   created.forEach(key => refuseMissingParents(database, key));
-  // Answered as it is after this, so nobody has known it otherwise.
+  // Emit no resolution events: the caller only ever sees the new jobs in their resolved state.
   resolveJobs(database, created, Infinity, clock.now(), () => {});
 
   return met.map(({ key, matched }) =>
@@ -45,7 +48,7 @@ interface Met {
   readonly matched: Matched;
 }
 
-/** Identity is judged before the unique key. */
+/** Inserts a job or returns the existing match. The identity is checked before the unique key. */
 function insertOrMeet(
   database: MemoryDatabase,
   submission: Submission,
@@ -68,7 +71,9 @@ function insertOrMeet(
   return { key: { scope, id }, matched: 'none' };
 }
 
-/** Also where neither is stored, because the first one met a unique key. */
+/**
+ * Rejects conflicting submissions within one call, even if neither is stored because the first matches a unique key.
+ */
 function refuseDifferentRequests(submissions: readonly Submission[]): void {
   const firsts = new Map<string, Submission>();
 

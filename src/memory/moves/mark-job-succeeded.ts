@@ -7,7 +7,7 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { resolveChildren } from './resolve-jobs.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Lets a job that ended in vain have succeeded. What its attempts came to is history, and so is its last error. */
+/** Marks a failed or interrupted job as succeeded. Its attempts and its last error are kept. */
 export function markJobSucceeded(
   database: MemoryDatabase,
   job: StoredJob,

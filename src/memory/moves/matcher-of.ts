@@ -3,7 +3,7 @@ import { searchedTexts, type SearchedText } from '../../core/contracts/operator-
 import { microsOf, type Micros } from '../../core/basics/time.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Whether a job meets all conditions of a filter; an empty list matches nothing. */
+/** Returns a predicate for all conditions of a filter. An empty list matches nothing. */
 export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix = '', metadata = {} } = filter;
   const isCreatedInTime = within(filter.createdFrom, filter.createdBefore);
@@ -43,7 +43,7 @@ function hasText(job: StoredJob, { text, textIn = searchedTexts }: JobFilter): b
   });
 }
 
-/** Without bounds whatever there is, also nothing; else an instant from the first on and before the second. */
+/** Returns a predicate for the range [from, before). Without bounds it matches everything, including null. */
 function within(from: Date | undefined, before: Date | undefined): (instant: Micros | null) => boolean {
   const first = from === undefined ? -Infinity : microsOf(from);
   const end = before === undefined ? Infinity : microsOf(before);

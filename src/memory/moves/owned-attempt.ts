@@ -11,7 +11,7 @@ export interface OwnedAttempt {
   readonly attempt: StoredAttempt;
 }
 
-/** The fence: a running attempt that still owns its job, or null, and then nothing may be written for it. */
+/** The fencing check. Returns the attempt if it is running and still owns its job; on null, nothing may be written. */
 export function ownedAttempt(database: MemoryDatabase, ref: AttemptRef): OwnedAttempt | null {
   const job = database.jobs.get(ref);
   const attempt = attemptOf(database, ref);
@@ -26,7 +26,7 @@ export function attemptOf(database: MemoryDatabase, ref: AttemptRef): StoredAtte
   return attempt?.token === ref.token ? attempt : undefined;
 }
 
-/** What a job no longer has when it stops running. */
+/** The field changes for a transition to `state`: clears the owner and, if the job finishes, frees its unique key. */
 export function leavingFor(state: JobState, job: StoredJob, now: Micros): Partial<StoredJob> {
   const hasEnded = isFinished(state);
 

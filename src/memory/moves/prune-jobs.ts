@@ -4,7 +4,7 @@ import type { Micros } from '../../core/basics/time.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 
-/** Deletes what has been kept long enough, those that finished first first. @returns how many were deleted */
+/** Deletes finished jobs past their retention period, earliest finished first. @returns how many were deleted */
 export function pruneJobs(database: MemoryDatabase, { finishedBefore, limit }: PrunePolicy): number {
   const kept = finishedStates
     .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, finishedBefore[state])))

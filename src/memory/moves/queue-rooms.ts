@@ -1,6 +1,6 @@
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 
-/** How many more jobs of each queue may run, while one call claims. */
+/** Tracks each queue's free capacity under its concurrency limit during one claim. */
 export class QueueRooms {
   readonly #database: MemoryDatabase;
   readonly #rooms = new Map<string, number>();

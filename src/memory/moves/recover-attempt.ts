@@ -9,7 +9,7 @@ import { resolveChildren } from './resolve-jobs.ts';
 import { leavingFor, ownedAttempt } from './owned-attempt.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Ends an attempt whose owner is gone, and decides its job. */
+/** Ends an attempt whose executor is gone, and requeues, interrupts or cancels its job. */
 export function recoverAttempt(
   database: MemoryDatabase,
   ref: AttemptRef,

@@ -4,7 +4,11 @@ import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { leavingFor, ownedAttempt } from './owned-attempt.ts';
 
-/** Undoes a start; where a cancel was requested meanwhile, the start counts and has ended cancelled. @returns null: it isn't the owner */
+/**
+ * Undoes a claim. If a cancel was requested meanwhile, the attempt counts and ends as cancelled.
+ *
+ * @returns null if the attempt doesn't own its job
+ */
 export function releaseAttempt(
   database: MemoryDatabase,
   ref: AttemptRef,

@@ -5,7 +5,7 @@ import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Changes a job while it waits. */
+/** Changes the payload, priority or queue of a queued or awaiting job. */
 export function repairJob(database: MemoryDatabase, job: StoredJob, how: Repair, now: Micros): RepairAnswer {
   refuseForeignRepair(job, how.repair);
   if (job.state !== 'queued' && job.state !== 'awaiting') {
@@ -17,7 +17,7 @@ export function repairJob(database: MemoryDatabase, job: StoredJob, how: Repair,
   return 'repaired';
 }
 
-/** The queue that the job is moved from is kept, as its request is compared with that one. */
+/** Keeps the original queue in `initialQueue`, because repeated submissions are compared with it. */
 export function repairedFields(job: StoredJob, { repair, priority, queue, actor }: Repair): Partial<StoredJob> {
   return {
     changedBy: actor ?? null,

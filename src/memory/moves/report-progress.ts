@@ -3,7 +3,7 @@ import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { ownedAttempt } from './owned-attempt.ts';
 
-/** On job and attempt alike. @returns whether it was written */
+/** Writes the progress to both the job and the attempt. @returns whether it was written */
 export function reportProgress(database: MemoryDatabase, report: ProgressReport): boolean {
   const owned = ownedAttempt(database, report);
   if (owned === null || owned.job.cancelRequestedAt !== null || owned.job.progress > report.value) {

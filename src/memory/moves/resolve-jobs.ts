@@ -6,7 +6,10 @@ import type { StoredJob } from '../tables/stored-job.ts';
 
 type Note = MemoryDatabase['noteResolved'];
 
-/** Moves those of the candidates whose parents have all succeeded, or one of whose parents has ended in vain; at most so many. */
+/**
+ * Resolves up to `limit` awaiting candidates: queues those whose parents have all succeeded, and cancels those with a
+ * failed, cancelled or missing parent.
+ */
 export function resolveJobs(
   database: MemoryDatabase,
   candidates: readonly JobKey[],
@@ -36,12 +39,12 @@ export function resolveJobs(
   return { queued, cancelled };
 }
 
-/** After a job has ended. */
+/** Resolves the dependents of a job that has finished. */
 export function resolveChildren(database: MemoryDatabase, parent: JobKey, now: Micros): void {
   resolveJobs(database, database.jobs.childrenOf(parent), Infinity, now);
 }
 
-/** What the parents say. An interrupted one keeps its children waiting; one that is gone has ended in vain. */
+/** Evaluates a job's dependencies. An interrupted parent keeps the job waiting; a missing one counts as cancelled. */
 export function verdictFor(database: MemoryDatabase, { scope, after }: StoredJob): 'ready' | 'dead' | 'waits' {
   const states = after.map(id => database.jobs.get({ scope, id })?.state ?? 'cancelled');
   if (states.some(state => state === 'failed' || state === 'cancelled')) {
@@ -51,7 +54,7 @@ export function verdictFor(database: MemoryDatabase, { scope, after }: StoredJob
   return states.every(state => state === 'succeeded') ? 'ready' : 'waits';
 }
 
-/** The time for which it has waited makes it neither late nor too old for a retry. */
+/** Shifts the due time and the retry deadline by the time spent awaiting, so that the wait counts against neither. */
 export function withoutWait(
   { nextRunAt, retryUntil }: StoredJob,
   now: Micros,
@@ -64,7 +67,7 @@ export function withoutWait(
 function cancelWithDescendants(database: MemoryDatabase, job: StoredJob, now: Micros, note: Note): number {
   const reached = new Map([[job.id, job]]);
 
-  // A map's loop comes to what was added meanwhile, too.
+  // A Map iterator also visits entries that are added during the loop.
   for (const each of reached.values()) {
     database.jobs.update(each, {
       ...withoutWait(each, now),

@@ -11,7 +11,7 @@ import { repairedFields } from './repair-job.ts';
 import { verdictFor } from './resolve-jobs.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Brings a finished job back as a person asked for it. */
+/** Retries or resurrects a finished job on an operator's request. */
 export function returnJob(
   database: MemoryDatabase,
   job: StoredJob,
@@ -30,7 +30,7 @@ export function returnJob(
   return answer;
 }
 
-/** Queues a finished job again, or lets it wait for its parents again; what the last run left on it is cleared. */
+/** Moves a finished job back to `queued` or `awaiting`, and clears the results of its last run. */
 function retryJob(
   database: MemoryDatabase,
   job: StoredJob,
@@ -41,7 +41,7 @@ function retryJob(
   return isSpent ? 'no_starts_left' : bringBack(database, job, { nextRunAt: at, changedBy: actor ?? null });
 }
 
-/** The same with a fresh budget. */
+/** Like `retryJob`, but with a fresh budget of attempts. */
 function resurrectJob(database: MemoryDatabase, job: StoredJob, how: Resurrection, now: Micros): ResurrectAnswer {
   refuseForeignRepair(job, how.repair);
 

@@ -8,7 +8,10 @@ import { matcherOf } from './matcher-of.ts';
 import { returnJob } from './retry-job.ts';
 import { withoutWait } from './resolve-jobs.ts';
 
-/** Brings back a job, and what was cancelled because of it. A child is looked at again whenever a parent of its has come back. */
+/**
+ * Requeues a job and the descendants that were cancelled because of it. A child is re-evaluated each time one of its
+ * parents is requeued.
+ */
 export function returnFamily(
   database: MemoryDatabase,
   key: JobKey,
@@ -21,7 +24,7 @@ export function returnFamily(
   }
 
   const answer = returnJob(database, job, { ...how, children: true }, now);
-  // A repair or a condition is about this job: if the job isn't written, its children stay as they are.
+  // With a repair or an `onlyIf` condition, the children stay unchanged unless this job was requeued.
   if (('repair' in how || how.onlyIf !== undefined) && !isBack(answer)) {
     return { answer, children: [] };
   }
@@ -29,7 +32,7 @@ export function returnFamily(
   const ofChildren = { budget: how.budget, actor: how.actor, callId: how.callId, children: true };
   const children: Array<FamilyAnswer['children'][number]> = [];
   const returned: JobKey[] = [job];
-  // A loop over a list comes to what was added meanwhile, too.
+  // An array iterator also visits elements that are appended during the loop.
   for (const parent of returned) {
     for (const child of database.jobs.childrenOf(parent).filter(isCancelledWithParent)) {
       const { nextRunAt, retryUntil } = withoutWait(child, now);
@@ -45,7 +48,7 @@ export function returnFamily(
   return { answer, children };
 }
 
-/** What a person has cancelled has another reason. */
+/** Excludes jobs that were cancelled explicitly, which have a different failure reason. */
 export function isCancelledWithParent({ state, failureReason }: StoredJob): boolean {
   return state === 'cancelled' && failureReason === 'cancelled_by_parent';
 }

@@ -5,7 +5,7 @@ import type { Micros } from '../../core/basics/time.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Makes a queued job due; one that is due already keeps its place. */
+/** Makes a queued job due now. A job that is already due keeps its position in the queue. */
 export function runJobNow(database: MemoryDatabase, job: StoredJob, by: DoneBy, now: Micros): RunNowAnswer {
   if (job.state !== 'queued') {
     return 'not_queued';

@@ -3,7 +3,7 @@ import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** What runs, by its holder. Without a lease is also who was never registered. */
+/** Running jobs, filtered by executor. An executor that never registered counts as having no lease. */
 export function runningJobs(
   database: MemoryDatabase,
   { executorId, unleased = false }: Omit<RunningFilter, 'limit'>,
@@ -16,7 +16,7 @@ export function runningJobs(
     .filter(job => !unleased || !hasLease(job.executorId!));
 }
 
-/** What runs under executors that lapsed, have stopped, or were never registered. */
+/** Running jobs whose executor has lapsed, has stopped or never registered. */
 export function orphanedJobs(database: MemoryDatabase): StoredJob[] {
   return database.jobs.inState('running').filter(job => !isActive(database, job.executorId!));
 }

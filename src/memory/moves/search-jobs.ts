@@ -5,7 +5,7 @@ import { scopeHash } from '../../core/job/scope.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** A page of jobs in an order. In memory, all are looked at. */
+/** Returns one page of jobs in the requested order. Always scans all jobs. */
 export function searchJobs(jobs: readonly StoredJob[], { order, after, limit }: SearchRequest): SearchAnswer {
   const found = jobs
     .flatMap(job => {
@@ -25,7 +25,7 @@ export function searchJobs(jobs: readonly StoredJob[], { order, after, limit }: 
   };
 }
 
-/** Null: the job isn't in this order. */
+/** The job's sort key, or null if this order excludes the job. */
 function timeFor(job: StoredJob, order: JobOrder): Micros | null {
   switch (order) {
     case 'created':

@@ -6,7 +6,11 @@ import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { leavingFor, ownedAttempt } from './owned-attempt.ts';
 
-/** Writes an outcome, behind the token; the cancel mark is read here. @returns the job's state; null: it isn't the owner */
+/**
+ * Stores an outcome, fenced by the attempt's token. A cancel request overrides the outcome.
+ *
+ * @returns the job's new state, or null if the attempt doesn't own the job
+ */
 export function settleAttempt(database: MemoryDatabase, settlement: Settlement, now: Micros): JobState | null {
   const owned = ownedAttempt(database, settlement);
   if (owned === null) {
@@ -51,7 +55,7 @@ function stateFor(outcome: Settlement['outcome']): JobState {
   return outcome === 'rescheduled' || outcome === 'snoozed' ? 'queued' : outcome;
 }
 
-/** What a settlement says in words. A cancelled job has its own reason, and no result. */
+/** The result, failure reason and error to store. A cancelled job gets `cancel_requested` and no result. */
 function writtenOf(
   settlement: Settlement,
   state: JobState,

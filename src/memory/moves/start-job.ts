@@ -6,7 +6,7 @@ import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Starts a queued job: a new token, a counted start, progress 0 and a running attempt. */
+/** Starts a queued job: issues a fencing token, counts the attempt, resets the progress and inserts the attempt row. */
 export function startJob(database: MemoryDatabase, job: StoredJob, executorId: string, now: Micros): Attempt {
   const token = uuidV4();
   const started = database.jobs.update(job, {
@@ -35,7 +35,7 @@ export function startJob(database: MemoryDatabase, job: StoredJob, executorId: s
   return attemptOf(started, token, now);
 }
 
-/** What runs, as recovery sees it. */
+/** The fields of a running job that recovery needs. */
 export function runningAttemptOf({
   scope,
   id,

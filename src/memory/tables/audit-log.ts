@@ -5,7 +5,7 @@ import { dateOf, type Micros } from '../../core/basics/time.ts';
 import type { Journal } from './journal.ts';
 import { Table } from './table.ts';
 
-/** What operators have done. */
+/** The audit trail of operator actions. */
 export class AuditLog {
   readonly #entries: Table<AuditEntry>;
   #last: Micros = 0;
@@ -14,14 +14,14 @@ export class AuditLog {
     this.#entries = new Table(journal);
   }
 
-  /** To be called in the atom of the change. Answers the entry's id; null: nobody said who it was. */
+  /** Adds an entry. Call it in the same `atomically()` as the change. @returns its ID, or null if there is no actor */
   note({ actor, callId }: DoneBy, note: AuditNote, now: Micros): string | null {
     if (!actor) {
       return null;
     }
 
     this.#last = Math.max(now, this.#last + 1);
-    // As a database has them: what JSON doesn't know is gone.
+    // A JSON round trip drops the same values as a database would.
     const details = Object.freeze(JSON.parse(JSON.stringify(note.details)) as AuditNote['details']);
     const entry = entryOf(actor, callId ?? null, { ...note, details }, this.#last);
     this.#entries.put(entry.id, entry);
@@ -42,7 +42,7 @@ export class AuditLog {
     };
   }
 
-  /** Deletes the first ones. Answers how many there were. */
+  /** Deletes up to `limit` entries older than `before`, oldest first. @returns how many were deleted */
   prune(before: Micros, limit: number): number {
     const old = this.#entries
       .all()

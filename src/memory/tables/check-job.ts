@@ -14,7 +14,7 @@ const rules: Readonly<Record<string, (job: StoredJob) => boolean>> = {
   'progress is from 0 to 100': job => job.progress >= 0 && job.progress <= 100,
 };
 
-/** What a database's checks are there for: no write leaves a job that can't be. @throws Error naming the rule */
+/** The equivalent of the database's check constraints. @throws Error naming the violated rule */
 export function checkJob(job: StoredJob): void {
   const broken = Object.entries(rules).find(([, holds]) => !holds(job));
   if (broken !== undefined) {

@@ -6,14 +6,14 @@ import { keyOf } from './keys.ts';
 import type { StoredJob } from './stored-job.ts';
 import { Table } from './table.ts';
 
-/** All jobs, and ways to find them: by state, by the unique key that they hold, by a parent. */
+/** The jobs table, with indexes by state, by held unique key and by parent. */
 export class JobTable {
   readonly #rows: Table<StoredJob>;
   readonly #byState = new Map<JobState, Map<string, StoredJob>>(jobStates.map(state => [state, new Map()]));
   readonly #holders = new Map<string, string>();
   readonly #children = new Map<string, Set<string>>();
 
-  /** @param onWritten called with every job as it was and as it is; undefined where there was or is none */
+  /** @param onWritten called with the old and new row on every write; undefined if the row didn't or doesn't exist */
   constructor(journal: Journal, onWritten: (before: StoredJob | undefined, after: StoredJob | undefined) => void) {
     this.#rows = new Table(journal, (before, after) => {
       this.#index(before, after);
@@ -48,7 +48,7 @@ export class JobTable {
     this.#rows.put(keyOf(job), job);
   }
 
-  /** One write of a job that was read in the same atom. */
+  /** Updates a job and increments its revision. `job` must have been read in the same `atomically()` call. */
   update(job: StoredJob, changes: Partial<StoredJob>): StoredJob {
     const changed = { ...job, ...changes, revision: job.revision + 1 };
     checkJob(changed);
@@ -57,7 +57,7 @@ export class JobTable {
     return changed;
   }
 
-  /** Its children have nothing left to wait for; that is no write of theirs. */
+  /** Removes a parent from its children's dependencies, without incrementing their revisions. */
   release(parent: JobKey): void {
     for (const child of this.childrenOf(parent)) {
       this.waitFor(
@@ -67,7 +67,7 @@ export class JobTable {
     }
   }
 
-  /** For these parents instead; likewise no write. */
+  /** Replaces a job's dependencies, without incrementing its revision. */
   waitFor(child: StoredJob, parents: readonly string[]): void {
     this.#rows.put(keyOf(child), { ...child, after: Object.freeze([...parents]) });
   }

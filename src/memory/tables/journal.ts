@@ -1,4 +1,4 @@
-/** Makes several writes one: it knows how to undo each of them until all have been made. */
+/** An undo log that makes several writes atomic. */
 export class Journal {
   #undo: Array<() => void> = [];
 
@@ -6,7 +6,7 @@ export class Journal {
     this.#undo.push(undo);
   }
 
-  /** All of the writes of `work`, or none. It can't be interrupted, as it awaits nothing, and isn't called inside itself. */
+  /** Runs `work`, and undoes its writes if it throws. `work` must be synchronous, and calls must not be nested. */
   atomically<T>(work: () => T): T {
     this.#undo = [];
 

@@ -6,7 +6,7 @@ export function attemptKeyOf({ scope, id, attempt }: JobKey & { readonly attempt
   return `${attempt}/${keyText({ scope, id })}`;
 }
 
-/** What an active job holds of its unique key. */
+/** The scoped form of a unique key, which an active job holds in `heldKey`. */
 export function uniqueKeyOf(scope: string, uniqueKey: string): string {
   return keyText({ scope, id: uniqueKey });
 }

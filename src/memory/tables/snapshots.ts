@@ -5,7 +5,7 @@ import { dateOf, type Micros } from '../../core/basics/time.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 import type { StoredJob } from './stored-job.ts';
 
-/** For a caller: frozen, with Dates of its own, as a Date can be set even where it is frozen. */
+/** Returns a frozen snapshot with fresh Dates, because freezing doesn't make a Date immutable. */
 export function snapshotOf(job: StoredJob): JobSnapshot {
   return Object.freeze({
     scope: job.scope,

@@ -3,7 +3,7 @@ import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { AttemptState } from '../../core/job/states.ts';
 import type { Micros } from '../../core/basics/time.ts';
 
-/** One execution of a job as it is kept. */
+/** The row of one attempt (execution) of a job. */
 export interface StoredAttempt extends AttemptRef {
   readonly executorId: string;
   readonly state: AttemptState;

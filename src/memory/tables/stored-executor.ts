@@ -3,7 +3,7 @@ import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
 
-/** An executor as it is kept. */
+/** The row of an executor. */
 export interface StoredExecutor {
   readonly id: string;
   readonly name: string;
@@ -11,7 +11,7 @@ export interface StoredExecutor {
   readonly state: 'active' | 'lapsed' | 'stopped';
   readonly leaseUntil: Micros | null;
   readonly startedAt: Micros;
-  /** As JSON, so that it is nobody else's object. */
+  /** Stored as JSON, so that no object is shared with the caller. */
   readonly metadata: string;
 }
 

@@ -8,12 +8,14 @@ import { microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { TraceContext } from '../../core/job/trace-context.ts';
 import { uniqueKeyOf } from './keys.ts';
 
-/** A job as it is kept: frozen, plain, instants in microseconds. */
+/** The row of a job: a frozen, plain object with timestamps in microseconds. */
 export interface StoredJob extends JobKey {
   readonly name: string;
   readonly version: string;
   readonly payload: string;
-  /** What an operator put in its place; run instead of it, never compared. */
+  /**
+   * A payload repaired by an operator. Handlers get it instead of `payload`; submissions are never compared with it.
+   */
   readonly payloadOverride: string | null;
   readonly queue: string;
   /** The queue as submitted, if an operator has moved the job since. */
@@ -26,7 +28,7 @@ export interface StoredJob extends JobKey {
   readonly state: JobState;
   readonly attemptCount: number;
   readonly failureCount: number;
-  /** The fence; set while it runs. */
+  /** The fencing token; set while the job is running. */
   readonly token: string | null;
   readonly executorId: string | null;
   readonly onInterrupt: OnInterrupt;
@@ -42,7 +44,7 @@ export interface StoredJob extends JobKey {
   readonly failureReason: FailureReason | null;
   readonly lastError: string | null;
   readonly uniqueKey: string | null;
-  /** What it holds of its unique key; null once it has ended, and a retry doesn't take it back. */
+  /** The scoped unique key while the job holds it. Null once the job has finished; a retry doesn't reacquire it. */
   readonly heldKey: string | null;
   readonly metadata: Readonly<Record<string, string>>;
   readonly recurringId: string | null;
@@ -55,7 +57,7 @@ export interface StoredJob extends JobKey {
   readonly revision: number;
 }
 
-/** Due by the wall time, ordered by the creation time, which may be a little ahead of it. */
+/** Builds a job row. The due time is based on `now`; `createdAt` orders jobs and may be slightly ahead of it. */
 export function newJob(
   submission: Submission,
   { now, createdAt }: { readonly now: Micros; readonly createdAt: Micros },
@@ -65,7 +67,7 @@ export function newJob(
   const { retryPolicy, lifetimeMs, uniqueKey, trace } = submission;
   const notBefore = submission.notBefore === null ? null : microsOf(submission.notBefore);
   const isAwaiting = submission.after.length > 0;
-  // From a not-before that is over nobody has waited for the parents yet.
+  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting the parents.
   const firstDue = isAwaiting ? Math.max(notBefore ?? now, now) : (notBefore ?? now);
 
   return {

@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Micros } from '../../core/basics/time.ts';
 
-/** A claim or a result under one key of `job.once`. */
+/** An idempotency key of `job.once()`: a claim in progress, or a stored result. */
 export interface StoredKey {
   readonly hash: string;
   readonly state: 'in_progress' | 'completed';

@@ -1,10 +1,10 @@
 import type { JobTemplate, RecurringJob, RecurringUpsert } from '../../core/contracts/recurring-store.ts';
 import type { StoredJob } from './stored-job.ts';
 
-/** A recurring job as it is kept; frozen at every depth. */
+/** The row of a recurring job, deeply frozen. */
 export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'>;
 
-/** An upsert as it is stored: what was fired stays, and so does the next occurrence while cron and time zone do. */
+/** Merges an upsert into the stored row. Keeps `lastFireAt`, and `nextFireAt` unless cron or time zone changed. */
 export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | undefined): StoredRecurringJob {
   const { scope, id, cron, timeZone, missed, overlap } = job;
   const isSameSchedule = stored?.cron === cron && stored.timeZone === timeZone;
@@ -23,12 +23,12 @@ export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | unde
   };
 }
 
-/** @param last the job that it made last */
+/** @param last the most recent job that it created */
 export function recurringJobOf(stored: StoredRecurringJob, last: StoredJob | undefined): RecurringJob {
   return Object.freeze({ ...stored, lastState: last?.state ?? null, lastJobId: last?.id ?? null });
 }
 
-/** A copy of its own, without what belongs to one job alone: a template may be a whole submission. */
+/** Copies the template without per-job fields, because the caller may pass a whole submission. */
 function templateOf(template: JobTemplate, scope: string): JobTemplate {
   const { name, version, payload, queue, priority, maxAttempts, onInterrupt, timeoutMs, lifetimeMs } = template;
   const { retryPolicy, metadata } = template;

@@ -1,12 +1,12 @@
 import type { Journal } from './journal.ts';
 
-/** Frozen rows by key. A write replaces a row, so whoever holds one holds what was, and can change nothing. */
+/** Frozen rows by key. A write replaces the row, so a row that was read is an immutable snapshot. */
 export class Table<Row extends object> {
   readonly #rows = new Map<string, Row>();
   readonly #journal: Journal;
   readonly #onChange: (before: Row | undefined, after: Row | undefined) => void;
 
-  /** @param onChange called after every write and its undoing, for what is derived from the rows */
+  /** @param onChange called after every write and every undo, to maintain indexes and other derived data */
   constructor(journal: Journal, onChange: (before: Row | undefined, after: Row | undefined) => void = () => {}) {
     this.#journal = journal;
     this.#onChange = onChange;
