@@ -1,17 +1,17 @@
-/** A CHECK as MikroORM takes it, and what PostgreSQL is given in its place. */
+/** A CHECK constraint for MikroORM, with an alternative expression for PostgreSQL. */
 export interface Check {
   readonly name: string;
   readonly expression: string;
-  /** Null: the database isn't given it. */
+  /** Null omits the constraint on PostgreSQL. */
   readonly onPostgreSql: string | null;
 }
 
-/** Writes that a column has one of the values, in the words of a database. */
+/** Renders the condition that a column has one of the values, in the syntax of one database. */
 export type IsOneOf = (column: string, values: readonly string[]) => string;
 
 /**
- * A named CHECK. Written the way PostgreSQL writes it back, or MikroORM 6 would find a difference forever (no `in`, no
- * `between`, no `!=`), and without commas, at which MikroORM 7 cuts the statement that SQLite gives back.
+ * A named CHECK constraint. Write the expression in PostgreSQL's normalized form (no `in`, `between` or `!=`), or
+ * MikroORM 6 reports a permanent schema diff. Use no commas: MikroORM 7 splits SQLite's table definition at them.
  */
 export function check(name: string, expression: string | ((isOneOf: IsOneOf) => string)): Check {
   const inWordsOf = (isOneOf: IsOneOf) => (typeof expression === 'string' ? expression : expression(isOneOf));
@@ -20,9 +20,9 @@ export function check(name: string, expression: string | ((isOneOf: IsOneOf) => 
 }
 
 /**
- * CHECKs that PostgreSQL isn't given: it reads and plans their text anew for each statement that writes, also for a prepared one, which
- * was a third of the life of a job (measured: 489,000 instructions for an insert with them, 187,000 without). Our statements keep the
- * same rules by themselves.
+ * CHECK constraints that are omitted on PostgreSQL. It parses and plans them for every write, even a prepared one,
+ * which costs a third of a job's life cycle (measured: 489,000 instructions per insert with them, 187,000 without). The
+ * library's statements maintain the same invariants.
  */
 export function checksOnSqlite(checks: readonly Check[]): Check[] {
   return checks.map(check => ({ ...check, onPostgreSql: null }));
@@ -31,6 +31,7 @@ export function checksOnSqlite(checks: readonly Check[]): Check[] {
 const oneByOne: IsOneOf = (column, values) => values.map(value => `${column} = '${value}'`).join(' or ');
 
 /**
- * PostgreSQL parses its CHECKs again for each statement that writes: a list of comparisons costs more than one with an array. `is true` keeps MikroORM 6 from taking the column for an enum.
+ * PostgreSQL parses CHECK constraints for every write, and one array comparison is cheaper than a chain of `or`.
+ * `is true` keeps MikroORM 6 from treating the column as an enum.
  */
 const inOneArray: IsOneOf = (column, values) => `((${column})::text = any ('{${values.join(',')}}'::text[])) is true`;

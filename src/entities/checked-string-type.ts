@@ -5,16 +5,17 @@ import type { Index } from './create-index.ts';
 import { databaseOf } from './database-of.ts';
 
 /**
- * The type of one text column in each table with CHECKs or indexes, which are seen through it by the database's platform.
+ * A string type that adapts its entity's CHECK constraints and indexes to the database when MikroORM asks for the
+ * column type. Each table with constraints or indexes uses it for one column.
  *
- * - PostgreSQL is given its own words of them.
- * - Where MikroORM can't read CHECKs back (6 on SQLite), the column's type carries them: as constraints of the table, every schema
- *   diff would find them missing and add them with a statement that SQLite doesn't have.
+ * - On PostgreSQL, the constraints are replaced with their PostgreSQL variants.
+ * - MikroORM 6 can't introspect CHECK constraints on SQLite, so there they become part of the column type. As table
+ *   constraints, every schema diff would find them missing and add them with a statement that SQLite doesn't support.
  */
 export class CheckedStringType extends FixedStringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
     const type = super.getColumnType(prop, platform);
-    if (!this.meta) return type; // first asked before it is part of an entity
+    if (!this.meta) return type; // The first call comes before the type is attached to an entity.
 
     if (databaseOf(platform) === 'postgresql') {
       speakPostgreSql(this.meta);
@@ -28,7 +29,7 @@ export class CheckedStringType extends FixedStringType {
   }
 }
 
-/** A check that a host added has no words but its own. */
+/** Switches the constraints to their PostgreSQL variants. Those added by the application are unchanged. */
 function speakPostgreSql(meta: EntityMetadata): void {
   meta.checks = meta.checks.flatMap(check => {
     const { onPostgreSql = check.expression } = check as Partial<Check>;
@@ -36,7 +37,7 @@ function speakPostgreSql(meta: EntityMetadata): void {
   });
 }
 
-/** There the schema belongs to the index, not to the table. */
+/** Switches the indexes to their SQLite variants, where the schema qualifies the index name, not the table name. */
 function speakSqlite(meta: EntityMetadata): void {
   meta.indexes = meta.indexes.map(index => ({
     ...index,

@@ -1,6 +1,7 @@
 import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty, type Platform } from '@mikro-orm/core';
 
-// MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it is.
+// MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
+// is.
 
 export class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
@@ -28,9 +29,9 @@ export const column = {
 };
 
 /**
- * Tables that were generated with the application's mapping may have other types, such as `text` for `varchar`. They work,
- * and converting them would rewrite the tables under an exclusive lock, so the schema diff leaves the types alone. Every
- * entity has a string column, which does this for all of its columns.
+ * Tables that were generated with the application's mapping may have other types, such as `text` for `varchar`. They
+ * work, and converting them would rewrite the tables under an exclusive lock, so the schema diff leaves the types
+ * alone. Every entity has a string column, which does this for all of its columns.
  */
 function keepExistingTypes(properties: readonly EntityProperty[]): void {
   for (const property of properties) {

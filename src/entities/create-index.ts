@@ -1,4 +1,4 @@
-/** MikroORM 6 hands the table first and the columns second, 7 the other way round. */
+/** The table argument of an index expression. MikroORM 6 passes `(table, columns)`, MikroORM 7 `(columns, table)`. */
 interface SchemaTable {
   readonly name: string;
   readonly schema?: string;
@@ -6,7 +6,7 @@ interface SchemaTable {
 
 type Expression = (first: unknown, second: unknown) => string;
 
-/** An index as MikroORM takes it, and the statement that SQLite is given in its place. */
+/** An index for MikroORM, with an alternative statement for SQLite. */
 export interface Index {
   readonly name: string;
   readonly expression: Expression;
@@ -14,8 +14,8 @@ export interface Index {
 }
 
 /**
- * An index as a whole statement: MikroORM 6 has no other way to a partial or descending one. Both majors compare such an
- * index by its name only, so a changed index needs a new name.
+ * Defines an index by its full DDL, the only way to get a partial or descending index in MikroORM 6. MikroORM 6 and 7
+ * compare such indexes by name only, so a changed index needs a new name.
  */
 export function createIndex(name: string, definition: string): Index {
   return statements('index', name, definition);
@@ -26,8 +26,8 @@ export function createUniqueIndex(name: string, definition: string): Index {
 }
 
 /**
- * The default schema is left out, as in MikroORM's own statements. On PostgreSQL the index may exist already: an operator builds
- * it with `create index concurrently` before the migration.
+ * The default schema is left out, as in MikroORM's own statements. On PostgreSQL the index may exist already: an
+ * operator builds it with `create index concurrently` before the migration.
  */
 function statements(kind: string, name: string, definition: string): Index {
   const statement = (write: (table: SchemaTable) => string): Expression => {

@@ -1,6 +1,6 @@
 import type { Platform } from '@mikro-orm/core';
 
-/** The databases that there are statements for. Told by what the platform says of itself: a bundler may have renamed its class. */
+/** Detects a supported database by the platform's features, because a bundler may have renamed its class. */
 export function databaseOf(platform: Platform): 'postgresql' | 'sqlite' | null {
   if (platform.getDefaultSchemaName() === 'public') {
     return 'postgresql';

@@ -59,7 +59,7 @@ export const idempotencyClaimSchema: EntitySchema<DurableIdempotencyClaim> = def
     check('durable_idempotency_claim_value_check', "value is null or state = 'completed'"),
   ],
   indexes: [
-    // prune: results whose time is over, and claims that nobody came back for
+    // Pruning: expired results and abandoned claims.
     createIndex('durable_idempotency_claim_results', '(result_expires_at) where result_expires_at is not null'),
     createIndex('durable_idempotency_claim_claims', '(claim_expires_at) where claim_expires_at is not null'),
   ],

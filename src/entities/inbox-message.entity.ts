@@ -81,7 +81,7 @@ export const inboxMessageSchema: EntitySchema<DurableInboxMessage> = defineEntit
     ),
   ],
   indexes: [
-    // cleanup: what was done with, and when
+    // Pruning: finished receipts by state and time.
     createIndex('durable_inbox_message_finished', '(state, finished_at) where finished_at is not null'),
   ],
 });

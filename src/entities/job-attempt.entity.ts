@@ -40,7 +40,7 @@ class DurableJobAttempt {
 
 export { DurableJobAttempt as JobAttempt };
 
-/** No index beside the key: an attempt is addressed by it, and its token is compared, never searched. */
+/** No secondary index: attempts are found by primary key, and the token is only compared. */
 export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<DurableJobAttempt>({
   class: DurableJobAttempt,
   name: 'DurableJobAttempt',

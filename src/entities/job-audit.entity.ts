@@ -52,9 +52,9 @@ export const jobAuditSchema: EntitySchema<DurableJobAudit> = defineEntity<Durabl
     details: column.text().fieldName('details').nullable(),
   },
   indexes: [
-    // people: what was done to a job
+    // Admin API: the entries of one target.
     createIndex('durable_job_audit_target', '(scope_hash, target, id)'),
-    // people: what a bulk call did
+    // Admin API: the entries of one bulk call.
     createIndex('durable_job_audit_call', '(call_id, id) where call_id is not null'),
   ],
 });

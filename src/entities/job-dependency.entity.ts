@@ -18,7 +18,9 @@ class DurableJobDependency {
 
 export { DurableJobDependency as JobDependency };
 
-/** Written with the waiting job and pruned with it; never updated, and without CHECKs, as nothing but the key is in it. */
+/**
+ * Rows are inserted and pruned with the child job, and never updated. No CHECK constraints: every column is in the key.
+ */
 export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEntity<DurableJobDependency>({
   class: DurableJobDependency,
   name: 'DurableJobDependency',
@@ -31,7 +33,7 @@ export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEnt
     parentId: column.string().fieldName('parent_id').length(128).primary(),
   },
   indexes: [
-    // resolve and prune: the children of a parent. With the child in it, or SQLite prefers the key and reads the whole scope
+    // Resolving and pruning: a parent's children. Without `job_id`, SQLite uses the primary key and scans the scope.
     createIndex('durable_job_dependency_resolve', '(scope_hash, parent_id, job_id)'),
   ],
 });

@@ -30,7 +30,7 @@ class DurableExecutor {
 
 export { DurableExecutor as JobExecutor };
 
-/** A handful of rows: no index beside the key, and none on the lease, so that renewals stay heap-only. */
+/** No secondary index: the table is small, and an index on the lease would prevent HOT updates on renewal. */
 export const jobExecutorSchema: EntitySchema<DurableExecutor> = defineEntity<DurableExecutor>({
   class: DurableExecutor,
   name: 'DurableExecutor',

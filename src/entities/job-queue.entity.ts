@@ -23,7 +23,7 @@ class DurableJobQueue {
 
 export { DurableJobQueue as JobQueue };
 
-/** A handful of rows: no index beside the key. The row of a capped queue is what its claims lock. */
+/** No secondary index: the table is small. Claims lock the row of a queue that has a concurrency limit. */
 export const jobQueueSchema: EntitySchema<DurableJobQueue> = defineEntity<DurableJobQueue>({
   class: DurableJobQueue,
   name: 'DurableJobQueue',

@@ -176,27 +176,27 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     check('durable_job_progress_check', 'progress >= 0 and progress <= 100'),
   ]),
   indexes: [
-    // claim: the lanes of an executor, and in a lane what is due
+    // Claims: the due jobs of each lane (queue, name, version and priority).
     createIndex(
       'durable_job_claim',
       `(queue, name, version, priority desc, next_run_at, created_at) where state = 'queued'`,
     ),
-    // claim below a cap: what a queue runs. Recover, renew and stop read all of it, as it holds only what runs
+    // Concurrency limits: a queue's running jobs. Recovery, lease renewal and shutdown scan all of this small index.
     createIndex('durable_job_running', `(queue, executor_id) where state = 'running'`),
-    // resolve: everything that waits for parents
+    // Dependency resolution: the jobs that wait for parents.
     createIndex('durable_job_awaiting', `(scope_hash, id) where state = 'awaiting'`),
-    // recurring jobs: the newest one that each made
+    // Recurring jobs: the newest job of each.
     createIndex('durable_job_recurring', '(scope_hash, recurring_id, created_at desc) where recurring_id is not null'),
-    // recurring jobs that skip overlaps: whether one that it made is active
+    // Recurring jobs with `overlap: 'skip'`: whether one of their jobs is active.
     createIndex(
       'durable_job_recurring_active',
       '(scope_hash, recurring_id) where recurring_id is not null and finished_at is null',
     ),
-    // submit: who holds a unique key
+    // Deduplication: one active job per unique key.
     createUniqueIndex('durable_job_unique', '(unique_hash) where unique_hash is not null'),
-    // prune and dead letters: what ended how, and when
+    // Pruning and dead letters: finished jobs by state and time.
     createIndex('durable_job_finished', '(state, finished_at) where finished_at is not null'),
-    // list: the newest first. The key would make it the biggest index of all, so pages sort their ties
+    // Listing, newest first. Including the primary key would make this the largest index, so queries sort the ties.
     createIndex('durable_job_listing', '(created_at desc)'),
   ],
 });

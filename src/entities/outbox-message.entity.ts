@@ -111,24 +111,24 @@ export const outboxMessageSchema: EntitySchema<DurableOutboxMessage> = defineEnt
     ),
   ],
   indexes: [
-    // send: what is due and has no order, the longest due first
+    // Relay: due messages without an ordering key, earliest first.
     createIndex(
       'durable_outbox_message_due',
       `(next_send_at) where ordering_key is null and (state = 'pending' or state = 'sending')`,
     ),
-    // send: the first message of each key
+    // Relay: the first unfinished message of each ordering key.
     createIndex(
       'durable_outbox_message_key',
       '(ordering_key, created_at) where ordering_key is not null and finished_at is null',
     ),
-    // people: what waits for them
+    // Admin API: messages that wait for an operator.
     createIndex('durable_outbox_message_review', `(created_at) where state = 'review'`),
-    // counts, and queries of yours: what isn't sent yet
+    // Counts and application queries: unsent messages.
     createIndex(
       'durable_outbox_message_unsent',
       `(state, next_send_at, created_at, id) where state = 'pending' or state = 'sending'`,
     ),
-    // cleanup: what was sent, and when
+    // Pruning: finished messages by state and time.
     createIndex('durable_outbox_message_finished', '(state, finished_at) where finished_at is not null'),
   ],
 });

@@ -1,16 +1,16 @@
 import type { EntitySchema } from '@mikro-orm/core';
 
-/** No host has that many entities. */
+/** The first metadata id: higher than any application's entity count. */
 const first = 1_000_000_000;
 
 /**
- * Numbers the entities apart from those of the host. MikroORM 7 finds entities by a number that each copy of it counts
- * from 0: where host and library load different copies, ours would take the places of the host's, and a schema diff would
- * drop the host's tables.
+ * Gives the entities metadata ids that can't collide with the application's. MikroORM 7 looks up entities by an id that
+ * each loaded copy of MikroORM counts from 0. If the application and the library load different copies, the library's
+ * entities would replace the application's, and a schema diff would drop the application's tables.
  */
 export function withOwnNumbers(schemas: EntitySchema[]): EntitySchema[] {
   for (const [index, { meta }] of schemas.entries()) {
-    // In thousands, as MikroORM adds small numbers to it.
+    // Steps of 1000, because MikroORM adds small offsets to the id.
     (meta as { _id: number })._id = first + 1000 * index;
   }
 

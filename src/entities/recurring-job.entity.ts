@@ -116,7 +116,7 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
     check('durable_recurring_job_overlap_check', isOneOf => isOneOf('overlap', overlapPolicies)),
   ],
   indexes: [
-    // fire: what is due, the most overdue first
+    // Scheduler: due recurring jobs, earliest first.
     createIndex('durable_recurring_job_due', '(next_fire_at) where not paused and next_fire_at is not null'),
   ],
 });

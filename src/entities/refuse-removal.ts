@@ -14,7 +14,7 @@ export class ReadOnlyEntityError extends JobsError {
   }
 }
 
-/** `readonly` makes a flush pass over new and changed entities, but not over removed ones. */
+/** A `beforeDelete` hook: `readonly` makes a flush ignore inserts and updates, but not deletes. */
 export function refuseRemoval({ meta }: { readonly meta: { readonly className: string } }): never {
   throw new ReadOnlyEntityError(meta.className);
 }
