@@ -4,8 +4,9 @@ import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
 /**
- * What is known of attempts, by key and token: how the attempt ended, whether it still owns the job, and the job's cancel mark. Whoever
- * owns the job runs, whatever its own row says, which it may not have. Reads no payload.
+ * Reads the status of attempts by key and fencing token: the attempt's outcome, whether it still owns its job, and the
+ * job's cancel request. An attempt that owns its job is reported as `running` regardless of its own row, which may not
+ * exist. Reads no payload.
  */
 export function attemptFates(t: Tables, attempts: readonly AttemptRef[]): Statement {
   const rows = attempts.map(attemptKey).map(({ scope_hash, id, ordinal, token }) => [scope_hash, id, ordinal, token]);

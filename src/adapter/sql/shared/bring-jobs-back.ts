@@ -4,10 +4,17 @@ import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 import { deadParents, stateByParents } from './parents-of.ts';
 
-/** With the starts that are left (`retryJob`), or as many as were submitted (`resurrectJob`). */
+/**
+ * The attempts that a requeued job gets: the remaining ones (`rest`, `retryJob`) or a full set (`fresh`,
+ * `resurrectJob`).
+ */
 export type Budget = 'rest' | 'fresh';
 
-/** Queues many finished jobs again, as `retryJob` and `resurrectJob` do one. @param free the first step, which says what may be written */
+/**
+ * Requeues finished jobs: the bulk form of `retryJob` and `resurrectJob`.
+ *
+ * @param free selects the keys of the jobs that may be updated (`SqlDialect.freeJobs`)
+ */
 export function bringJobsBack(
   t: Tables,
   free: Statement,
@@ -28,10 +35,10 @@ export function bringJobsBack(
   `;
 }
 
-/** Sets a fresh budget. */
+/** Assignments that give a job a full set of attempts and clear its retry deadline. */
 export const afresh = sql`attempt_limit = attempt_count + max_attempts, failure_count = 0, retry_until = null,`;
 
-/** Clears what the last run left on a job. */
+/** Assignments that clear the outcome of a job's last run. */
 export function clearedOf(actor: string | null): Statement {
   return sql`
     progress = 0, progress_message = null,
@@ -43,7 +50,7 @@ export function clearedOf(actor: string | null): Statement {
   `;
 }
 
-/** Those of the jobs that could come back. */
+/** Selects those of the given jobs that can be requeued. */
 export function returnableJobs(t: Tables, keys: readonly RowKey[], budget: Budget, condition: Statement): Statement {
   return sql`
     with wanted(scope_hash, id) as (${values(keys)})

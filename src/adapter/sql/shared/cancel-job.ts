@@ -14,8 +14,8 @@ export interface CancelledRow extends MovedRow {
 }
 
 /**
- * Cancels in one statement over all active states: two of them would miss a job that starts between. A running job that has the
- * mark is not written again.
+ * Cancels a job, or requests cancellation if it is running. One statement covers all active states: two would miss a
+ * job that starts in between. A running job that already has a cancel request isn't updated.
  */
 export function cancelJob(
   t: Tables,
@@ -33,7 +33,11 @@ export function cancelJob(
   `;
 }
 
-/** The same for many. @param free the first step, which says what may be written */
+/**
+ * The bulk form of `cancelJob`.
+ *
+ * @param free selects the keys of the jobs that may be updated (`SqlDialect.freeJobs`)
+ */
 export function cancelJobs(t: Tables, free: Statement, how: Cancelling, now: Micros, condition: Statement): Statement {
   return sql`
     with free(scope_hash, id) as materialized (${free})

@@ -4,8 +4,8 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * When the first job of each lane is due, and how many are due and not yet due, at most `limit` of each. Counted in the order of the
- * index `durable_job_claim`: in any order, PostgreSQL would look for the few jobs of a lane in the whole table.
+ * For each lane: the earliest due time, and the numbers of due and scheduled jobs, each up to `limit`. The counts are
+ * ordered like `durable_job_claim`: without an order, PostgreSQL would scan the whole table for a lane's few jobs.
  */
 export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement {
   const rows = lanes.map(({ queue, name, version, priority }) => {

@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** What jobs of these identities waited for. */
+/** Deletes the dependencies of these jobs on their parents. */
 export function deleteDependencies(
   t: Tables,
   keys: ReadonlyArray<readonly [scopeHash: string, id: string]>,
@@ -11,7 +11,7 @@ export function deleteDependencies(
   `;
 }
 
-/** Takes back jobs that this transaction has just inserted; nobody else has seen them. */
+/** Deletes jobs that this transaction has just inserted, so no other transaction has seen them. */
 export function deleteJobs(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return sql`
     delete from ${t.job} where (scope_hash, id) in (${values(keys)})

@@ -4,8 +4,8 @@ import { isParent } from './is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
 /**
- * The finished jobs that are to be deleted, without those that an awaiting one waits for. By state they are read in the order of
- * `durable_job_finished`, no further than needed.
+ * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans `durable_job_finished` in
+ * order and stops at the limit.
  */
 export function doomedJobs(t: Tables, doomed: Doomed): Statement {
   // The offset keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
@@ -27,7 +27,8 @@ export function doomedJobs(t: Tables, doomed: Doomed): Statement {
         limit ${doomed.limit}
       `;
     case 'keys':
-      // `cross join` and `is true` keep the plan on the keys; without statistics it would begin with all jobs of the state.
+      // `cross join` and `is true` force key lookups. Without statistics, the plan would start from all jobs in the
+      // state.
       return sql`
         select j.scope_hash, j.id, j.state
         from (${values(doomed.keys)}) as wanted

@@ -21,7 +21,10 @@ export function stopExecutor(t: Tables, id: string): Statement {
   return sql`update ${t.executor} set state = 'stopped' where id = ${id}`;
 }
 
-/** Those of killed processes; their jobs are recovered by themselves. */
+/**
+ * Marks executors without a lease as stopped, unless they are in `alive`: their processes were killed. Their jobs are
+ * recovered separately.
+ */
 export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Statement {
   return sql`
     with alive(id) as (${values(alive.length === 0 ? [['']] : alive.map(id => [id]))})
@@ -30,7 +33,10 @@ export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Stat
   `;
 }
 
-/** Extends a lease whose holder nobody has declared dead, also one whose time is over, and says whether it runs anything. */
+/**
+ * Extends a lease, even an expired one, unless the executor has been declared dead. `runs` is whether the executor has
+ * running jobs.
+ */
 export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Statement {
   const end = keepsLater
     ? sql`case when lease_until > ${leaseUntil} then lease_until else ${leaseUntil} end`
@@ -46,8 +52,8 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater
 }
 
 /**
- * Declares executors dead, each by exactly one statement: a lease lives while it is later than now. It was renewable
- * until now, and the stored end tells later executors how long ago that was.
+ * Declares executors with expired leases dead; only one concurrent call returns each. `lease_until` is set to now
+ * because the lease was renewable until now, and later executors read from it how long ago that was.
  */
 export function lapseExecutors(t: Tables, now: Micros): Statement {
   return sql`
@@ -57,7 +63,7 @@ export function lapseExecutors(t: Tables, now: Micros): Statement {
   `;
 }
 
-/** The first end of an active executor's lease, unless it is later than the horizon. */
+/** The earliest lease expiry among active executors, up to `horizon`. */
 export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
   return sql`
     select lease_until from ${t.executor}
@@ -67,7 +73,10 @@ export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
   `;
 }
 
-/** Executors that are gone, and hold nothing that is still to be recovered. Begun with `delete`, MikroORM 6 would give no rows on SQLite. */
+/**
+ * Deletes inactive executors that hold no running job. Starts with a CTE because MikroORM 6 on SQLite returns no rows
+ * for a statement that starts with `delete`.
+ */
 export function deleteExecutors(t: Tables, before: Micros, limit: number): Statement {
   return sql`
     with gone as (
@@ -83,8 +92,9 @@ export function deleteExecutors(t: Tables, before: Micros, limit: number): State
 }
 
 /**
- * Whether an executor's time is over, or something runs under one that is not active: all that is asked while all is well. The second
- * is no `exists`, in which PostgreSQL forgets the order: it then looks for one such job among all that ever ran.
+ * Whether a lease has expired or a running job has no active executor. This is the only recovery query while all is
+ * healthy. The second test avoids `exists`, in which PostgreSQL drops the `order by` and then scans the whole job
+ * table.
  */
 export function anyLapsed(t: Tables, now: Micros): Statement {
   return sql`

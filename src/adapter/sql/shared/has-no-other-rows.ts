@@ -1,8 +1,9 @@
 import { Raw } from '../statement.ts';
 
 /**
- * Whether a running job with `keep: 'job'` or `'nothing'` was only inserted and started. Then no other table has a row of it: the end
- * of a wait for parents, and a progress report, which writes the attempt's row, would each have raised the revision.
+ * Whether a running job with `keep: 'job'` or `'nothing'` has only been inserted and started, so that no other table
+ * has rows for it. Resolving its dependencies, or a progress report (which writes the attempt row), would have
+ * incremented the revision.
  */
 export function hasNoOtherRows(job: string): Raw {
   return new Raw(`${job}.revision = 2`);

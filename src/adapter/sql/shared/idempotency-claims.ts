@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** An attempt, by what its fence compares, and the key that it asks for. */
+/** An idempotency key, and the job key and fencing token of the attempt that requests it. */
 export interface KeyRequest {
   readonly keyHash: string;
   readonly key: string;
@@ -13,9 +13,11 @@ export interface KeyRequest {
 }
 
 /**
- * Gives a free or expired key to an attempt that owns its job. What `endedToken` or the attempt itself holds counts as free.
- * Whether an owner has ended is not asked in here: PostgreSQL sees the newest claim beside jobs as they were when the statement
- * began, so an attempt that started and claimed meanwhile would seem to have ended.
+ * Claims a free or expired idempotency key for an attempt that owns its job. A key held under `endedToken` or by the
+ * attempt itself counts as free.
+ *
+ * This statement doesn't check whether the holder has ended. PostgreSQL sees the latest claim row but reads jobs from
+ * the statement's snapshot, so an attempt that started and claimed the key in the meantime would appear to have ended.
  */
 export function claimKey(
   t: Tables,
@@ -38,7 +40,7 @@ export function claimKey(
   `;
 }
 
-/** Who holds a key, and whether that attempt still owns its job. No row: the asking attempt doesn't own its own. */
+/** Reads an idempotency key and whether its holder still owns its job. No row: the requester has lost its own job. */
 export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest): Statement {
   return sql`
     select c.state, c.owner_token, c.claim_expires_at, c.result_expires_at, c.value,
@@ -77,9 +79,9 @@ export function releaseKey(t: Tables, { keyHash, token }: KeyRequest): Statement
 }
 
 /**
- * The condition stands twice: a claim may be taken between being found and being deleted; `is true` keeps the plan on the keys.
- * Begins with a `with`: MikroORM 6 answers
- * no rows of SQLite for a statement that begins with `delete`.
+ * Deletes expired results and claims. The expiry is checked again on delete, because a key may be claimed after it was
+ * selected; `is true` keeps the plan on the primary key. Starts with a CTE because MikroORM 6 on SQLite returns no rows
+ * for a statement that starts with `delete`.
  */
 export function pruneKeys(t: Tables, limit: number, now: Micros): Statement {
   return sql`

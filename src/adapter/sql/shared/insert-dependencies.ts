@@ -3,12 +3,12 @@ import { sql, values, type Statement } from '../statement.ts';
 
 export type Dependency = readonly [scopeHash: string, jobId: string, parentId: string];
 
-/** What the jobs that this transaction has just inserted wait for. */
+/** Inserts the dependencies of jobs that this transaction has just inserted. */
 export function insertDependencies(t: Tables, dependencies: readonly Dependency[]): Statement {
   return sql`insert into ${t.dependency} (scope_hash, job_id, parent_id) ${values(dependencies)}`;
 }
 
-/** Which of these parents are not stored, or won't remain. */
+/** Selects the dependencies whose parent doesn't exist or is deleted on success (`keep: 'nothing'`). */
 export function missingParents(t: Tables, dependencies: readonly Dependency[]): Statement {
   return sql`
     with wanted(scope_hash, job_id, parent_id) as (${values(dependencies)})

@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import { list, prepared, sql, type Statement } from '../statement.ts';
 import { insertedColumns, insertedValues } from './inserted-columns.ts';
 
-/** One job as `insertJobs` inserts several, from plain values: PostgreSQL plans it in half the time. */
+/** The single-row form of `insertJobs`. It binds plain values, which halves PostgreSQL's planning time. */
 export function insertJob(t: Tables, row: NewJobRow): Statement {
   return prepared(sql`
     insert into ${t.job} (${insertedColumns})

@@ -3,12 +3,12 @@ import type { Tables } from '../tables.ts';
 import { prepared, sql, values, type Statement } from '../statement.ts';
 import { insertedColumns, insertedValues } from './inserted-columns.ts';
 
-/** So many rows have a prepared text of their own each. */
+/** Batches up to this size are prepared, as one statement per size. */
 const maxPreparedRows = 10;
 
 /**
- * Inserts jobs whose identities are new: there is nothing to look for first, and less than half to plan. A request that is
- * repeated is skipped all the same. In a transaction of the library's own only, which is READ COMMITTED.
+ * Inserts jobs with new ids. Omitting the existence checks more than halves the planning work, and `on conflict` still
+ * skips a repeated request. Only for the library's own transactions, which are READ COMMITTED.
  */
 export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
   const insert = sql`

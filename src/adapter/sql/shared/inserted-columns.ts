@@ -1,7 +1,7 @@
 import type { NewJobRow } from '../job-row.ts';
 import { Raw, type Value } from '../statement.ts';
 
-/** The columns of a job as it is inserted; the others are null. */
+/** The columns of a new job; all others are null. */
 export const insertedNames = [
   'scope_hash', 'id', 'scope', 'name', 'version', 'payload', 'queue', 'priority', 'max_attempts', 'attempt_limit', 'initial_not_before',
   'next_run_at', 'state', 'attempt_count', 'failure_count', 'on_interrupt', 'timeout_ms', 'retry_policy', 'retry_until', 'progress',

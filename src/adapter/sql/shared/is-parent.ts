@@ -3,10 +3,12 @@ import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 
 /**
- * Whether other jobs wait for the job of a row. Spares most settlements the statement that looks after children. Asks for the first
- * entry of a range in the order of `durable_job_dependency_resolve`, so that PostgreSQL reads that index whatever the statistics say:
- * where a few parents have most of the children, it read all dependencies for each job that has none (measured: 9 ms instead of 8 µs
- * among 50,000). The range ends with the job, as what was deleted behind it is read, too, while an old transaction is open.
+ * Whether a job has children. Lets most settlements skip the statement that resolves them.
+ *
+ * It reads the first entry of a range in the order of `durable_job_dependency_resolve`, so that PostgreSQL uses that
+ * index regardless of statistics. Otherwise, when a few parents have most of the children, it scans all dependencies
+ * for each childless job (measured: 9 ms instead of 8 µs with 50,000 rows). The range has an upper bound because the
+ * scan would also read the dead entries after it while an old transaction is open.
  */
 export function isParent(t: Tables, row: { readonly scopeHash: string; readonly id: string }): Statement {
   const [scopeHash, id] = [new Raw(row.scopeHash), new Raw(row.id)];

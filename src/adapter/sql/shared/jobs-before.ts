@@ -4,7 +4,7 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** Where a queued job stands among all others. */
+/** A queued job's position in the claim order across lanes. */
 export interface JobPlace extends LanePlace {
   readonly priority: number;
 }
@@ -18,8 +18,8 @@ export function placeOfJob(t: Tables, scopeHash: string, id: string): Statement 
 }
 
 /**
- * How many due jobs of each lane are claimed before the job at a place, at most `limit`: all of a higher priority, and those of its own
- * that stand before it. In the order of the index, like `countLanes`.
+ * Counts, per lane and up to `limit`, the due jobs that are claimed before the job at `place`: all of a higher
+ * priority, and the earlier ones of the same priority. Reads in index order, like `countLanes`.
  */
 export function countLanesBefore(
   t: Tables,

@@ -22,7 +22,7 @@ export function countJobsByReason(t: Tables, matching: Statement): Statement {
   `;
 }
 
-/** What is due; a job that is scheduled for later is not late. */
+/** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */
 export function dueByQueue(t: Tables, now: Micros): Statement {
   return sql`
     select queue, count(*) as due, min(next_run_at) as first_due_at
@@ -32,7 +32,10 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
   `;
 }
 
-/** The running jobs are counted in one pass: their index begins with the queue, so a count for each executor would scan all of it. */
+/**
+ * The running jobs are counted in one pass: their index begins with the queue, so a count for each executor would scan
+ * all of it.
+ */
 export function readExecutors(t: Tables, onlyActive: boolean): Statement {
   return sql`
     with held as materialized (

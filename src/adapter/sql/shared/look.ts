@@ -5,16 +5,19 @@ import type { Micros } from '../../../core/basics/time.ts';
 import { isStartable } from './is-startable.ts';
 
 /**
- * Any priority, but no null. PostgreSQL takes a range for rare. From `is not null` it would expect ten thousand lanes for each definition,
- * and compile such a costly statement (`jit`) for each poll anew, which takes hundreds of times as long as the look.
+ * Equivalent to `is not null` for a priority, but PostgreSQL estimates a range as selective. With `is not null` it
+ * expects 10,000 lanes per definition and JIT-compiles the query on every poll, which takes hundreds of times longer
+ * than running it.
  */
 const isThere = new Raw('between -2147483648 and 2147483647');
 
 /**
- * Look: for the lanes that a request matches, their priorities and where the first job of each stands, by skips through the index
- * `durable_job_claim`. A plain read whose cost follows the number of lanes, not of jobs; measured against `queue in (…)
- * order by …`, which sorts every due row. A place is one text, as each column would cost another step through the index.
- * It ends in `blocked` if that job is due and no claim may start it.
+ * The poll query. For each lane (queue, name, version and priority) that matches the request, it returns the position
+ * of the first job and the queue's settings. It takes no locks and skip-scans `durable_job_claim`, so its cost depends
+ * on the number of lanes, not jobs; `queue in (…) order by …` would sort every due row.
+ *
+ * `first_place` is one string, `<next_run_at> <created_at>`, because each column would cost another index lookup. It
+ * ends in `blocked` if that job is due but not startable.
  */
 export function look(t: Tables, { definitions, queues }: LookRequest, now: Micros): Statement {
   return sql`
@@ -54,7 +57,7 @@ export function look(t: Tables, { definitions, queues }: LookRequest, now: Micro
   `;
 }
 
-/** Every queue in which something waits, each found by one step through the index. */
+/** Every queue with queued jobs, at one index lookup per queue. */
 function queuedQueues(t: Tables): Statement {
   return sql`
     select * from (select j.queue from ${t.job} j where j.state = 'queued' order by j.queue limit 1) as first_queue

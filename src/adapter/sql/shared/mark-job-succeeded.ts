@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
-/** Lets a job that ended in vain have succeeded. What its attempts came to is history, and so is its last error. */
+/** Marks a failed or interrupted job as succeeded. Its attempts and its last error are kept as history. */
 export function markJobSucceeded(
   t: Tables,
   scopeHash: string,

@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import { sql, type Raw, type Statement } from '../statement.ts';
 
-/** A parent that has failed, was cancelled or is gone, if there is one: the job can't be retried for it. */
+/** Selects one failed, cancelled or deleted parent, if there is any. Such a parent prevents a retry of the job. */
 export function deadParents(t: Tables, scopeHash: string | Raw, id: string | Raw): Statement {
   return sql`
     select d.parent_id
@@ -11,7 +11,7 @@ export function deadParents(t: Tables, scopeHash: string | Raw, id: string | Raw
   `;
 }
 
-/** The parents of a job that haven't succeeded, with their states; null: it is gone. */
+/** The parents of a job that haven't succeeded, with their states; null for a deleted parent. */
 export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
   return sql`
     select d.parent_id as id, p.state
@@ -20,7 +20,7 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
   `;
 }
 
-/** The state that a job comes back to: it waits while a parent hasn't succeeded. */
+/** The state of a requeued job: `awaiting` if a parent hasn't succeeded, otherwise `queued`. */
 export function stateByParents(t: Tables, scopeHash: string | Raw, id: string | Raw): Statement {
   return sql`
     case when exists (
@@ -32,9 +32,10 @@ export function stateByParents(t: Tables, scopeHash: string | Raw, id: string | 
 }
 
 /**
- * The state of the parent in a dependency `d`. Not a join: without statistics, PostgreSQL read all jobs of the scope for each child.
+ * The state of the parent in dependency `d`. A subquery, because with a join and no statistics PostgreSQL reads all
+ * jobs of the scope for each child.
  *
- * @param ofNone where that one is gone
+ * @param ofNone the state to assume for a deleted parent
  */
 export function stateOfParent(t: Tables, ofNone: string): Statement {
   return sql`coalesce(

@@ -33,7 +33,7 @@ export function readQueues(t: Tables): Statement {
   return sql`select name, paused, max_running, changed_by, updated_at from ${t.queue} order by name`;
 }
 
-/** The queue of a queued job, if it has a cap and isn't paused. */
+/** The queue of a queued job, if it has a concurrency limit and isn't paused. */
 export function cappedQueueOf(t: Tables, scopeHash: string, id: string): Statement {
   return sql`
     select q.name
@@ -42,7 +42,7 @@ export function cappedQueueOf(t: Tables, scopeHash: string, id: string): Stateme
   `;
 }
 
-/** What runs of capped queues; served by `durable_job_running`. */
+/** Counts the running jobs of queues with a concurrency limit. Uses `durable_job_running`. */
 export function countRunning(t: Tables, queues: readonly string[]): Statement {
   return sql`
     with capped(name) as (${values(queues.map(queue => [queue]))})

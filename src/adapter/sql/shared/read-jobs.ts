@@ -6,7 +6,7 @@ export function readJob(t: Tables, scopeHash: string, id: string): Statement {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
-/** The holders of identities, with what a request is compared by. */
+/** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
 export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return sql`
     with wanted(scope_hash, id) as (${values(keys)})
@@ -15,7 +15,7 @@ export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHas
   `;
 }
 
-/** The active holders of unique keys. */
+/** Reads the active jobs that hold these unique keys. */
 export function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
   return sql`
     with wanted(unique_hash) as (${values(hashes.map(hash => [hash]))})
@@ -29,8 +29,8 @@ const attemptColumns = new Raw(
 );
 
 /**
- * All attempts of a job, in their order. The last one may have no row, because of `keep` or because 0.2.0 started it.
- * It is then read from the job. Rows that an earlier job of the same identity has left, as that was deleted by hand, are none of its attempts.
+ * All attempts of a job, in order. The last one may have no row, because of `keep` or because version 0.2.0 started it;
+ * it is then derived from the job's row. Skips rows left by an earlier job with the same key that was deleted manually.
  */
 export function readAttempts(t: Tables, scopeHash: string, id: string): Statement {
   return sql`

@@ -8,7 +8,8 @@ const columns = new Raw(
 );
 
 /**
- * Writes the rows of the attempts that have just started. The first attempt of a job with `keep: 'job'` or `'nothing'` gets none.
+ * Writes the rows of the attempts that have just started. The first attempt of a job with `keep: 'job'` or `'nothing'`
+ * gets none.
  *
  * @param jobs the started jobs as `j`: a `from` list and its `where`
  */
@@ -23,8 +24,9 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
 }
 
 /**
- * An upsert, because a running attempt may have no row (`keep`, or started by 0.2.0), and a new one may find the row of an earlier job
- * with the same identity that was deleted by SQL. While an attempt runs, its job holds token, executor, number and start.
+ * Upserts attempt rows. A running attempt may have no row (`keep`, or started by version 0.2.0), and a new one may
+ * collide with the row of an earlier job with the same key that was deleted by SQL. While an attempt runs, the job's
+ * row holds its token, executor, number and start time.
  */
 export function recordAttempts(t: Tables, attempts: Statement): Statement {
   return sql`

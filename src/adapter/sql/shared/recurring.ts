@@ -6,20 +6,22 @@ import type { RowKey } from '../dialect.ts';
 import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 
-/** A recurring job as it is stored. */
 export const recurringColumns = new Raw(
   `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
    lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, last_fire_at, paused`,
 );
 
-/** After a move (`moved`). One that a clock fired which was ahead stays the last one until its time has come. */
+/**
+ * The new `last_fire_at` for the row `moved`. It never decreases, so an occurrence fired early by a fast clock remains
+ * the last one until its time has passed.
+ */
 export const lastFired = new Raw(
   `case when last_fire_at > moved.new_last then last_fire_at else coalesce(moved.new_last, last_fire_at) end`,
 );
 
 /**
- * Inserts as given, or overwrites what the host says. What was fired stays, and so does the next occurrence while cron and time
- * zone do: an upsert beside a fire can't rewind it.
+ * Inserts a recurring job or overwrites its settings. It keeps `last_fire_at`, and also `next_fire_at` if cron
+ * expression and time zone are unchanged, so an upsert can't rewind a concurrent firing.
  */
 export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): Statement {
   const { template, missed } = job;
@@ -51,7 +53,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
   `;
 }
 
-/** Those of a scope that are not among the given ones. */
+/** Deletes the recurring jobs of a scope that aren't in `ids`. */
 export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Statement {
   return sql`
     with kept(id) as (${values(ids.length === 0 ? [['']] : ids.map(id => [id]))})
@@ -61,7 +63,7 @@ export function removeOtherRecurring(t: Tables, hash: string, ids: readonly stri
   `;
 }
 
-/** Begins with a `with`: MikroORM 6 answers no rows of SQLite for a statement that begins with `delete`. */
+/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
 export function removeRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`
     with removed(scope_hash, id) as (${values([[hash, id]])})
@@ -83,7 +85,7 @@ export function listRecurring(t: Tables, hash: string): Statement {
   `;
 }
 
-/** Those of all scopes after a key, by the key. */
+/** A keyset page of the recurring jobs of all scopes, in primary key order. */
 export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): Statement {
   return sql`
     select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
@@ -93,7 +95,10 @@ export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): S
   `;
 }
 
-/** The soonest ones, due or not: the first that isn't due says when to look again. Served by `durable_recurring_job_due`. */
+/**
+ * The recurring jobs that fire next, due or not: the first that isn't due sets the time of the next poll. Uses
+ * `durable_recurring_job_due`.
+ */
 export function nextRecurring(t: Tables, limit: number): Statement {
   return sql`
     select ${recurringColumns} from ${t.recurring}
@@ -103,7 +108,7 @@ export function nextRecurring(t: Tables, limit: number): Statement {
   `;
 }
 
-/** The expressions in use, each with the latest next occurrence. */
+/** The cron expressions and time zones in use, each with its latest `next_fire_at`. */
 export function farthestRecurring(t: Tables): Statement {
   return sql`
     select cron, time_zone, max(next_fire_at) as next_fire_at from ${t.recurring}
@@ -112,7 +117,10 @@ export function farthestRecurring(t: Tables): Statement {
   `;
 }
 
-/** Not what was created later than now: then it is this clock that is behind. */
+/**
+ * Rewinds recurring jobs that a fast clock advanced too far. Skips rows created after `now`, because then it is this
+ * process's clock that is behind.
+ */
 export function putRecurringBack(t: Tables, { cron, timeZone, after, next }: PutBack, now: Micros): Statement {
   return sql`
     update ${t.recurring} set next_fire_at = ${next}
@@ -130,8 +138,8 @@ export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros)
 }
 
 /**
- * What isn't paused can't be resumed: its next occurrence may be due, and must not be passed over. Nor what was changed since the
- * next occurrence was found.
+ * Resumes a recurring job. If it isn't paused, its next occurrence is kept: that may be due and must not be skipped.
+ * Updates nothing if the cron expression or time zone changed after `next` was computed.
  */
 export function resumeRecurring(
   t: Tables,
@@ -149,7 +157,7 @@ export function resumeRecurring(
   `;
 }
 
-/** For who makes a job of it without a fire; the lock is held until the transaction's end. */
+/** Locks and returns a recurring job, to run it outside its schedule. The lock lasts until the transaction ends. */
 export function lockRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`
     update ${t.recurring} set updated_at = updated_at
@@ -158,7 +166,7 @@ export function lockRecurring(t: Tables, hash: string, id: string): Statement {
   `;
 }
 
-/** A job of a recurring one that hasn't finished; served by `durable_job_recurring_active`. */
+/** One unfinished job of a recurring job. Uses `durable_job_recurring_active`. */
 export function activeOfRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`
     select ${snapshotColumns()} from ${t.job}
@@ -167,7 +175,7 @@ export function activeOfRecurring(t: Tables, hash: string, id: string): Statemen
   `;
 }
 
-/** Which of these recurring jobs have made one that hasn't finished; served by the same index. */
+/** Selects those of the recurring jobs that have an unfinished job. Uses `durable_job_recurring_active`. */
 export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select asked.column1 as scope_hash, asked.column2 as id
@@ -183,7 +191,7 @@ function lastJob(t: Tables): Statement {
   return sql`${ofLastJob(t, 'state')} as last_state, ${ofLastJob(t, 'id')} as last_job_id`;
 }
 
-/** A column of the newest job of a recurring one; served by `durable_job_recurring`. */
+/** A column of the newest job of the recurring job `r`. Uses `durable_job_recurring`. */
 function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
   return sql`(
     select j.${new Raw(column)} from ${t.job} j

@@ -2,7 +2,9 @@ import type { Repair } from '../../../core/contracts/repair.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** Changes a job while it waits: a claim gets it as it was, and then this writes nothing, or as it is afterwards. */
+/**
+ * Updates a queued or awaiting job. A concurrent claim either wins, and nothing is updated, or gets the updated job.
+ */
 export function repairJob(t: Tables, scopeHash: string, id: string, how: Repair): Statement {
   return sql`
     update ${t.job}
@@ -14,7 +16,10 @@ export function repairJob(t: Tables, scopeHash: string, id: string, how: Repair)
   `;
 }
 
-/** Each ends with a comma. The queue that the job is moved from is kept, as its request is compared with that one. */
+/**
+ * The assignments of a repair, each ending in a comma. The original queue is kept in `initial_queue`, because a
+ * repeated submission is compared with it.
+ */
 export function repairedColumns({ repair, priority, queue }: Repair): Statement {
   return sql`
     ${repair === undefined ? sql`` : sql`payload_override = ${repair.payload},`}
@@ -23,7 +28,7 @@ export function repairedColumns({ repair, priority, queue }: Repair): Statement 
   `;
 }
 
-/** A payload is taken only by the definition that it was made with. */
+/** A repaired payload applies only to a job of the definition that it was created with. */
 export function isSameDefinition({ repair }: Repair): Statement {
   return repair === undefined ? sql`1 = 1` : sql`name = ${repair.name} and version = ${repair.version}`;
 }

@@ -4,7 +4,7 @@ import { hasState } from '../has-state.ts';
 import { isParent } from './is-parent.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** The jobs that a resolve looks at; served by `durable_job_dependency_resolve` and `durable_job_awaiting`. */
+/** Selects the keys of the jobs to resolve. Uses `durable_job_dependency_resolve` and `durable_job_awaiting`. */
 export function resolveCandidates(t: Tables, { of, keys }: Candidates): Statement {
   switch (of) {
     case 'keys':
@@ -21,7 +21,10 @@ export function resolveCandidates(t: Tables, { of, keys }: Candidates): Statemen
   }
 }
 
-/** What the parents of the candidates say: is one gone or ended in vain, have all succeeded? SQLite keeps to the order of a `cross join`. */
+/**
+ * For each awaiting candidate: whether a parent failed, was cancelled or was deleted (`is_dead`), and whether all
+ * parents succeeded (`is_ready`). `cross join` fixes the join order on SQLite.
+ */
 export function resolveVerdicts(t: Tables): Statement {
   return sql`
     select j.scope_hash, j.id,

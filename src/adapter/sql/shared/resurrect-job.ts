@@ -6,7 +6,7 @@ import { afresh, clearedOf } from './bring-jobs-back.ts';
 import { deadParents, stateByParents } from './parents-of.ts';
 import { isSameDefinition, repairedColumns } from './repair-job.ts';
 
-/** Queues a finished job again with a fresh budget, or lets it wait for its parents again. */
+/** Requeues a finished job with a full set of attempts. It becomes `awaiting` if a parent hasn't succeeded. */
 export function resurrectJob(
   t: Tables,
   scopeHash: string,

@@ -4,7 +4,10 @@ import { sql, type Statement } from '../statement.ts';
 import { clearedOf } from './bring-jobs-back.ts';
 import { deadParents, stateByParents } from './parents-of.ts';
 
-/** Queues a finished job again, or lets it wait for its parents again; the budget and the old attempts stay, what the last run left on the job is cleared. */
+/**
+ * Requeues a finished job and clears the outcome of its last run, keeping its attempt limit and earlier attempts. It
+ * becomes `awaiting` if a parent hasn't succeeded.
+ */
 export function retryJob(
   t: Tables,
   scopeHash: string,

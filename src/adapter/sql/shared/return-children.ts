@@ -6,7 +6,7 @@ import { afresh, clearedOf, type Budget } from './bring-jobs-back.ts';
 import { deadParents, stateByParents } from './parents-of.ts';
 import { resolveCandidates } from './resolve-candidates.ts';
 
-/** How jobs come back with their parents. */
+/** Options for requeuing children along with their parents. */
 export interface Returning {
   readonly budget: Budget;
   readonly actor: string | null;
@@ -14,11 +14,11 @@ export interface Returning {
 }
 
 /**
- * Brings back the children of jobs that are back, where the end of a parent has cancelled them; for those below, it is sent again with
- * what it answers. A child that another parent holds back is met again if that one comes back. The time for which they were cancelled
- * makes them neither late nor too old for a retry.
+ * Requeues the children of requeued jobs if they were cancelled by a parent. Handles one level: call it again with the
+ * returned keys for the next. A child with another failed, cancelled or deleted parent is skipped, and is checked again
+ * when that parent is requeued. The time spent cancelled counts neither as queue delay nor against the retry deadline.
  *
- * @param lock the dialect's piece of that name
+ * @param lock `SqlDialect.lock`
  */
 export function returnChildren(
   t: Tables,
@@ -49,7 +49,7 @@ export function returnChildren(
   `;
 }
 
-/** How many children of a job a parent's end has cancelled. */
+/** Counts the children of a job that were cancelled by a parent. */
 export function countCancelledChildren(t: Tables, parent: RowKey): Statement {
   return sql`
     with candidates(scope_hash, id) as (${resolveCandidates(t, { of: 'children', keys: [parent], limit: Infinity })})
@@ -60,5 +60,5 @@ export function countCancelledChildren(t: Tables, parent: RowKey): Statement {
 }
 
 const key = [new Raw('j.scope_hash'), new Raw('j.id')] as const;
-/** What a person has cancelled has another reason. */
+/** Excludes explicitly cancelled jobs, which have a different failure reason. */
 const isCancelledWithParent = sql`j.state = 'cancelled' and j.failure_reason = 'cancelled_by_parent'`;

@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** Makes a queued job due; one that is due already keeps its place. */
+/** Makes a queued job due now. A job that is already due keeps its position in the queue. */
 export function runJobNow(
   t: Tables,
   scopeHash: string,

@@ -7,8 +7,8 @@ const columns = new Raw(
 );
 
 /**
- * What runs. Without a lease is also who is in no table at all. The order is that of `durable_job_running`: in any other, or in none, the
- * planner may look for the first rows among all jobs, and read every one that has finished.
+ * Selects running jobs. `unleased` includes jobs whose executor has no row. Ordered like `durable_job_running`:
+ * otherwise the planner may scan the table for the first rows and read every finished job.
  */
 export function runningJobs(t: Tables, { executorId, unleased = false, limit }: RunningFilter): Statement {
   const everything = sql`1 = 1`;
@@ -24,7 +24,7 @@ export function runningJobs(t: Tables, { executorId, unleased = false, limit }: 
   `;
 }
 
-/** What runs under executors that lapsed, have stopped, or are in no table at all; in the same order. */
+/** Selects running jobs whose executor is `lapsed`, `stopped` or has no row. Ordered like `runningJobs`. */
 export function orphanedJobs(t: Tables, limit: number): Statement {
   return sql`
     select ${columns}
@@ -37,8 +37,8 @@ export function orphanedJobs(t: Tables, limit: number): Statement {
 }
 
 /**
- * Whether the job `j` is held by no executor `e` that meets the condition. `not in` reads the executors once; as an anti join with stale
- * statistics, they are scanned for each running job.
+ * Whether the job `j` is held by no executor `e` that meets the condition. `not in` reads the executors once; as an
+ * anti join with stale statistics, they are scanned for each running job.
  */
 export function hasNoExecutor(t: Tables, condition: Statement): Statement {
   return sql`coalesce(j.executor_id, '') not in (select e.id from ${t.executor} e where ${condition})`;

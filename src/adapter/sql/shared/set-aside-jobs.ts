@@ -6,7 +6,10 @@ import type { Tables } from '../tables.ts';
 import { isStartable } from './is-startable.ts';
 import { stateUnlessCancelled } from './state-unless-cancelled.ts';
 
-/** Finishes those of the first 1,000 due jobs of a lane that no claim may start, so that they don't block the jobs behind them. */
+/**
+ * Fails or cancels the jobs that aren't startable among the first 1,000 due jobs of a lane, so that they don't block
+ * the jobs behind them.
+ */
 export function setAsideJobs(
   t: Tables,
   { place, lockUnlessLocked }: Pick<SqlDialect, 'place' | 'lockUnlessLocked'>,

@@ -2,7 +2,7 @@ import { snapshotColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
-/** All jobs, or those of one definition, with what they run; for tests, so no index serves it. */
+/** All jobs, or those of one definition, with their effective payload. Only for tests, so no index supports it. */
 export function stagedJobs(
   t: Tables,
   definition: { readonly name: string; readonly version: string } | null,

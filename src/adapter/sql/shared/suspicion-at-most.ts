@@ -1,7 +1,10 @@
 import type { Suspicion } from '../../../core/contracts/suspicion.ts';
 import { sql, type Statement } from '../statement.ts';
 
-/** `suspicionOf` as a further condition on the queued job `j`; empty if every job qualifies. */
+/**
+ * The SQL form of `suspicionOf`: an `and` condition that limits how strongly the queued job `j` may be suspected of
+ * crashing its process. Empty if every job qualifies.
+ */
 export function andSuspicionAtMost(max: Suspicion = 'last_start'): Statement {
   switch (max) {
     case 'none':
