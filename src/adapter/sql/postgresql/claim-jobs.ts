@@ -8,14 +8,16 @@ import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 import { startedJobs } from './started-jobs.ts';
 
 /**
- * The text says at most so many, and a value how many of them: a plan for any number is one for a tenth of all that is due. What is
- * above isn't locked, as rows are locked one by one, when they are asked for. Planned for many, a claim of few jobs would sort all of a
- * small table, so they have a text of their own.
+ * The literal LIMITs of the prepared claim statements. A literal LIMIT guides the plan, and a bound LIMIT outside it
+ * sets the batch size: with only a bound one, the generic plan expects a tenth of all due jobs. Surplus rows aren't
+ * locked, because rows are locked as they are fetched. Small claims have their own statement, because the plan for a
+ * large one would sort all of a small table.
  */
 const plannedFor = [100, 500];
 
 /**
- * Claim: starts what is due in the given lanes, locked inside the lanes so that no two claimers meet and none waits. A queue that was paused or capped since the look gives nothing.
+ * Starts due jobs of the given lanes. Rows are locked per lane with SKIP LOCKED, so concurrent claims neither collide
+ * nor wait. A queue that was paused or given a concurrency limit since the poll query yields no jobs.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
@@ -42,7 +44,7 @@ function dueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
     select due.* from (${lockedInLane(t, lane, place, atMost, claim)}) due limit ${limit}
   `;
 
-  // Most claims are of one lane, and half as much to plan.
+  // Most claims have a single lane, and this form halves the planning work.
   return lanes.length === 1
     ? dueInLane(lanes[0]!, from ?? beginning)
     : sql`
@@ -59,7 +61,7 @@ const beginning: LanePlace = { nextRunAt: 0, createdAt: 0 };
 
 type LaneInSql = { readonly [Column in keyof Lane]: Lane[Column] | Raw };
 
-/** A lane of a list of them. */
+/** The columns of the current row of `lanes`, in a claim of several lanes. */
 const listed: LaneInSql = {
   queue: new Raw('lanes.queue'),
   name: new Raw('lanes.name'),
@@ -68,7 +70,10 @@ const listed: LaneInSql = {
   isCapped: new Raw('lanes."isCapped"'),
 };
 
-/** From a place on, as the index keeps what was claimed before it until nobody can see that any more. */
+/**
+ * Locks a lane's due jobs, starting at the cursor `from`. The cursor skips the index entries of claimed jobs, which
+ * remain until no snapshot can see them.
+ */
 function lockedInLane(
   t: Tables,
   lane: LaneInSql,

@@ -4,9 +4,9 @@ import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Takes messages for a relay, locked where they are chosen, so that no two relays meet and none waits. A message that was `sending` has
- * outlived its relay, which counts as a failure. When it is due again is spread at random: a message that kills its process then comes
- * back without those that it was claimed with.
+ * Claims outbox messages for a relay with SKIP LOCKED, so concurrent relays neither collide nor wait. A message that is
+ * still `sending` was abandoned by its relay, which counts as a failure. The next due time is jittered, so that a
+ * message that crashes its process is retried apart from the rest of its batch.
  */
 export function claimMessages(t: Tables, claim: MessageClaim): Statement {
   const { token, leaseUntil, spread } = claim;
@@ -23,7 +23,7 @@ export function claimMessages(t: Tables, claim: MessageClaim): Statement {
   `);
 }
 
-/** The limit stands in the text: for any number, the planner would prepare for a tenth of all that is due. */
+/** The LIMIT is a literal: with a bound one, the generic plan expects a tenth of all due messages. */
 function chosen(t: Tables, claim: MessageClaim): Statement {
   return claim.of === 'ids'
     ? sql`

@@ -4,9 +4,9 @@ import { doomedJobs } from '../shared/doomed-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * Deletes finished jobs with their attempts and with what they waited for. A job is judged again when it is locked, and one that
- * somebody else holds is left for the next time, so nothing that is being retried is deleted and nobody is waited for. The
- * children of one that succeeded have nothing left to wait for; those of the others find it gone.
+ * Deletes finished jobs with their attempts and their dependencies on parents. The conditions are rechecked under the
+ * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies
+ * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent.
  */
 export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
   return sql`

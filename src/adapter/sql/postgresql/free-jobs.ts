@@ -2,7 +2,7 @@ import type { Tables } from '../tables.ts';
 import type { RowKey } from '../dialect.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** Locked in key order. What an open transaction holds is passed, so that the others don't wait for that. */
+/** Locks jobs in key order. Skips those that another transaction has locked, so that they don't delay the rest. */
 export function freeJobs(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select j.scope_hash, j.id

@@ -4,11 +4,15 @@ import { insertedColumns } from '../shared/inserted-columns.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 
 /**
- * Inserts a whole batch, skipping identities and unique keys that are taken. `not exists` spares a REPEATABLE READ host the
- * serialization error that `on conflict` raises even for a row it can see; the order keeps two batches from deadlocking
- * (measured: 206 to 233 deadlocks in 400 rounds without it). The limit is the planner's: without it, it expects a hundred rows
- * and reads a table of some ten thousand jobs whole for a single one. `offset 0` keeps the checks as index lookups per row: as
- * anti joins they scan the table for each row once an ANALYZE has seen only this transaction's uncommitted rows.
+ * Inserts a batch, skipping jobs whose primary key or unique key is taken.
+ *
+ * - `not exists` avoids the serialization error that `on conflict` raises under REPEATABLE READ, even for a visible
+ *   row.
+ * - `order by` prevents deadlocks between batches (measured: 206 to 233 in 400 rounds without it).
+ * - `limit` is a planner hint. Without it, the planner expects 100 rows and scans a table of tens of thousands of jobs
+ *   for a single one.
+ * - `offset 0` keeps the checks as index lookups per row. As anti joins they scan the table for each row once an
+ *   ANALYZE has seen only this transaction's uncommitted rows.
  */
 export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
   return prepared(sql`

@@ -4,12 +4,13 @@ import { insertedNames } from '../shared/inserted-columns.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** JSON text has no raw control character but white space, and no id that we make has any. */
+/** The ASCII unit separator. It can't occur in JSON, which escapes control characters, or in a generated id. */
 const separator = '\x1f';
 
 /**
- * Inserts new jobs that differ by id and payload only, and are created one microsecond after the other. Two texts carry what differs, all
- * else is said once: a third of the server's work, and of ours. A key that is taken is an error, and nothing is inserted then.
+ * Inserts new jobs that differ only in id and payload, with creation times one microsecond apart. Ids and payloads are
+ * sent as two delimited strings and all other values once, which cuts the work of server and client to a third. A
+ * duplicate key fails the whole statement.
  */
 export function insertSimilarJobs(
   t: Tables,

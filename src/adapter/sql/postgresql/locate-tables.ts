@@ -2,7 +2,7 @@ import { Raw, sql, values, type Statement } from '../statement.ts';
 import type { Row } from '../session.ts';
 import type { Tables } from '../tables.ts';
 
-/** Reads in which schemas tables are; only the database knows where `search_path` decides. */
+/** Reads the schema of each table from the catalog, because only the server can resolve `search_path`. */
 export function locateTables(tables: Tables): Statement {
   const sought = Object.entries<Raw>({ ...tables }).map(([table, { sql: name }]) => [table, name]);
 
@@ -14,7 +14,7 @@ export function locateTables(tables: Tables): Statement {
   `;
 }
 
-/** The names with the schemas that were read; what isn't there keeps the name that it has. */
+/** Qualifies the table names with the schemas from `locateTables`. A missing table keeps its name. */
 export function located(tables: Tables, rows: readonly Row[]): Tables {
   const names = rows.map(row => [row.table, new Raw([row.schema, row.name].map(quoted).join('.'))]);
 

@@ -2,8 +2,8 @@ import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
 /**
- * Locks the rows of capped queues, in one order for all claimers. The count follows in a statement of its own: in the
- * locking one it would be as old as its snapshot (measured: 11 ran under a cap of 3).
+ * Locks the rows of queues with a concurrency limit, in name order. Running jobs must be counted in a separate
+ * statement: this one's snapshot predates the lock (measured: 11 jobs ran under a limit of 3).
  */
 export function lockQueues(t: Tables, names: readonly string[]): Statement {
   return sql`

@@ -3,10 +3,11 @@ import { isParent } from '../shared/is-parent.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
- * Whether other jobs may wait for the job of a row. A child that is committed while the statement waits for a lock is not in its
- * snapshot; but then the job itself was written to since, as whoever commits a child touches what it waits for (`touchParents`).
+ * Whether a job may have children. A child that commits while the statement waits for a lock isn't in the statement's
+ * snapshot. Committing a child increments its parents' revision (`touchParents`), so a revision that differs from the
+ * snapshot's also counts.
  *
- * @param row.revision of the job as it was locked
+ * @param row.revision the revision of the locked row
  */
 export function mayBeParent(
   t: Tables,

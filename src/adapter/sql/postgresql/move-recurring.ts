@@ -4,8 +4,8 @@ import { lastFired, recurringColumns } from '../shared/recurring.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * The compare-and-set of fires: of any number of callers one moves each recurring job on. They are locked in one order, as several
- * executors find the same ones due at once, and judged again when they are.
+ * Advances recurring jobs by compare-and-set, so only one concurrent caller fires each occurrence. Rows are locked in
+ * key order, because several executors find the same ones due at once. The condition is rechecked under the lock.
  */
 export function moveRecurring(t: Tables, moves: readonly RecurringMove[]): Statement {
   return sql`

@@ -2,8 +2,8 @@ import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
- * When the last unfinished message of each key was created. One step for each key, whatever is queued behind it: no key is found by `=`,
- * or the planner may prefer to read what it takes for few messages.
+ * The creation time of the newest unfinished message of each ordering key, at one index lookup per key regardless of
+ * backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
  */
 export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
   return sql`

@@ -5,11 +5,12 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
- * A page of queued jobs, the first that is due first. The index alone says where the page ends, so that only its own rows are read.
- * Each read of a lane has an order and a limit: without them PostgreSQL would read the whole table for a lane that has most of it. The end
- * is a due time alone: given the creation, too, it passes all jobs of that instant (200 ms for a million).
+ * A page of queued jobs, earliest due first. The end of the page is found in the index alone, so only the page's rows
+ * are read from the table. Each lane is read with an order and a limit; otherwise PostgreSQL scans the whole table for
+ * a lane that makes up most of it. The end is only a due time: if it included the creation time, the scan would pass
+ * over all jobs with that due time (200 ms for a million).
  *
- * @param waitingLanes defines `lane`: where something waits
+ * @param waitingLanes the CTE `lane`: the lanes with queued jobs
  */
 export function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, limit }: DuePage): Statement {
   const cursor = sql`(${after?.at ?? 0}, ${after?.createdAt ?? 0})`;

@@ -3,8 +3,8 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * The lanes after one, in the order of the index `durable_job_claim`: each is found by one or two steps through it, whatever is queued
- * in the others.
+ * The lanes that follow `after` in `durable_job_claim`. A skip scan: one or two index lookups per lane, regardless of
+ * the number of queued jobs.
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   return sql`

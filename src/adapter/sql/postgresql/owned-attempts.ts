@@ -5,8 +5,8 @@ import type { WhereLocked } from './past-locks.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * The first steps of a statement that ends attempts: `owned` is what still owns its job, locked in key order, with all that the job
- * knows of it.
+ * The first CTEs of a statement that ends attempts. `owned` has the attempts that still own their jobs, with the jobs'
+ * columns. The jobs are locked in key order.
  */
 export function ownedAttempts(t: Tables, attempts: readonly AttemptKeyRow[], whereLocked: WhereLocked): Statement {
   return sql`

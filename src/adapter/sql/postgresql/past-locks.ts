@@ -5,19 +5,20 @@ import type { AttemptKeyRow } from '../attempt-rows.ts';
 import type { AttemptRow } from '../dialect.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
-/** What a statement does about rows that another transaction has locked: it waits for them, or passes them. */
+/** The lock wait policy: wait for rows that another transaction has locked (`wait`), or skip them (`pass`). */
 export type WhereLocked = Raw;
 
 export const wait: WhereLocked = new Raw('');
 export const pass: WhereLocked = new Raw('skip locked');
 
-/** Most locks are gone in a moment. */
+/** The lock timeout for the second try. Most locks are released sooner. */
 const longestWait = new Raw("'500ms'");
 
 /**
- * Writes to running attempts, and answers what it wrote. An open transaction may hold one of their jobs for as long as its owner likes,
- * as it does when it cancels that job. The others of the group don't wait for it: what was passed is tried again by itself, and left
- * if it is still locked after a moment. In a transaction that is open already there is nothing to do but wait.
+ * Updates running attempts and returns the updated rows, without letting one locked job block the batch. An application
+ * transaction can hold a job's lock indefinitely, for example after cancelling it. So the first try skips locked rows;
+ * these are retried with a short lock timeout, and omitted if it expires. In an already open transaction, it simply
+ * waits.
  */
 export async function pastLocks<A extends AttemptKeyRow>(
   session: Session,
@@ -38,7 +39,7 @@ export async function pastLocks<A extends AttemptKeyRow>(
   try {
     return [...written, ...(await waitShortly(session, statementFor(rest, wait)))];
   } catch (error) {
-    // What was written has to be answered, whatever became of the rest.
+    // The first write has committed, so its rows must be returned even if the second one failed.
     if (isLockTimeout(error) || written.length > 0) {
       return written;
     }

@@ -30,7 +30,7 @@ import { settleMessages } from './settle-messages.ts';
 import { startJob } from './start-job.ts';
 import { touchParents } from './touch-parents.ts';
 
-/** PostgreSQL: every move is one statement, so it is atomic without a transaction around it. */
+/** PostgreSQL: every state transition is one statement, so it is atomic without a transaction. */
 export const postgresqlDialect: SqlDialect = {
   name: 'postgresql',
   transactionOptions: Object.freeze({ isolationLevel: IsolationLevel.READ_COMMITTED }),
@@ -38,7 +38,7 @@ export const postgresqlDialect: SqlDialect = {
   place: new Raw('ctid'),
   search: postgresqlSearch,
 
-  // A host may have made another level its default; there a lone update would fail where it should wait and look again.
+  // Under a stricter default isolation level, a single update would fail instead of waiting and rechecking the row.
   setup: async run => {
     const [row] = await run(sql`select current_setting('transaction_isolation') as level`);
     return { needsTransaction: row?.level !== 'read committed', hasWaitingCommit: false, hasWaitingRead: false };
@@ -59,14 +59,15 @@ export const postgresqlDialect: SqlDialect = {
     return (await run(rows.length === 1 ? insertJob(tables, only!) : insertJobs(tables, rows))) as JobKeyRow[];
   },
   insertSimilarJobs,
-  // Whoever has locked a job that waits moves it, or leaves it to the maintenance.
+  // A locked awaiting job is skipped: the lock holder resolves it, or maintenance does later.
   resolveJobs: async ({ write, tables, isTransaction }, candidates, now) =>
     (await write(resolveJobs(tables, candidates, now, isTransaction ? wait : pass))) as ResolvedRow[],
   touchParents: async ({ write, tables }, children) => {
     try {
       await write(touchParents(tables, children));
     } catch (error) {
-      // No end takes so long: it waits itself for a host's transaction, and looks after children then (`Continuations.afterWait`).
+      // A settlement this slow is blocked by an application transaction, and then resolves children itself
+      // (`Continuations.afterWait`).
       if (!isLockTimeout(error)) throw error;
     }
   },

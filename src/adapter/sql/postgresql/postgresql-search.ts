@@ -11,12 +11,13 @@ import type { SearchStatements } from '../finding/search-statements.ts';
 import { jobsOfSet } from '../finding/small-sets.ts';
 
 /**
- * No limit at run time. PostgreSQL plans a subquery with a limit by itself, whatever the conditions outside promise; and for a limit that
- * it can't evaluate, it prefers an index scan that starts fast to reading and sorting the whole range.
+ * A planner hint that is no limit at run time. PostgreSQL plans a subquery with a LIMIT separately from the outer
+ * conditions. If it can't evaluate the LIMIT, it prefers a fast-start index scan to reading and sorting the whole
+ * range.
  */
 const untilEnough = new Raw('limit (select null::bigint)');
 
-/** Pages are cut `with ties` in the order of the index, so that only their own rows are sorted by key. */
+/** Pages are fetched `with ties` in index order, so that only the page's rows are sorted by primary key. */
 export const postgresqlSearch: SearchStatements = {
   examined: 10_000,
   examinedAtOnce: 10_000,
@@ -112,7 +113,7 @@ export const postgresqlSearch: SearchStatements = {
 
 const maxIdLength = 128;
 
-/** The lanes in which something waits. */
+/** The CTE `lane`: the lanes with queued jobs. */
 function waitingLanes(t: Tables): Statement {
   return sql`lane(lane_queue, lane_name, lane_version, lane_priority) as (${nextLanes(t, beforeAllLanes, allLanes)})`;
 }

@@ -9,7 +9,10 @@ import { ownedAttempts } from './owned-attempts.ts';
 import { mayBeParent } from './may-be-parent.ts';
 import type { WhereLocked } from './past-locks.ts';
 
-/** Ends attempts whose owner is gone and decides their jobs in the same statement: nobody sees "interrupted, about to be queued". */
+/**
+ * Ends attempts whose executor is gone, and requeues, interrupts or cancels their jobs in the same statement. A job
+ * that is requeued is therefore never visible as `interrupted`.
+ */
 export function recoverAttempts(
   t: Tables,
   attempts: readonly AttemptKeyRow[],

@@ -8,7 +8,10 @@ import { recordAttempts } from '../shared/record-attempts.ts';
 import { stateUnlessCancelled } from '../shared/state-unless-cancelled.ts';
 import { wait } from './past-locks.ts';
 
-/** Undoes claims, and waits for them: what stays running would be taken for interrupted. A mark is looked at here too: a released job that keeps one would be queued for nobody. */
+/**
+ * Undoes claims. Waits for locked rows, because a job left `running` would later be treated as interrupted. A job with
+ * a cancel request is cancelled instead of requeued, because no claim could start it.
+ */
 export function releaseAttempts(t: Tables, attempts: readonly AttemptKeyRow[], now: Micros): Statement {
   return sql`
     with ${ownedAttempts(t, attempts, wait)},

@@ -5,7 +5,7 @@ import { sql, type Statement } from '../statement.ts';
 import type { WhereLocked } from './past-locks.ts';
 import { hasState } from '../has-state.ts';
 
-/** Progress of a group, on job and attempt alike, where no cancel is requested and the value is not below the stored one. */
+/** Writes a batch of progress reports to jobs and attempts. Skips jobs with a cancel request or a higher progress. */
 export function reportProgress(t: Tables, reports: readonly ProgressReportRow[], whereLocked: WhereLocked): Statement {
   return sql`
     with reports as materialized (

@@ -7,14 +7,17 @@ import type { WhereLocked } from './past-locks.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * Resolves awaiting jobs by their parents' states. A statement of its own, later than what ended the parents: as a step of the
- * settling one it would see that one's old snapshot (measured: 733 of 1,600 children stranded). Takes no lock on a parent: one
- * slow transaction there would stop everything behind it. The candidates first: without statistics the parents were joined with all
- * awaiting jobs of their scope before anything else.
+ * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
+ * along with their awaiting descendants.
  *
- * Below a dead job the children are looked up for it alone (`lateral`, `offset 0`), and only where there are any. The state is compared
- * apart from the joins: with it, the planner took the awaiting jobs for a handful and read all of them for each one that moves (measured:
- * 20 s for the cancel of 3,000 jobs, 0.2 s this way).
+ * This must be a separate statement after the parents' settlement: as part of it, it would read that statement's old
+ * snapshot (measured: 733 of 1,600 children stranded). It locks no parent, because one slow transaction there would
+ * block everything behind it. The candidates are materialized first: otherwise, without statistics, the planner starts
+ * by joining the parents with all awaiting jobs of their scope.
+ *
+ * The children of a cancelled job are looked up per job (`lateral`, `offset 0`), and only if it has any. The state is
+ * checked outside the joins. Inside them, the planner expects few awaiting jobs and reads them all for each updated job
+ * (measured: 20 s instead of 0.2 s to cancel 3,000 jobs).
  */
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, whereLocked: WhereLocked): Statement {
   return sql`

@@ -9,17 +9,17 @@ import type { WhereLocked } from './past-locks.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Settles any outcome, by the job's key. The jobs are locked first, in key order (unordered groups deadlocked 320 times in 300 rounds), and
- * the cancel mark is read from the locked row, so a cancel that was committed first is seen. Says which of the ended may be somebody's
- * parents.
+ * Records attempt outcomes of any kind, finding the jobs by primary key, and returns which of them may have children.
+ * The jobs are locked first, in key order (unordered batches deadlocked 320 times in 300 rounds). The cancel request is
+ * read from the locked row, so a cancellation that committed first is seen.
  *
- * A job is written where it was locked, without another search; but that place is not in the statement's snapshot when somebody wrote to
- * the job while the statement waited for its lock. It is then written by its key, and may be a parent: whoever commits a child touches
- * what it waits for (`touchParents`).
+ * A job is updated by the `ctid` of the locked row, which saves a lookup. If another transaction updated the job while
+ * this statement waited for the lock, that `ctid` isn't in the snapshot. The job is then updated by primary key and
+ * reported as a possible parent, because committing a child updates its parents (`touchParents`).
  *
- * A job is not rescheduled beyond its starts.
+ * A job with no attempts left isn't rescheduled.
  *
- * The limit is for the planner: without it, it expects a hundred rows and reads a table of some ten thousand jobs whole.
+ * `limit` is a planner hint. Without it, the planner expects 100 rows and scans a table of tens of thousands of jobs.
  */
 export function settleAttempts(
   t: Tables,

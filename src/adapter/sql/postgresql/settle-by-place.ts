@@ -8,15 +8,15 @@ import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Settles successes that have nothing to tell, where their claims have stored the jobs: without a search, and half the work of
- * `settleAttempts`. The token fences here, too. What isn't answered was cancelled, has moved, is locked or is lost, and is left to that
- * one.
+ * Fast path for successes without result or progress. It finds the jobs by the `ctid` that their claim returned, which
+ * takes no index lookup and half the work of `settleAttempts`. The fencing token is still checked. Jobs that have a
+ * cancel request, have a new `ctid`, are locked or are no longer owned are left to `settleAttempts`.
  *
- * Answers one row: the tokens of what has ended, and of the parents among them.
+ * Returns one row: the tokens of the settled attempts, and of those whose jobs have children.
  */
 export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAttempts, now: Micros): Statement {
-  // If the planner knew how many places there are, it would rather read a table of some ten thousand jobs whole. `is true` keeps the
-  // tokens a hashed set: as a join they would be gone through for each job.
+  // The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands
+  // of jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
   const locked = sql`
     select l.ctid as place, l.attempt_token as token, l.executor_id
     from ${t.job} l
@@ -26,7 +26,7 @@ export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAtte
     for update of l skip locked
   `;
   if (remains === 'nothing') {
-    // No job may wait for one that won't remain.
+    // A job with `keep: 'nothing'` can't have children.
     return prepared(sql`
       with ended as (
         delete from ${t.job} j where j.ctid = any(array(select place from (${locked}) locked)) returning j.attempt_token as token

@@ -3,7 +3,7 @@ import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
-/** Writes what became of messages that a relay holds. The limit is the planner's: without it, it may read the table whole. */
+/** Records the outcomes of messages that a relay holds. `limit` is a planner hint that prevents a full table scan. */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
   return prepared(sql`
     update ${t.outbox} m

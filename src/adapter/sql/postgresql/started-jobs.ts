@@ -3,7 +3,11 @@ import { recordStarts } from '../shared/record-attempts.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** The last steps of a statement that starts jobs: writes their attempts and returns them. @param update an update of the jobs `j` */
+/**
+ * The end of a statement that starts jobs: writes their attempt rows and returns the jobs.
+ *
+ * @param update an update of the jobs `j`
+ */
 export function startedJobs(t: Tables, update: Statement): Statement {
   return sql`
     started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, ctid as place),

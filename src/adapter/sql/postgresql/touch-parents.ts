@@ -3,13 +3,14 @@ import type { RowKey } from '../dialect.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** Long for an end that is under way; a host's transaction may hold a parent for much longer. */
+/** The lock timeout. Ample for a settlement in progress; an application transaction may lock a parent much longer. */
 const longestWait = '2s';
 
 /**
- * Tells whoever is ending a job that others wait for it. Sent after the commit of the children and before the look at their
- * parents: an end that is under way is waited for, so that the look sees it; one that begins to write later finds its job changed,
- * and looks after children itself. Takes no lock that outlives it.
+ * Increments the revision of the children's running parents, so that a concurrent settlement notices the children. Runs
+ * after the children commit and before their parents' states are read. It waits for a settlement in progress, so that
+ * read sees the outcome. A later settlement finds its job changed and resolves the children itself. No lock outlives
+ * the statement.
  */
 export function touchParents(t: Tables, children: readonly RowKey[]): Statement {
   return sql`
