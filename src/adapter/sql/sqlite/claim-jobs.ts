@@ -5,7 +5,7 @@ import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import { isStartable } from '../shared/is-startable.ts';
 import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 
-/** A UUIDv4, made for each row anew. */
+/** A random UUIDv4, evaluated per row. */
 const newToken = new Raw(
   `printf('%08x-%04x-4%03x-%04x-%012x', ${[
     'random() & 0xffffffff',
@@ -17,9 +17,10 @@ const newToken = new Raw(
 );
 
 /**
- * Claim: starts what is due in the given lanes. It writes first, so no other process comes between. Each lane is
- * read by itself, in the order of its index and no further than needed: one sort over all that is due would make a drain
- * quadratic. A queue that was paused or capped since the look gives nothing.
+ * Starts due jobs of the given lanes. The statement takes the write lock before it reads, so no other process can
+ * interleave. Each lane is read separately, in index order and up to the limit: sorting all due jobs would make
+ * draining a backlog quadratic. A queue that was paused or given a concurrency limit since the poll query yields no
+ * jobs.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const { lanes, executorId, limit, now } = claim;

@@ -4,8 +4,9 @@ import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Takes messages for a relay. A message that was `sending` has outlived its relay, which counts as a failure. When it is due again is
- * spread at random: a message that kills its process then comes back without those that it was claimed with.
+ * Claims outbox messages for a relay. A message that is still `sending` was abandoned by its relay, which counts as a
+ * failure. The next due time is jittered, so that a message that crashes its process is retried apart from the rest of
+ * its batch.
  */
 export function claimMessages(t: Tables, claim: MessageClaim): Statement {
   const { token, leaseUntil, spread } = claim;

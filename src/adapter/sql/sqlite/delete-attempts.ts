@@ -3,7 +3,7 @@ import type { AttemptKeyRow } from '../attempt-rows.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
-/** The rows of attempts whose starts this transaction has just undone, where they have any. */
+/** Deletes the rows, if any, of attempts whose claims this transaction is undoing. */
 export function deleteAttempts(t: Tables, attempts: readonly AttemptKeyRow[]): Statement {
   return sql`
     delete from ${t.attempt}

@@ -5,8 +5,8 @@ import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
 /**
- * Deletes finished jobs, first statement: it writes, so nobody retries one of them meanwhile. MikroORM 6 gives the rows of no
- * statement that begins with `delete`.
+ * Step 1 of deleting finished jobs: the jobs. It takes the write lock, so none of them can be retried in the meantime.
+ * Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.
  */
 export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
   return sql`
@@ -17,17 +17,17 @@ export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
   `;
 }
 
-/** Second: their attempts. */
+/** Step 2: their attempts. */
 export function deleteAttemptsOf(t: Tables, jobs: readonly MovedRow[]): Statement {
   return sql`delete from ${t.attempt} where (scope_hash, job_id) in (${keysOf(jobs)})`;
 }
 
-/** Third: what they waited for. */
+/** Step 3: their dependencies on parents. */
 export function deleteWaitsOf(t: Tables, jobs: readonly MovedRow[]): Statement {
   return sql`delete from ${t.dependency} where (scope_hash, job_id) in (${keysOf(jobs)})`;
 }
 
-/** Fourth: the children of those that succeeded have nothing left to wait for; those of the others find them gone. */
+/** Step 4: the dependencies on succeeded jobs. Those on other jobs remain, so the children see a missing parent. */
 export function deleteWaitsFor(t: Tables, jobs: readonly MovedRow[]): Statement {
   return sql`delete from ${t.dependency} where (scope_hash, parent_id) in (${keysOf(jobs)})`;
 }

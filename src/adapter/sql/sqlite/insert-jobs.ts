@@ -4,7 +4,7 @@ import { insertedColumns, insertedNames } from '../shared/inserted-columns.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
-/** Inserts a whole batch, skipping identities and unique keys that are taken. */
+/** Inserts a batch, skipping jobs whose primary key or unique key is taken. */
 export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
   return prepared(sql`
     insert into ${t.job} (${insertedColumns})

@@ -1,8 +1,8 @@
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
- * A batch as a subquery: one row for each element of a JSON array, one column for each name. Materialized, as `json_each` writes an
- * element's text anew for everyone who asks for it: each of its columns. A column that no row has isn't asked for.
+ * A batch of rows as a subquery over one JSON parameter. It is materialized because `json_each` serializes an element
+ * again on every access, that is, once per column. A column that is null in all rows isn't extracted.
  */
 export function jsonRows<R extends object>(rows: readonly R[], columns: ReadonlyArray<keyof R & string>): Statement {
   const elements = rows.map(row => columns.map(column => row[column]));

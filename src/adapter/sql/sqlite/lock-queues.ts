@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** Takes the lock on the file by writing, so that nobody claims between the count and the claim. */
+/** Takes the database's write lock with a no-op update, so no other claim runs between the count and the claim. */
 export function lockQueues(t: Tables, names: readonly string[]): Statement {
   return sql`
     with capped(name) as (${values(names.map(name => [name]))})

@@ -4,7 +4,7 @@ import { lastFired, recurringColumns } from '../shared/recurring.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
-/** The compare-and-set of fires: of any number of callers one moves each recurring job on. */
+/** Advances recurring jobs by compare-and-set, so only one concurrent caller fires each occurrence. */
 export function moveRecurring(t: Tables, moves: readonly RecurringMove[]): Statement {
   return sql`
     update ${t.recurring}

@@ -2,8 +2,8 @@ import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
- * When the last unfinished message of each key was created. It changes nothing, but it has to be a write: a transaction that reads first
- * can't write any more once another process has written.
+ * The creation time of the newest unfinished message of each ordering key. It is a no-op update in order to take the
+ * write lock: a transaction that reads first can't write once another process has written.
  */
 export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
   return sql`

@@ -3,9 +3,9 @@ import type { Tables } from '../tables.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
- * The lanes after one, in the order of the index `durable_job_claim`: each is found by a few steps through it, whatever is queued in
- * the others. A lane is one JSON text, as a subquery has one column here. It isn't looked for by `(queue, name, version) > …`, which
- * steps over all jobs of the last lane.
+ * The lanes that follow `after` in `durable_job_claim`. A skip scan: a few index lookups per lane, regardless of the
+ * number of queued jobs. A lane is encoded as a JSON array, because a scalar subquery has one column. The row
+ * comparison `(queue, name, version) > …` is avoided because SQLite would step through all jobs of the previous lane.
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   const { queue, name, version, priority } = after;
@@ -36,7 +36,7 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   `;
 }
 
-/** The parts of `lane`. */
+/** The fields of the JSON array `lane`. */
 const its = {
   queue: new Raw(`json_extract(lane, '$[0]')`),
   name: new Raw(`json_extract(lane, '$[1]')`),

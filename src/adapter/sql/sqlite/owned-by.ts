@@ -6,7 +6,7 @@ import { jsonRows } from './json-rows.ts';
 import { columnOf } from './record-owned.ts';
 import { hasState } from '../has-state.ts';
 
-/** The end of an update of jobs: those that the attempts still own. Answers what became of them. */
+/** The `from`, `where` and `returning` clauses for an update of the jobs that the attempts still own. */
 export function ownedBy(t: Tables, attempts: readonly AttemptKeyRow[]): Statement {
   return sql`
     from (

@@ -5,7 +5,10 @@ import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
 import { hasState } from '../has-state.ts';
 
-/** What an attempt's row gets, by its job `j` and what was asked, `r`. Null where it isn't said. */
+/**
+ * SQL expressions for an attempt's row, over the job `j` and the input row `r`. `progress` and `message` default to the
+ * job's values, the others to null.
+ */
 interface Values {
   readonly state: Statement;
   readonly progress?: Statement;
@@ -13,13 +16,13 @@ interface Values {
   readonly reason?: Statement;
   readonly error?: Statement;
   readonly resultRef?: Statement;
-  /** Null while it runs. */
+  /** Null while the attempt runs. */
   readonly endedAt: number | null;
 }
 
 /**
- * First statement of what attempts do to their jobs: locks the file by writing, and writes the rows of those attempts that still own their
- * jobs, which tell the rest. Answers them.
+ * Step 1 of a transition of running jobs: takes the write lock, and upserts the rows of the attempts that still own
+ * their jobs. Returns those attempts, which determine the jobs that later steps update.
  */
 export function recordOwned<R extends AttemptKeyRow>(
   t: Tables,
@@ -45,7 +48,7 @@ export function recordOwned<R extends AttemptKeyRow>(
   `);
 }
 
-/** Those of the attempts that own their jobs. */
+/** Selects those of the attempts that still own their jobs. */
 export function ownedAttempts(t: Tables, attempts: readonly AttemptKeyRow[]): Statement {
   return sql`select r.* ${ownedJobs(t, attempts, ['scope_hash', 'id', 'ordinal', 'token'])}`;
 }
@@ -62,7 +65,7 @@ function ownedJobs<R extends AttemptKeyRow>(
   `;
 }
 
-/** Names an updated row in `returning`, where SQLite knows it by the table's name alone, without a schema. */
+/** Qualifies a column for `returning`, where SQLite accepts the table name only without its schema. */
 export function columnOf(table: Raw, column: string): string {
   return `${table.sql.split('.').at(-1)}.${column}`;
 }

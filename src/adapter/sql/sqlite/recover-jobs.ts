@@ -7,7 +7,7 @@ import { sql, type Statement } from '../statement.ts';
 import { ownedBy } from './owned-by.ts';
 import { recordOwned } from './record-owned.ts';
 
-/** Recover, first statement: the attempts. */
+/** Step 1 of recovery: ends the attempts as interrupted, or as cancelled if that was requested. */
 export function recordInterrupted(
   t: Tables,
   attempts: readonly AttemptKeyRow[],
@@ -21,7 +21,7 @@ export function recordInterrupted(
   });
 }
 
-/** Recover, second statement: decides the jobs at once: nobody sees "interrupted, about to be queued". */
+/** Step 2 of recovery: requeues, interrupts or cancels the jobs. A requeued job is never visible as `interrupted`. */
 export function recoverJobs(
   t: Tables,
   attempts: readonly AttemptKeyRow[],

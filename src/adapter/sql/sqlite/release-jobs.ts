@@ -6,7 +6,7 @@ import { sql, type Statement } from '../statement.ts';
 import { ownedBy } from './owned-by.ts';
 import { recordOwned } from './record-owned.ts';
 
-/** Release, first statement: the attempts whose jobs are to be cancelled. The others leave none. */
+/** Step 1 of a release: records the attempts whose jobs have a cancel request. Other released attempts leave no row. */
 export function recordCancelled(t: Tables, attempts: readonly AttemptKeyRow[], now: Micros): Statement {
   return recordOwned(
     t,
@@ -17,7 +17,10 @@ export function recordCancelled(t: Tables, attempts: readonly AttemptKeyRow[], n
   );
 }
 
-/** Then: undoes claims. A mark is looked at here too: a released job that keeps one would be queued for nobody. */
+/**
+ * Last step of a release: undoes the claims. A job with a cancel request is cancelled instead of requeued, because no
+ * claim could start it.
+ */
 export function releaseJobs(t: Tables, attempts: readonly AttemptKeyRow[], now: Micros): Statement {
   return sql`
     update ${t.job}

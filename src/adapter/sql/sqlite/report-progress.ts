@@ -6,7 +6,7 @@ import { recordOwned } from './record-owned.ts';
 
 const columns = ['scope_hash', 'id', 'ordinal', 'token', 'new_progress', 'new_message'] as const;
 
-/** Progress, first statement: the attempts whose report is not below what is stored. */
+/** Step 1 of a progress report: updates the attempts. Skips jobs with a cancel request or a higher progress. */
 export function reportAttemptProgress(t: Tables, reports: readonly ProgressReportRow[]): Statement {
   return recordOwned(
     t,
@@ -22,7 +22,7 @@ export function reportAttemptProgress(t: Tables, reports: readonly ProgressRepor
   );
 }
 
-/** Progress, second statement: the jobs of the attempts that the first one wrote. */
+/** Step 2 of a progress report: updates the jobs of the attempts that step 1 wrote. */
 export function reportJobProgress(t: Tables, reports: readonly ProgressReportRow[]): Statement {
   return sql`
     update ${t.job}

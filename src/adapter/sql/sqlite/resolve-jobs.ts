@@ -6,11 +6,14 @@ import { resolveCandidates, resolveVerdicts } from '../shared/resolve-candidates
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * Resolves awaiting jobs by their parents' states, later than what ended those. The candidates first: merged into the join, they were
- * looked for anew for each awaiting job (measured: 10 s for the children of 1,000 parents among 5,000, 20 ms this way).
+ * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
+ * along with their awaiting descendants. Runs after the statement that finished the parents.
  *
- * Everything is looked up by key, from what was found before: `cross join`, the state as a subquery and the `+` keep SQLite from beginning
- * with all awaiting jobs, for each child anew (measured: 8 s for the cancel of a parent of 4,000, 0.2 s this way).
+ * The candidates are materialized: merged into the join, they are recomputed for each awaiting job (measured: 10 s
+ * instead of 20 ms for the children of 1,000 parents among 5,000).
+ *
+ * `cross join`, the state subquery and the unary `+` force lookups by key. Otherwise SQLite scans all awaiting jobs for
+ * each child (measured: 8 s instead of 0.2 s to cancel a parent of 4,000).
  */
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Statement {
   return sql`

@@ -8,7 +8,7 @@ import type { Tables } from '../tables.ts';
 import { columnOf } from './record-owned.ts';
 import { hasState } from '../has-state.ts';
 
-/** Settle by place, first statement where everything remains: the attempts. */
+/** Step 1 of `settleByPlace`, only with `keep: 'everything'`: records the attempts. */
 export function recordByPlace(t: Tables, attempts: PlacedAttempts, now: Micros): Statement {
   const rows = sql`
     select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'succeeded', j.progress, j.progress_message, null, null,
@@ -20,13 +20,13 @@ export function recordByPlace(t: Tables, attempts: PlacedAttempts, now: Micros):
 }
 
 /**
- * Settles successes that have nothing to tell, by the rowids that their claims answered: without a search by the long key. Answers the
- * places; what isn't answered is left to `settleJobs`.
+ * Fast path for successes without result or progress. It finds the jobs by the rowid that their claim returned, which
+ * avoids a lookup by the long primary key. Returns the rowids of the settled jobs; the rest are left to `settleJobs`.
  */
 export function settleByPlace(t: Tables, attempts: PlacedAttempts, now: Micros): Statement {
   const owned = sql`select j.rowid ${ownedAtPlaces(t, attempts)}`;
   if (attempts.remains === 'nothing') {
-    // MikroORM 6 answers no rows for a statement that begins with `delete`.
+    // MikroORM 6 returns no rows for a statement that starts with `delete`.
     return prepared(sql`
       with owned(place) as (${owned})
       delete from ${t.job} where rowid in (select place from owned) returning rowid as place
@@ -43,7 +43,7 @@ export function settleByPlace(t: Tables, attempts: PlacedAttempts, now: Micros):
   `);
 }
 
-/** The token fences: a VACUUM may renumber rows, and a new job may get the rowid of a deleted one. */
+/** Checks the fencing token as well as the rowid: VACUUM may renumber rows, and a new job may reuse a deleted rowid. */
 function ownedAtPlaces(t: Tables, { places, tokens, remains }: PlacedAttempts): Statement {
   const placeByToken = `{${tokens.map((token, index) => `"${token}":${places[index]}`).join()}}`;
 

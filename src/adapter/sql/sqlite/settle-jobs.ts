@@ -21,7 +21,7 @@ const columns = [
   'new_next_run_at',
 ] as const;
 
-/** Settle, first statement: the attempts. */
+/** Step 1 of a settlement: records the attempts' outcomes. */
 export function recordSettled(t: Tables, settlements: readonly SettlementRow[], now: Micros): Statement {
   return recordOwned(t, settlements, columns, {
     state: stateUnlessCancelled(sql`case when r.outcome = 'rescheduled' then 'failed' else r.outcome end`, 'j'),
@@ -34,7 +34,7 @@ export function recordSettled(t: Tables, settlements: readonly SettlementRow[], 
   });
 }
 
-/** Settle, second statement: their jobs. Answers the states that were reached. */
+/** Step 2 of a settlement: updates the jobs and returns their new states. */
 export function settleJobs(t: Tables, settlements: readonly SettlementRow[], now: Micros): Statement {
   return prepared(sql`
     update ${t.job}

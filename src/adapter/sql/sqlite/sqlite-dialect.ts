@@ -29,10 +29,13 @@ import { startJob } from './start-job.ts';
 import { startWithAttempts } from './start-with-attempts.ts';
 import { canSetBusyTimeout, withShortBusyTimeout } from './with-short-busy-timeout.ts';
 
-/** SQLite: an update can't carry a second one, so a move is two statements in one transaction whose first one writes. */
+/**
+ * SQLite has no data-modifying CTEs, so a state transition is several statements in one transaction. The first is
+ * always a write, which takes the write lock.
+ */
 export const sqliteDialect: SqlDialect = {
   name: 'sqlite',
-  // MikroORM 6 warns when it is given a level.
+  // MikroORM 6 warns if an isolation level is set.
   transactionOptions: Object.freeze({}),
   hasOneWriter: true,
   place: new Raw('rowid'),
@@ -40,7 +43,7 @@ export const sqliteDialect: SqlDialect = {
   setup: async run => {
     const [row] = await run(sql`pragma journal_mode`);
     const isWal = row?.journal_mode === 'wal';
-    // A database in memory is nobody else's.
+    // No other connection can lock an in-memory database.
     const hasWaitingRead = !isWal && row?.journal_mode !== 'memory';
 
     return {
@@ -70,7 +73,7 @@ export const sqliteDialect: SqlDialect = {
 
   resolveJobs: async ({ write, tables }, candidates, now) =>
     (await write(resolveJobs(tables, candidates, now))) as ResolvedRow[],
-  // One writes at a time: who ends a job sees all children that were committed, and theirs is the next look.
+  // Writes are serialized: a settlement sees all committed children, and later children see the settled parent.
   touchParents: () => Promise.resolve(),
   freeJobs: (_, keys) => values(keys),
   lock: sql``,
@@ -108,7 +111,7 @@ export const sqliteDialect: SqlDialect = {
     const tokenOf = (row: Row) => tokenAt.get(row.place as number)!;
 
     return atomically(async run => {
-      // Of two attempts that name one place, the answer wouldn't say which has ended.
+      // Results are matched by rowid, which is ambiguous if two attempts have the same one.
       if (tokenAt.size < attempts.tokens.length) {
         return { tokens: [], parents: [] };
       }
@@ -166,7 +169,7 @@ export const sqliteDialect: SqlDialect = {
   },
 };
 
-/** Ends attempts that still own their jobs, then the running state of these. */
+/** Ends the attempts that still own their jobs, then updates those jobs, in one transaction. */
 function end<R extends AttemptKeyRow>(
   { atomically }: Session,
   rows: readonly R[],
@@ -179,7 +182,7 @@ function end<R extends AttemptKeyRow>(
   });
 }
 
-/** Those of the rows that were written. */
+/** Filters `rows` to the attempts in `written`. */
 function only<R extends AttemptKeyRow>(written: readonly AttemptRow[], rows: readonly R[]): readonly R[] {
   if (written.length === rows.length) {
     return rows;
@@ -189,7 +192,7 @@ function only<R extends AttemptKeyRow>(written: readonly AttemptRow[], rows: rea
   return rows.filter(row => keys.has(attemptRowKey(row)));
 }
 
-/** The attempts with what became of their jobs, each of which one attempt owned. */
+/** Adds each job's new state to the one attempt that owned it. */
 function moved(attempts: readonly AttemptRow[], jobs: readonly Row[]): EndedRow[] {
   const jobOf = new Map((jobs as JobKeyRow[]).map(row => [rowKey(row), row as EndedRow]));
   return attempts.map(attempt => {

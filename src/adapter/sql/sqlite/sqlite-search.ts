@@ -8,14 +8,14 @@ import { allLanes, beyond, orders } from '../finding/positions.ts';
 import type { SearchStatements } from '../finding/search-statements.ts';
 import { jobsOfSet } from '../finding/small-sets.ts';
 
-/** SQLite reads what `indexed by` says. By its own choice it sorts the whole table for a page: 6.7 s with a million jobs. */
+/** `indexed by` forces the index. Otherwise SQLite sorts the whole table for one page: 6.7 s with a million jobs. */
 export const sqliteSearch: SearchStatements = {
   examined: 2000,
   examinedAtOnce: 1000,
   countedAtOnce: 10_000,
   few: 2000,
   positionOf: new Raw('instr'),
-  // Ids are compared as bytes, and have no sign after `~`.
+  // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
 
   created: (t, { range, after, matching, limit }) => sql`
@@ -83,7 +83,7 @@ export const sqliteSearch: SearchStatements = {
   `,
 };
 
-/** The lanes in which something waits. */
+/** The CTE `lane`: the lanes with queued jobs. */
 function waitingLanes(t: Tables): Statement {
   return sql`lane(lane_queue, lane_name, lane_version, lane_priority) as (${nextLanes(t, beforeAllLanes, allLanes)})`;
 }

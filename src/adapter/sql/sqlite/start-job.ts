@@ -5,7 +5,7 @@ import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 import { isStartable } from '../shared/is-startable.ts';
 
-/** Starts one job by its key: state, due time, budget and queue are judged by the update itself, so of many starters one wins. */
+/** Starts one job by key. The update itself checks state, due time, attempts and queue, so only one caller wins. */
 export function startJob(t: Tables, { scopeHash, id, executorId, token, now, lockedQueue }: Start): Statement {
   return sql`
     update ${t.job}

@@ -2,7 +2,11 @@ import type { Row, Session } from '../session.ts';
 import { recordStarts } from '../shared/record-attempts.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 
-/** Starts jobs and writes their attempts in one transaction. @param start an update that returns each job's rowid as `place` */
+/**
+ * Starts jobs and writes their attempts in one transaction.
+ *
+ * @param start an update that returns each job's rowid as `place`
+ */
 export function startWithAttempts({ atomically, tables }: Session, start: Statement): Promise<Row[]> {
   return atomically(async run => {
     const started = await run(start);

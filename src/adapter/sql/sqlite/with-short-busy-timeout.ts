@@ -3,12 +3,12 @@ import type { DatabaseSetup } from '../dialect.ts';
 import { Raw, sql } from '../statement.ts';
 
 /**
- * A transaction of ours waits 10 ms at most for another process's lock, then gives up and is repeated: better-sqlite3 waits
- * synchronously, and the five seconds that are usual stop every timer of the host. The setting belongs to the connection that
- * the host uses too, so it is put back before the transaction ends and gives the connection away.
+ * Runs one of the library's transactions with a busy timeout of 10 ms, after which it fails and is retried.
+ * better-sqlite3 waits for locks synchronously, so the usual five seconds would block the event loop. The application
+ * shares the connection, so the setting is restored before the transaction ends and releases it.
  *
- * In rollback-journal mode the commit waits for whoever reads: it is sent here, and what the driver commits then is empty. There a
- * read waits for whoever writes, so it goes this way too.
+ * In rollback-journal mode a commit waits for readers, so it is issued here, under the short timeout, and the driver
+ * then commits an empty transaction. In that mode reads wait for writers, so they also run through this function.
  */
 export async function withShortBusyTimeout<T>(
   run: Run,
