@@ -3,12 +3,15 @@ import { Raw, sql, type Statement } from '../statement.ts';
 import { orders } from './positions.ts';
 import type { SearchStatements } from './search-statements.ts';
 
-/** The key, the places of every order, and what groups of errors are made of; of an error what they compare, and a line's end behind it. */
+/**
+ * The primary key, the sort columns, and the fields by which errors are grouped. The error is truncated to the 300
+ * characters that are compared, plus one for a line break.
+ */
 const columns = new Raw(
   'scope_hash, scope, id, name, version, state, failure_reason, substr(last_error, 1, 301) as last_error, metadata, created_at, next_run_at, finished_at',
 );
 
-/** The same search, without the most of each job: an error alone may have thousands of characters. */
+/** Wraps the search queries to return only a few columns per job: an error alone may have thousands of characters. */
 export function briefSearch(search: SearchStatements): SearchStatements {
   const briefly = (found: Statement, order: JobOrder) => {
     return sql`select ${columns} from (${found}) as found order by ${orders[order]}`;

@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Way } from './ways.ts';
 
 /**
- * How many jobs a part of a way has, and how many of them match.
+ * Counts the jobs in a slice of an index range (`looked_at`), and those of them that match (`matches`).
  *
  * @param matching conditions that begin with `and`
  */

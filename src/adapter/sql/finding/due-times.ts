@@ -4,10 +4,10 @@ import type { Tables } from '../tables.ts';
 import type { DueTimesPart } from './search-statements.ts';
 
 /**
- * For the lanes that are due first the times of their next jobs.
+ * The due and creation times of the next jobs in the lanes that are due first.
  *
- * @param waitingLanes defines `lane`: where something waits
- * @param joined the database's function for all of `times`, with commas between them
+ * @param waitingLanes the CTE `lane`: the lanes with queued jobs
+ * @param joined the database's aggregate that joins `times` with commas
  */
 export function dueTimes(
   t: Tables,

@@ -26,7 +26,7 @@ export function toDetails(row: Row): JobDetails {
     trace: traceContextOf({ traceParent: row.trace_parent, traceState: row.trace_state }),
     timeoutMs: numberOrNull(row.timeout_ms),
     retryUntil: retryUntil === null ? null : dateOf(retryUntil),
-    // A job that remains without its attempt still has the column.
+    // With `keep: 'job'`, a succeeded job still has its `executor_id`.
     executorId: row.state === 'running' ? (row.executor_id as string) : null,
     ...(row.keep !== null && { keep: row.keep as Keep }),
   });

@@ -1,15 +1,17 @@
 import { Raw, sql, type Statement } from '../statement.ts';
 
-/** What ids are made of. */
+/** The characters allowed in ids: printable ASCII without the space. */
 const signs = Array.from({ length: 94 }, (_, index) => String.fromCharCode(33 + index)).join('');
 const lettersAndDigits = 'abcdefghijklmnopqrstuvwxyz0123456789';
 
 /**
- * The sign that PostgreSQL sorts last, so that all ids with a prefix are between that prefix and the same followed by many of these.
- * Null where two letters may sort as one (`ch` after `h` in Czech), or digits as a number: there the ids with a prefix don't stand
- * together. An index on another collation isn't worth what it costs each insert.
+ * Finds the id character that PostgreSQL's collation sorts last. All ids with a prefix then lie between the prefix and
+ * the prefix padded with that character.
  *
- * @param collation left out: the one of the database, which the ids have, too
+ * Returns null if the collation has contractions (`ch` after `h` in Czech) or sorts digits numerically, because ids
+ * with a common prefix aren't contiguous there. An index with another collation isn't worth its cost on every insert.
+ *
+ * @param collation defaults to the database's collation, which the id column uses
  */
 export function lastSign(collation?: string): Statement {
   const collated = new Raw(collation === undefined ? '' : `collate "${collation}"`);

@@ -7,10 +7,10 @@ import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
- * What a filter says of a job, as conditions that each begin with `and`. Labels are compared as text, so a search still has
- * to look at what it is answered: a label of punctuation alone could be found where two others meet.
+ * Translates a filter into conditions that each begin with `and`. Metadata is matched as a substring of its JSON, so a
+ * search must recheck the results: a label made only of punctuation could match across two other labels.
  *
- * @param positionOf the database's function for the place of a text in another one, 0 for none
+ * @param positionOf the database's substring position function, which returns 0 for no match
  */
 export function matching(filter: JobFilter, positionOf: Raw): Statement {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix } = filter;
@@ -19,7 +19,7 @@ export function matching(filter: JobFilter, positionOf: Raw): Statement {
   return all([
     scope === undefined ? sql`` : sql`and scope_hash = ${scopeHash(scope)}`,
     oneOf(sql`state`, states),
-    // Said again, or the index of finished jobs would not be seen to hold all of them.
+    // Redundant, but the planner needs it to use the partial index of finished jobs.
     states?.every(isFinished) ? sql`and finished_at is not null` : sql``,
     oneOf(sql`queue`, queues),
     oneOf(sql`name`, names),
@@ -66,7 +66,7 @@ const textColumns: Readonly<Record<SearchedText, { readonly column: Raw; readonl
   payload: { column: new Raw('coalesce(payload_override, payload)'), isJson: true },
 };
 
-/** Whether a filter has no other conditions. */
+/** Whether the filter sets no fields other than `fields`. */
 export function hasOnly(filter: JobFilter, fields: ReadonlyArray<keyof JobFilter>): boolean {
   return Object.entries(filter).every(([field, value]) => {
     return value === undefined || (fields as readonly string[]).includes(field);

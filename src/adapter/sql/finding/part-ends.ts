@@ -4,7 +4,7 @@ import type { Tables } from '../tables.ts';
 import type { InstantRange } from './search-statements.ts';
 import { unplanned } from '../unplanned.ts';
 
-/** When the job was created that has `count` newer ones in the range; read from the index alone. */
+/** The creation time of the job that has `count` newer jobs in the range. An index-only scan. */
 export function createdEnd(t: Tables, { first, last }: InstantRange, count: number): Statement {
   return sql`
     select created_at as part_end
@@ -15,7 +15,10 @@ export function createdEnd(t: Tables, { first, last }: InstantRange, count: numb
   `;
 }
 
-/** The same for the ends of finished jobs. Each state has its share, and none is read further than another. */
+/**
+ * Like `createdEnd`, for finish times. Each state gets an equal share of `count`, and the latest bound is returned, so
+ * that all states are read up to the same time.
+ */
 export function endedEnd(
   t: Tables,
   states: readonly FinishedState[],

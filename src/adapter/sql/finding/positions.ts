@@ -1,17 +1,17 @@
 import type { JobOrder, SearchPosition } from '../../../core/contracts/operator-queries.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
-/** More than there are. */
+/** A limit higher than any real number of lanes. */
 export const allLanes = 1_000_000;
 
-/** Every order ends with the key, so that no two jobs have the same place. */
+/** Every sort order ends with the primary key, so that it is total. */
 export const orders: Readonly<Record<JobOrder, Raw>> = {
   created: new Raw('created_at desc, scope_hash desc, id desc'),
   ended: new Raw('finished_at desc, scope_hash desc, id desc'),
   due: new Raw('next_run_at, created_at, scope_hash, id'),
 };
 
-/** What comes after a place; begins with `and`. */
+/** The keyset pagination condition for the rows after a cursor; begins with `and`. */
 export function beyond(order: JobOrder, after: SearchPosition | null): Statement {
   if (after === null) {
     return sql``;

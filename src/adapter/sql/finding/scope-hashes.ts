@@ -1,7 +1,11 @@
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** The scopes that have jobs, each found by one step through the key. @param after the last one that is known; empty: none */
+/**
+ * The hashes of the scopes that have jobs, at one primary key lookup per scope.
+ *
+ * @param after the last hash of the previous page; '' for the first page
+ */
 export function scopeHashes(t: Tables, after: string, limit: number): Statement {
   return sql`
     with recursive scope(hash) as (

@@ -8,39 +8,39 @@ import type { Tables } from '../tables.ts';
 import type { SmallSet } from './small-sets.ts';
 
 /**
- * How a database reads jobs in an order. Each statement names the index that it follows, or leaves the planner no other: that one
- * guesses how many jobs match, and where it is wrong it reads them all.
+ * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
+ * because a wrong estimate of the number of matches makes the planner read all jobs.
  */
 export interface SearchStatements {
-  /** How many jobs a search looks at, unless it is told. */
+  /** How many jobs a search examines by default. */
   readonly examined: number;
-  /** How many of them one statement looks at. On SQLite, nothing else happens in the process meanwhile. */
+  /** How many jobs one statement examines. On SQLite it blocks the event loop while it runs. */
   readonly examinedAtOnce: number;
-  /** How many entries of an index one statement may count. */
+  /** How many index entries one statement may count. */
   readonly countedAtOnce: number;
-  /** The most jobs of a set that is read whole. They lie anywhere in the table. */
+  /** The maximum size of a `SmallSet` that is read in full. Its rows are scattered across the table. */
   readonly few: number;
-  /** The function for the place of a text in another one; 0: it isn't there. */
+  /** The substring position function, which returns 0 for no match. */
   readonly positionOf: Raw;
-  /** A range of ids that has all with a prefix, and few others; null: their collation has no such range. */
+  /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
 
-  /** The newest first, by `durable_job_listing`. */
+  /** Newest first. Uses `durable_job_listing`. */
   created(t: Tables, part: BackwardPart): Statement;
-  /** The last that ended first, by `durable_job_finished`, state by state. */
+  /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
   ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement;
-  /** The first that is due first, by `durable_job_claim`, lane by lane. */
+  /** Earliest due first. Uses `durable_job_claim`, one range per lane. */
   due(t: Tables, part: DuePart): Statement;
-  /** A page of whole lanes in one statement, for a database to which each is a round trip. Otherwise `dueTimes`, then `due`. */
+  /** A page filtered only by lane, in one statement to save a round trip. The fallback is `dueTimes`, then `due`. */
   duePage?(t: Tables, page: DuePage): Statement;
-  /** For the `most` lanes that are due first the times of their next jobs: `<due> <created>,…`. */
+  /** The times of the next jobs in the `most` lanes that are due first, as `<due> <created>,…` per lane. */
   dueTimes(t: Tables, part: DueTimesPart): Statement;
-  /** Jobs of a small set, read by its index and sorted. It may have grown a little since it was counted. */
+  /** Reads a small set through its indexes and sorts it. The set may have grown a little since it was counted. */
   ofSet(t: Tables, set: SmallSet, order: Raw, part: Pick<Part, 'matching' | 'limit'>): Statement;
 
   /**
-   * A job and those that it is connected to by waiting, the closest first; one that was deleted has a row of nulls. Looks at `limit`
-   * parents and children of each.
+   * The dependency graph around a job, nearest first; a deleted job is a row of nulls. Follows at most `limit` parents
+   * and `limit` children of each job.
    */
   family(t: Tables, key: RowKey, limit: number): Statement;
 }
@@ -48,17 +48,17 @@ export interface SearchStatements {
 interface Part {
   /** Conditions, each of which begins with `and`. */
   readonly matching: Statement;
-  /** Null: from the beginning. */
+  /** The cursor; null for the first page. */
   readonly after: SearchPosition | null;
   readonly limit: number;
 }
 
-/** A part of an order whose last instant comes first. */
+/** A time range, scanned descending. */
 export interface BackwardPart extends Part {
   readonly range: InstantRange;
 }
 
-/** Both ends belong to it. */
+/** Both bounds are inclusive. */
 export interface InstantRange {
   readonly first: Micros;
   readonly last: Micros;
@@ -74,7 +74,7 @@ export type DuePage = Pick<DuePart, 'lanes' | 'after' | 'limit'>;
 
 export interface DueTimesPart extends Pick<DuePart, 'lanes' | 'after'> {
   readonly most: number;
-  /** How many of each lane; may count `lane`, which has all of them. */
+  /** An SQL expression for the number of jobs to read per lane. It may refer to the CTE `lane`, which has all lanes. */
   readonly share: Statement;
 }
 

@@ -6,15 +6,20 @@ import type { Tables } from '../tables.ts';
 import { ofRecurringJob, ofState, type Way } from './ways.ts';
 import { unplanned } from '../unplanned.ts';
 
-/** All jobs that can match a filter, by indexes of which none is an order's: worth reading whole if they are few. */
+/**
+ * Index ranges that together cover all matches of a filter, but not in the requested sort order. If they hold few jobs,
+ * it pays to read and sort them all.
+ */
 export type SmallSet = readonly SetPart[];
 
-/** Jobs by one index. Without an order, the condition is so rare that the planner takes the index by itself. */
+/** One index range. `order` is null if the condition is so selective that the planner picks the index anyway. */
 type SetPart = Pick<Way, 'where'> & { readonly order: Way['order'] | null };
 
 /**
- * @param scopes the hashes of all scopes, if they are few and the filter says more of the keys
- * @param begins a condition on ids that is a range of the key; null: the database has none
+ * The candidate sets for a filter.
+ *
+ * @param scopes the hashes of all scopes, if there are few and the filter restricts the ids
+ * @param begins a range condition for the id prefix; null if the database has none
  */
 export function smallSetsFor(
   filter: JobFilter,
@@ -33,7 +38,7 @@ export function smallSetsFor(
   ].filter(set => set !== null);
 }
 
-/** How many jobs each set has, up to a number: `set_0`, `set_1`, … */
+/** Counts the jobs of each set up to `upTo`, as the columns `set_0`, `set_1`, … */
 export function countSets(t: Tables, sets: readonly SmallSet[], upTo: number): Statement {
   const counts = sets.map((set, index) => {
     return sql`(select count(*) from (${jobsOfSet(t, set, { one: '1' }, upTo)}) as few) as ${new Raw(`set_${index}`)}`;
@@ -42,7 +47,11 @@ export function countSets(t: Tables, sets: readonly SmallSet[], upTo: number): S
   return sql`select ${counts.reduce((before, count) => sql`${before}, ${count}`)}`;
 }
 
-/** At most `limit` jobs of each part. @param value what is read of a job, by which name; null: all of it */
+/**
+ * Selects at most `limit` jobs from each range of the set.
+ *
+ * @param value the one column to select, as `{ alias: expression }`; null for all columns
+ */
 export function jobsOfSet(
   t: Tables,
   set: SmallSet,

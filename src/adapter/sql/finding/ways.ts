@@ -6,18 +6,21 @@ import { hasOnly } from './matching.ts';
 import { oneOf } from '../one-of.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 
-/** Jobs that an index has together. */
+/** An access path: a range of one index. */
 export interface Way {
   readonly where: Statement;
-  /** The index, by its columns: without an order the planner might read the table. */
+  /** The columns of the index. Without an `order by`, the planner might scan the table. */
   readonly order: Raw;
-  /** Whether all of them match the filter. */
+  /** Whether every job in the range matches the filter. */
   readonly isExact: boolean;
-  /** Whether those that match are whole lanes. */
+  /** Whether the matching jobs are whole lanes (queue, name, version and priority). */
   readonly hasLanes?: boolean;
 }
 
-/** Ways to all jobs that match a filter. Each element is a list of ways that have all of them; the ones with fewer other jobs come first. */
+/**
+ * The alternative access paths for a filter, most selective first. Each alternative is a list of index ranges that
+ * together cover all matching jobs.
+ */
 export function waysTo(filter: JobFilter): ReadonlyArray<readonly Way[]> {
   const { scope, recurringId, createdFrom, createdBefore, finishedFrom, finishedBefore } = filter;
   const hasCreated = createdFrom !== undefined || createdBefore !== undefined;
@@ -57,7 +60,7 @@ function byCreation(filter: JobFilter): Way {
   };
 }
 
-/** The state is written out, or no index of some states would be seen to have all of them. */
+/** The state is a literal: with a bound parameter, the planner couldn't use the partial indexes. */
 export function ofState(filter: JobFilter, state: JobState): Way {
   const isIn = new Raw(`state = '${state}'`);
 
@@ -85,7 +88,7 @@ export function ofState(filter: JobFilter, state: JobState): Way {
   };
 }
 
-/** Columns of `durable_job_awaiting`, `durable_job_claim` and `durable_job_running_queue`. */
+/** The leading columns of `durable_job_awaiting`, `durable_job_claim` and `durable_job_running`. */
 const activeOrders = {
   awaiting: new Raw('scope_hash, id'),
   queued: new Raw('queue, name, version, priority desc'),
