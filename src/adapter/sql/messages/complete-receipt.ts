@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** The message is done with: part of the transaction that holds what was done. No row: this delivery may not commit. */
+/**
+ * Marks a message as processed, in the same transaction as its effects. If no row is returned, this delivery must not
+ * commit.
+ */
 export function completeReceipt({ inbox }: Tables, { messageId, consumer, token }: Receipt, now: Micros): Statement {
   return sql`
     update ${inbox}

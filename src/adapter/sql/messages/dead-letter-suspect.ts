@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 
-/** Dead-letters a message with no failures left whose lease expired in an isolated try (see `takeOverReceipt`). */
+/**
+ * Dead-letters a message that has reached `maxFailures` and whose lease expired in an isolated try (see
+ * `takeOverReceipt`).
+ */
 export function deadLetterSuspect(
   { inbox }: Tables,
   { messageId, consumer }: Delivery,

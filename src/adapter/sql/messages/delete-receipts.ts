@@ -3,8 +3,8 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 
 /**
- * Of messages that were processed before an instant; what failed for good waits for a person. MikroORM 6 gives the rows of no
- * statement that begins with `delete` on SQLite.
+ * Deletes the receipts of messages processed before a time. Dead letters are kept for an operator. Starts with a CTE
+ * because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
  */
 export function deleteReceipts({ inbox }: Tables, before: Micros, limit: number): Statement {
   return sql`

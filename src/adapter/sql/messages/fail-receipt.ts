@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Counts a failure. With a next attempt the message is `failed` until then, without one it is dead-lettered. */
+/** Records a failure. The message is `failed` until `nextAttemptAt`, or dead-lettered if that is null. */
 export function failReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

@@ -3,9 +3,10 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
- * The first unfinished message of each of so many keys after a given one, and whether it can be sent. A step for each key, whatever is
- * queued behind it: no key is compared by `=`, or PostgreSQL may prefer to sort what it takes for few messages. SQLite keeps the order of a
- * `cross join`; after an ANALYZE it would otherwise scan the whole table.
+ * The first unfinished message of each of up to `limit` ordering keys after `after`, and whether it can be sent. A skip
+ * scan: one step per key, regardless of backlog. Keys aren't compared with `=`, or PostgreSQL may expect few messages
+ * and sort them. `cross join` fixes the join order on SQLite, which would otherwise scan the whole table after an
+ * ANALYZE.
  */
 export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros): Statement {
   const firstBehind = (key: Statement) => sql`

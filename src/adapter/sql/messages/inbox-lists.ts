@@ -53,7 +53,7 @@ export function receiptExists({ inbox }: Tables, messageId: string, consumer: st
   return sql`select 1 as found from ${inbox} where message_id = ${messageId} and consumer = ${consumer}`;
 }
 
-/** Sends a message again that was sent, in its old place among those of its key. */
+/** Resends a message that was already sent. It keeps its original position within its ordering key. */
 export function sendAgain({ outbox }: Tables, id: string, documentSha256: string, now: Micros): Statement {
   return sql`
     update ${outbox}

@@ -5,16 +5,16 @@ import type { Tables } from '../tables.ts';
 
 export interface NewMessage extends FrozenMessage {
   readonly createdAt: Micros;
-  /** When it may be sent; its place among the messages of its key is `createdAt`. */
+  /** When it may be sent. The order within an ordering key comes from `createdAt`. */
   readonly nextSendAt: Micros;
 }
 
 /**
- * Writes what isn't there, `pending` and due at once. Answers the ids that it wrote; a taken id fails no statement, which
- * on PostgreSQL would be the end of the transaction.
+ * Inserts messages as `pending` and returns the inserted ids. A duplicate id is skipped, because an error would abort
+ * the transaction on PostgreSQL.
  */
 export function insertOutboxMessages({ outbox }: Tables, messages: readonly NewMessage[]): Statement {
-  // Without keys it needs no column that a later migration has made: a new version runs before that.
+  // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
   const columns = messages.some(({ key }) => key !== null) ? [...always, ofKeys] : always;
 
   return sql`

@@ -4,7 +4,10 @@ import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** A message that comes for the first time; of two that come together, one gets the row and the other waits and gets none. */
+/**
+ * Inserts the receipt for a first delivery. Of two concurrent deliveries, one gets the row; the other waits and gets
+ * none.
+ */
 export function insertReceipt(
   { inbox }: Tables,
   { messageId, consumer, name, version, contentHash }: Delivery,

@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** The due messages without a key, in the order in which a claim takes them. */
+/** The due messages without an ordering key, in claim order. */
 export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement {
   return sql`
     select id from ${outbox}
@@ -12,7 +12,7 @@ export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): S
   `;
 }
 
-/** The messages that were sent or discarded before an instant. */
+/** The messages that were sent or discarded before a time. */
 export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: number): Statement {
   return sql`
     select id from ${outbox}

@@ -12,11 +12,11 @@ const listed = new Raw(
     'send_deadline, receipt, correlation_id, changed_by, created_at, finished_at',
 );
 
-/** A person can do something about it: it is neither sent nor discarded, and no relay is sending it. */
+/** Messages that an operator can act on: not sent, not discarded, and not being sent by a relay. */
 const isWaiting = new Raw(`(state = 'pending' or (state = 'review' and finished_at is null))`);
 const isStopped = new Raw(`state = 'review' and finished_at is null`);
 
-/** The newest first, a page after a message and not after a number of rows. */
+/** Lists messages, newest first, with keyset pagination. */
 export function listMessages(
   { outbox }: Tables,
   filter: OutboxFilter,
@@ -37,7 +37,7 @@ export function readMessage({ outbox }: Tables, id: string): Statement {
   return sql`select ${listed}, document from ${outbox} where id = ${id}`;
 }
 
-/** What waits, each count by its own index. */
+/** Counts the unsent messages and those in review. Each count uses its own index. */
 export function countMessages({ outbox }: Tables): Statement {
   return sql`
     select
@@ -77,7 +77,7 @@ export function anyDue({ outbox }: Tables, now: Micros): Statement {
   return sql`select ${isDue('pending')} or ${isDue('sending')} as "isAnyDue"`;
 }
 
-/** Messages that were never claimed and are older than an instant. */
+/** Counts the messages older than `before` that no relay has ever claimed. */
 export function neverClaimed({ outbox }: Tables, before: Micros): Statement {
   return sql`
     select count(*) as count, min(created_at) as since
@@ -86,7 +86,10 @@ export function neverClaimed({ outbox }: Tables, before: Micros): Statement {
   `;
 }
 
-/** How many match, and how many of them can be changed so. Without ids, only those that can. */
+/**
+ * Counts the messages that match (`matched`), and those of them that can be resent or discarded (`open`). Without `ids`
+ * in the filter, only the latter match.
+ */
 export function countChangeable({ outbox }: Tables, filter: OutboxFilter, to: 'resent' | 'discarded'): Statement {
   const isOpen = to === 'resent' ? isStopped : isWaiting;
 
@@ -103,7 +106,7 @@ interface PersonsChange {
   readonly now: Micros;
 }
 
-/** Sends them anew: due at once, with the same id and document, and in their place among those of their key. */
+/** Makes stopped messages due now. They keep their id, their document and their position within their ordering key. */
 export function resendMessages(
   { outbox }: Tables,
   filter: OutboxFilter,
@@ -117,7 +120,7 @@ export function resendMessages(
   `;
 }
 
-/** Gives them up for good: those behind them go on. */
+/** Discards messages permanently, which unblocks later messages with the same ordering key. */
 export function discardMessages(
   { outbox }: Tables,
   filter: OutboxFilter,
@@ -131,7 +134,7 @@ export function discardMessages(
   `;
 }
 
-/** MikroORM 6 gives the rows of no statement that begins with `delete` on SQLite. */
+/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
 export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit: number): Statement {
   const finished = (state: string) => sql`
     select id from (
@@ -149,8 +152,8 @@ export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit
 }
 
 /**
- * After waiting for a row lock, PostgreSQL evaluates only the outer conditions again, so they repeat the filter. `is true` keeps the
- * plan on the primary key.
+ * After waiting for a row lock, PostgreSQL evaluates only the outer conditions again, so they repeat the filter.
+ * `is true` keeps the plan on the primary key.
  */
 function isChosen(outbox: Raw, isOpen: Raw, filter: OutboxFilter, limit: number): Statement {
   const isMatch = sql`${isOpen} ${matching(filter)}`;
@@ -175,7 +178,7 @@ function matching(filter: OutboxFilter): Statement {
   return conditions.reduce((all, condition) => sql`${all} ${condition}`);
 }
 
-/** Written out, or SQLite doesn't see which index holds all of them. */
+/** The states are literals: with bound parameters, SQLite couldn't use the partial indexes. */
 function isInState(states: readonly OutboxState[]): string {
   const known = outboxStates.filter(state => states.includes(state));
   return known.length === 0 ? '1 = 0' : `(${known.map(state => `state = '${state}'`).join(' or ')})`;

@@ -2,19 +2,19 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { OutboxState, StopCode } from '../../../core/messages/outbox-states.ts';
 import { Raw } from '../statement.ts';
 
-/** Which messages a relay takes, and how it marks them. */
+/** The messages that a relay claims, and the fencing token and lease that it sets on them. */
 export type MessageClaim = {
   readonly token: string;
   readonly now: Micros;
   readonly leaseUntil: Micros;
-  /** A message that nobody settles is due again up to so much after the lease. */
+  /** Maximum jitter: a message with no recorded outcome is due again up to this long after its lease expires. */
   readonly spread: Micros;
 } & (
   | { readonly of: 'unordered'; readonly from: Micros; readonly limit: number }
   | { readonly of: 'ids'; readonly ids: readonly string[] }
 );
 
-/** What became of a message as the statements take it: flat, without what it doesn't have. */
+/** A send outcome, flattened for SQL. Fields that don't apply are omitted. */
 export interface MessageOutcomeRow {
   readonly id: string;
   readonly new_state: OutboxState;
@@ -23,16 +23,16 @@ export interface MessageOutcomeRow {
   readonly new_error?: string;
   readonly new_receipt?: string;
   readonly new_finished_at?: Micros;
-  /** 1 if it has failed. */
+  /** Added to `failure_count`: 1 if the send failed, otherwise 0. */
   readonly failures: number;
-  /** 1 if the receiver can't have it. */
+  /** Subtracted from `send_count`: 1 if the message can't have reached the receiver, otherwise 0. */
   readonly unsent: number;
 }
 
 /** The `last_error` of a message that a claim took over from another relay. */
 export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
 
-/** What a relay gets of a message. */
+/** The columns that a claim returns to the relay. */
 export const claimedColumns = new Raw(
   [
     'id',

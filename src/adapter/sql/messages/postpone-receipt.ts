@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Lets go of the message without a failure: it waits as a failed one does, until `nextAttemptAt`, with its count as it was. */
+/** Releases the message without counting a failure. It waits in the state `failed` until `nextAttemptAt`. */
 export function postponeReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

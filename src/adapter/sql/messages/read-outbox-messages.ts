@@ -1,7 +1,7 @@
 import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** What identifies the messages with these ids, of which there is at least one. */
+/** Reads the identifying fields of messages. `ids` must not be empty. */
 export function readOutboxMessages({ outbox }: Tables, ids: readonly string[]): Statement {
   return sql`
     select id, name, version, destination, document_sha256 as "documentSha256"

@@ -1,6 +1,9 @@
 import type { Micros } from '../../../core/basics/time.ts';
 
-/** The `last_error` after a lease has expired. It marks the receipt as a suspect, so the text must never change. */
+/**
+ * The `last_error` after a lease has expired. It marks the message as a suspect (it may have crashed its process), so
+ * the text must never change.
+ */
 export const lapsedError =
   'The lease expired before the callback ended: its process crashed, was blocked or lost the database.';
 
@@ -9,7 +12,7 @@ export const discardedError =
   "The message reached its queue's delivery limit before it was processed, so the broker discards or dead-letters it " +
   'instead of redelivering it. Replay it, or publish it again.';
 
-/** A message held for one consumer by this delivery. Every write to its row carries the token. */
+/** A delivery's lease on a message for one consumer. Every write to the row checks the fencing token. */
 export interface Receipt {
   readonly messageId: string;
   readonly consumer: string;
@@ -20,7 +23,7 @@ export interface Receipt {
   readonly lastError: string | null;
 }
 
-/** `busy`: held by another delivery, or not due; `until` says how long at most, as far as is known. */
+/** `busy`: another delivery holds the message, or it isn't due. `until` is the latest known end of that wait. */
 export type Acquired =
   | { readonly answer: 'acquired'; readonly receipt: Receipt }
   | { readonly answer: 'busy'; readonly until: Micros }

@@ -4,7 +4,7 @@ import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { lapsedError, type Receipt } from './receipt.ts';
 
-/** Acquires a message whose next try is due, unless it is a suspect. */
+/** Acquires a message whose retry is due, unless it is suspected of crashing its process (see `takeOverReceipt`). */
 export function reclaimReceipt(
   { inbox }: Tables,
   { messageId, consumer, name, version, contentHash }: Delivery,

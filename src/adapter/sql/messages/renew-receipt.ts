@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Holds the message on; a lease that has lapsed stays lapsed, even if nobody took the message. */
+/** Extends the lease. An expired lease can't be renewed, even if no other delivery has taken the message. */
 export function renewReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

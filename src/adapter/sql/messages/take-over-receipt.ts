@@ -5,9 +5,10 @@ import type { Micros } from '../../../core/basics/time.ts';
 import { lapsedError, type Receipt } from './receipt.ts';
 
 /**
- * Acquires a suspect. An expired lease counts as a failure; a suspect that was only postponed keeps its count.
+ * Acquires a suspect: a message whose lease expired, so it may have crashed its process. The expired lease counts as a
+ * failure; a suspect that was only postponed keeps its count.
  *
- * `next_attempt_at` on a `processing` receipt records that this try runs with no other suspect beside it. Version 0.2
+ * `next_attempt_at` on a `processing` receipt records that this try is isolated from other suspects. Version 0.2
  * doesn't isolate suspects, and clears that column when it takes a receipt over.
  */
 export function takeOverReceipt(
