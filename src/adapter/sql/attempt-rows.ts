@@ -2,7 +2,7 @@ import type { AttemptRef, Progress, Settlement } from '../../core/contracts/atte
 import type { SettlementRow } from './dialect.ts';
 import { attemptKey } from './job-row.ts';
 
-/** An attempt as a statement addresses it: both tables are hit by their keys, and the token is compared, never searched. */
+/** Identifies an attempt in SQL. Job and attempt rows are found by primary key; the fencing token is only compared. */
 export type AttemptKeyRow = ReturnType<typeof attemptKey>;
 
 export function settlementRow(settlement: Settlement): SettlementRow {

@@ -15,7 +15,7 @@ const cancelledCode = '57014';
 const missingTableCode = '42P01';
 const missingColumnCode = '42703';
 
-/** Whether the database itself asks for the same transaction again. */
+/** Whether the transaction can be retried: a serialization failure, a deadlock, or a busy SQLite database. */
 export function isTransient(error: unknown): boolean {
   const code = codeOf(error);
   return code === serializationFailureCode || code === deadlockCode || /^SQLITE_(BUSY|LOCKED)(_|$)/.test(code);
@@ -26,13 +26,12 @@ export function isStaleSnapshot(error: unknown): boolean {
   return codeOf(error) === 'SQLITE_BUSY_SNAPSHOT';
 }
 
-/** Whether a row with this key is there already. */
 export function isUniqueViolation(error: unknown): boolean {
   const code = codeOf(error);
   return code === uniqueViolationCode || /^SQLITE_CONSTRAINT(_PRIMARYKEY|_UNIQUE)?$/.test(code);
 }
 
-/** Whether a table of ours, or a column of one, is not there. */
+/** Whether a table or column of the library is missing. */
 export function isSchemaMissing(error: unknown): boolean {
   const code = codeOf(error);
   return (
@@ -42,24 +41,24 @@ export function isSchemaMissing(error: unknown): boolean {
   );
 }
 
-/** Whether it would have written where nothing may be written. */
+/** Whether PostgreSQL rejected a write in a read-only transaction. */
 export function isReadOnly(error: unknown): boolean {
   return codeOf(error) === readOnlyCode;
 }
 
-/** Whether the server ended a statement that took too long, or that somebody cancelled. */
+/** Whether the server cancelled the statement, after a timeout or on request. */
 export function isCancelledStatement(error: unknown): boolean {
   return codeOf(error) === cancelledCode;
 }
 
-/** Whether a statement waited in vain for rows that another transaction has locked. */
+/** Whether a statement timed out waiting for another transaction's lock. */
 export function isLockTimeout(error: unknown): boolean {
   return codeOf(error) === lockNotAvailableCode;
 }
 
 /**
- * Whether the database itself refused the statement, so that nothing of it was written: any SQLSTATE but those that tell of a lost
- * connection, of spent resources or of a failure of the server. The system's codes (EPIPE) look alike but begin with an E.
+ * Whether the database rejected the statement, so that it wrote nothing: any SQLSTATE except those for a lost
+ * connection, exhausted resources or a server failure. System error codes (EPIPE) look like SQLSTATEs but start with E.
  */
 export function isRefusal(error: unknown): boolean {
   const code = codeOf(error);
@@ -76,14 +75,14 @@ export function isDataException(error: unknown): boolean {
   return codeOf(error).startsWith('22');
 }
 
-/** MikroORM 6: knex gave up waiting for its pool. Its driver makes another error of it, with the same message. */
+/** Whether knex timed out waiting for its pool (MikroORM 6). The driver wraps the error, so match the message. */
 export function isPoolTimeout(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('Knex: Timeout acquiring a connection');
 }
 
 /**
- * Whether a prepared statement was refused as such: gone from the connection, or there already (a pooler in transaction mode), or of
- * a result that a migration changed.
+ * Whether a statement failed because it was prepared: it is missing from the connection or already exists there (a
+ * pooler in transaction mode), or a migration changed its result type.
  */
 export function isPreparedRefused(error: unknown): boolean {
   const code = codeOf(error);
@@ -92,7 +91,7 @@ export function isPreparedRefused(error: unknown): boolean {
   );
 }
 
-/** PostgreSQL's SQLSTATE or the name of SQLite's result, whatever the driver makes of them; '' for all else. */
+/** The PostgreSQL SQLSTATE or SQLite result code name of an error from any driver; '' for other errors. */
 function codeOf(error: unknown): string {
   const { code, errcode } = (error ?? {}) as { readonly code?: unknown; readonly errcode?: unknown };
   if (typeof errcode === 'number') {
@@ -102,11 +101,11 @@ function codeOf(error: unknown): string {
     return code;
   }
 
-  // A driver that gives neither: MikroORM tells by the message.
+  // The driver gave no code: use the exception class that MikroORM derived from the message.
   return byException.find(([Exception]) => error instanceof Exception)?.[1] ?? '';
 }
 
-/** SQLite's results that we look at, by the numbers that node:sqlite gives; what is more exact is in the bits above. */
+/** Names for the numeric result codes of node:sqlite. The low byte of an extended code is its primary code. */
 const resultNames: Readonly<Record<number, string>> = {
   1: 'SQLITE_ERROR',
   5: 'SQLITE_BUSY',

@@ -12,31 +12,37 @@ import type { Row, Run, Session } from './session.ts';
 import type { Raw, Statement } from './statement.ts';
 import type { TableName, Tables } from './tables.ts';
 
-/** A database's own way to make the moves that differ between databases. Rows come back raw, in no promised order. */
+/**
+ * The state transitions and queries whose SQL differs between databases. Rows are returned raw and in no particular
+ * order.
+ *
+ * To settle an attempt is to record its outcome. To release it is to undo its claim. To recover it is to end it after
+ * its executor is gone.
+ */
 export interface SqlDialect {
   readonly name: 'postgresql' | 'sqlite';
-  /** READ COMMITTED, where there are levels. Copy them for each transaction: MikroORM writes into what it is given. */
+  /** READ COMMITTED, if the database has isolation levels. Copy it for each transaction: MikroORM mutates it. */
   readonly transactionOptions: { readonly isolationLevel?: IsolationLevel };
-  /** Whether transactions that write wait for each other. */
+  /** Whether the database allows only one write transaction at a time. */
   readonly hasOneWriter: boolean;
-  /** Where a row of jobs is stored, as `settleByPlace` takes it. */
+  /** The physical row id column (`ctid` or `rowid`), as used by `settleByPlace`. */
   readonly place: Raw;
-  /** How it finds jobs for people. */
+  /** The job search queries of the admin API. */
   readonly search: SearchStatements;
-  /** Asked once, outside of a transaction. */
+  /** Reads the database's settings. Called once, outside a transaction. */
   setup(run: Run): Promise<DatabaseSetup>;
-  /** The same tables with the schemas that they are in: names that mean the same wherever `search_path` points. */
+  /** Qualifies the table names with their schemas, so that they don't depend on `search_path`. */
   locate(run: Run, tables: Tables): Promise<Tables>;
-  /** Whether a table is there: a new version runs before its migration. Doesn't fail the transaction that it is asked in. */
+  /** Whether a table exists: a new version may run before its migration. Never aborts the current transaction. */
   hasTable(run: Run, table: Raw): Promise<boolean>;
-  /** One row per table: its `name`, and as comma-separated lists or null, its `columns` and the privileges that are `denied`. */
+  /** One row per table: `name`, and `columns` and `denied` privileges as comma-separated lists or null. */
   describeTables(tables: readonly TableName[]): Statement;
-  /** What surrounds the statements of one of the library's own transactions. */
+  /** Wraps the statements of a transaction that the library opened. */
   transaction<T>(run: Run, work: (run: Run) => Promise<T>, setup: DatabaseSetup): Promise<T>;
 
-  /** Inserts what is not there, by identity and by unique key; answers the keys of what it inserted. */
+  /** Inserts jobs, skipping those whose primary key or unique key is taken. Returns the keys of the inserted jobs. */
   insertJobs(run: Run, tables: Tables, rows: readonly NewJobRow[]): Promise<JobKeyRow[]>;
-  /** Inserts new jobs that differ by id and payload only. Not every database has a shorter way for them. */
+  /** Optional fast path for inserting new jobs that differ only in id and payload. */
   readonly insertSimilarJobs?: (
     tables: Tables,
     similar: NewJobRow,
@@ -45,57 +51,58 @@ export interface SqlDialect {
   ) => Statement;
   /** A bounded number of the most recently written inbox rows, read without an index. */
   recentReceipts(tables: Tables): Statement;
-  /** The lanes with queued jobs that come after the given one, in the order of their index. */
+  /** The lanes with queued jobs that follow `after`, in index order. */
   nextLanes(tables: Tables, after: LaneKey, limit: number): Statement;
-  /** Starts what is due in the given lanes, and writes the attempts in the same transaction. */
+  /** Starts due jobs of the given lanes, and writes their attempts in the same transaction. */
   claimJobs(session: Session, claim: Claim): Promise<Row[]>;
-  /** Moves awaiting jobs whose parents have ended; answers the states that they have now. */
+  /** Queues or cancels awaiting jobs according to their parents' states. Returns the new states. */
   resolveJobs(session: WritingSession, candidates: Candidates, now: Micros): Promise<ResolvedRow[]>;
-  /** Tells those who are ending the parents of committed jobs that these wait; waits for an end that is under way. */
+  /**
+   * Updates the running parents of newly committed children, so that a concurrent settlement of a parent notices that
+   * it has children. Waits for a settlement in progress.
+   */
   touchParents(session: WritingSession, children: readonly RowKey[]): Promise<void>;
-  /** Those of the jobs that nobody else holds, locked where rows are: the first step of a statement that changes many. */
+  /** Selects and locks the given jobs, skipping locked rows: the first CTE of a bulk update. SQLite selects all. */
   freeJobs(tables: Tables, keys: readonly RowKey[]): Statement;
-  /** What locks the jobs `j` that a query finds, in the order of their keys; nothing where rows aren't locked. */
+  /** The clause that locks a query's jobs `j` in key order; empty if the database has no row locks. */
   readonly lock: Statement;
-  /** Locks the jobs `j` that a query finds and skips those that are locked; nothing where rows aren't locked. */
+  /** The clause that locks a query's jobs `j` with SKIP LOCKED; empty if the database has no row locks. */
   readonly lockUnlessLocked: Statement;
-  /** Locks the rows of capped queues until the transaction's end. */
+  /** Locks the rows of queues with a concurrency limit until the transaction ends. */
   lockQueues(run: Run, tables: Tables, names: readonly string[]): Promise<Row[]>;
-  /** Moves those recurring jobs on whose stored next occurrence is the expected one; answers them. */
+  /** Advances the recurring jobs whose stored next occurrence is the expected one, and returns them. */
   moveRecurring(run: Run, tables: Tables, moves: readonly RecurringMove[]): Promise<Row[]>;
   startJob(session: Session, start: Start): Promise<Row | undefined>;
-  /** This one and what follows take every attempt once, and answer the attempts that they wrote to. */
+  /** `progress`, the settle methods, `release` and `recover` take each attempt once and return those they updated. */
   progress(session: Session, reports: ReadonlyArray<AttemptRef & Progress>): Promise<AttemptRow[]>;
   settle(session: Session, settlements: readonly Settlement[], now: Micros): Promise<EndedRow[]>;
-  /** Settles successes that have nothing to tell, where their claims said that the jobs are stored. */
+  /** Fast path for successes without result or progress. Finds the jobs by the row ids that their claim returned. */
   settleByPlace(session: Session, attempts: PlacedAttempts, now: Micros): Promise<EndedByPlace>;
   release(session: Session, attempts: readonly AttemptRef[], now: Micros): Promise<EndedRow[]>;
   recover(session: Session, attempts: readonly AttemptRef[], how: Recovery, now: Micros): Promise<EndedRow[]>;
-  /**
-   * When the last unfinished message of each of these keys was created. Other keys may come with them.
-   */
+  /** The creation time of the newest unfinished message of each ordering key. The result may include other keys. */
   newestOfKeys(session: WritingSession, keys: readonly string[]): Promise<Row[]>;
-  /** Takes outgoing messages for a relay; answers them. */
+  /** Claims outbox messages for a relay and returns them. */
   claimMessages(session: WritingSession, claim: MessageClaim): Promise<Row[]>;
-  /** Writes what became of claimed messages; answers the ids of those that the token still holds. */
+  /** Records the outcomes of claimed messages. Returns the ids of those that were still held under the token. */
   settleMessages(session: WritingSession, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]>;
-  /** Deletes finished jobs with all that belongs to them; answers the states that they had. */
+  /** Deletes finished jobs with their attempts and dependencies. Returns their last states. */
   deleteFinished(session: Session, doomed: Doomed): Promise<MovedRow[]>;
 }
 
-/** How a database is set up, where the library's transactions depend on it. */
+/** The database settings that the library's transactions depend on. */
 export interface DatabaseSetup {
-  /** Whether a single writing statement has to stand in a transaction of ours to behave as READ COMMITTED does. */
+  /** Whether even a single write needs an explicit transaction to get READ COMMITTED behaviour. */
   readonly needsTransaction: boolean;
-  /** Whether a commit may wait for others that only read. */
+  /** Whether readers can block a commit (SQLite without WAL). */
   readonly hasWaitingCommit: boolean;
-  /** Whether a read may wait for others that write, and everything else in the process with it. */
+  /** Whether writers can block a read, and with it the event loop (a SQLite file without WAL). */
   readonly hasWaitingRead: boolean;
   /** SQLite: whether `pragma busy_timeout` can be set. Remote libSQL refuses it. */
   readonly hasBusyTimeout?: boolean;
 }
 
-/** A job's key as the tables have it. */
+/** A job's primary key. */
 export type RowKey = readonly [scopeHash: string, id: string];
 
 export interface JobKeyRow extends Row {
@@ -103,7 +110,7 @@ export interface JobKeyRow extends Row {
   readonly id: string;
 }
 
-/** A lane: the jobs of one queue, definition and priority. Within it, what is due first comes first. */
+/** A lane: the jobs with the same queue, name, version and priority. Within a lane, jobs are ordered by due time. */
 export interface LaneKey {
   readonly queue: string;
   readonly name: string;
@@ -115,13 +122,13 @@ export const beforeAllLanes: LaneKey = Object.freeze({ queue: '', name: '', vers
 
 /** A lane to claim from. */
 export interface Lane extends LaneKey {
-  /** Whether its queue's row is locked and its jobs counted: only then may a capped queue be claimed from. */
+  /** Whether the queue's row is locked and its running jobs are counted, as a concurrency limit requires. */
   readonly isCapped: boolean;
 }
 
 export interface Claim {
   readonly lanes: readonly Lane[];
-  /** A place in the only lane: what was due before it was claimed, or is held. SQLite has no use for it. */
+  /** Cursor for a single-lane claim: earlier jobs are already claimed or locked. Unused on SQLite. */
   readonly from?: LanePlace | null;
   readonly maxSuspicion?: ClaimRequest['maxSuspicion'];
   readonly executorId: string;
@@ -129,7 +136,7 @@ export interface Claim {
   readonly now: Micros;
 }
 
-/** Where in a lane a job stands. */
+/** A job's position in its lane. */
 export interface LanePlace {
   readonly nextRunAt: Micros;
   readonly createdAt: Micros;
@@ -141,27 +148,27 @@ export interface Start {
   readonly executorId: string;
   readonly token: string;
   readonly now: Micros;
-  /** The queue whose row is locked and whose jobs are counted: only from it may a job be started below a cap. */
+  /** The queue whose row is locked and whose running jobs are counted. Other limited queues can't start the job. */
   readonly lockedQueue: string | null;
 }
 
-/** A recurring job's way from one occurrence to the next. */
+/** Advances a recurring job from the `expected` occurrence to the next. */
 export interface RecurringMove {
   readonly scope_hash: string;
   readonly id: string;
   readonly expected: Micros;
   readonly new_next: Micros | null;
-  /** The last occurrence that gets a job; null: none does. */
+  /** The last occurrence that gets a job; null if none does. */
   readonly new_last: Micros | null;
 }
 
-/** Which awaiting jobs a resolve looks at: some, the children of some, or all; it moves at most so many. */
+/** The awaiting jobs to resolve: the given ones, their children, or all. At most `limit` are resolved. */
 export type Candidates = { readonly limit: number } & (
   | { readonly of: 'keys' | 'children'; readonly keys: readonly RowKey[] }
   | { readonly of: 'all'; readonly keys?: undefined }
 );
 
-/** Finished jobs that are to be deleted: those of a state that ended before an instant, the first ones first, or some of them. */
+/** Finished jobs to delete: those in a state that finished before a time (oldest first), or those with given keys. */
 export type Doomed =
   | { readonly of: 'state'; readonly state: FinishedState; readonly before: Micros; readonly limit: number }
   | {
@@ -172,12 +179,12 @@ export type Doomed =
       readonly condition?: Statement;
     };
 
-/** A job that was moved, and the state that it has now. */
+/** A job and its state after a transition. */
 export interface MovedRow extends JobKeyRow {
   readonly state: string;
 }
 
-/** A job that waited for parents and was moved, with what is told of it. */
+/** A job that left `awaiting`, with the fields needed to report the transition. */
 export interface ResolvedRow extends MovedRow {
   readonly state: 'queued' | 'cancelled';
   readonly scope: string;
@@ -191,10 +198,10 @@ export interface AttemptRow extends JobKeyRow {
   readonly token: string;
 }
 
-/** What a statement that writes needs to know of where it goes. */
+/** The part of a session that a single write needs. */
 export type WritingSession = Pick<Session, 'write' | 'tables' | 'isTransaction'>;
 
-/** An attempt that was ended, the state that its job has now, and whether other jobs may wait for that one. */
+/** An ended attempt, its job's new state, and whether other jobs may depend on that job. */
 export interface EndedRow extends AttemptRow {
   readonly state: string;
   /** A number on SQLite. */
@@ -203,7 +210,7 @@ export interface EndedRow extends AttemptRow {
 
 export type LookRequest = Pick<ClaimRequest, 'definitions' | 'queues'>;
 
-/** Attempts of jobs of which the same is to remain. */
+/** Attempts with their jobs' row ids (`places`) and a common `keep` setting (`remains`). */
 export interface PlacedAttempts {
   readonly places: readonly string[];
   readonly tokens: readonly string[];
@@ -211,13 +218,13 @@ export interface PlacedAttempts {
 }
 
 export interface EndedByPlace {
-  /** Of the attempts that have ended. */
+  /** The fencing tokens of the settled attempts. */
   readonly tokens: readonly string[];
-  /** Those of them whose jobs others wait for. */
+  /** The subset of `tokens` whose jobs have children. */
   readonly parents: readonly string[];
 }
 
-/** A settlement as the statements take it: flat, without what its outcome doesn't have, as most of a group would be nulls. */
+/** A settlement, flattened for SQL. Fields that don't apply are omitted, or a batch would be mostly nulls. */
 export interface SettlementRow {
   readonly scope_hash: string;
   readonly id: string;

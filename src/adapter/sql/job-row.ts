@@ -16,7 +16,7 @@ import type { Row } from './session.ts';
 import type { RowKey } from './dialect.ts';
 import { Raw } from './statement.ts';
 
-/** The columns of a job as it is inserted; what isn't named is null. */
+/** The columns of a new job; all others are null. */
 export interface NewJobRow {
   readonly scope_hash: string;
   readonly id: string;
@@ -49,7 +49,7 @@ export interface NewJobRow {
   readonly created_at: Micros;
 }
 
-/** Due by the wall time, ordered by the creation time, which may be a little ahead of it. */
+/** The due time comes from `now`. `createdAt` orders the jobs and may be slightly ahead of it. */
 export function newJobRow(
   submission: Submission,
   { now, createdAt }: { readonly now: Micros; readonly createdAt: Micros },
@@ -57,7 +57,7 @@ export function newJobRow(
 ): NewJobRow {
   const notBefore = submission.notBefore === null ? null : microsOf(submission.notBefore);
   const isAwaiting = submission.after.length > 0;
-  // From a not-before that is over nobody has waited for the parents yet.
+  // Ignore a past `notBefore` here: the wait for parents is measured from this time.
   const firstDue = isAwaiting ? Math.max(notBefore ?? now, now) : (notBefore ?? now);
 
   return {
@@ -93,7 +93,7 @@ export function newJobRow(
   };
 }
 
-/** What the database now holds for a row that it has just inserted, without reading it back. */
+/** The snapshot of a row that was just inserted, without reading it back. */
 export function snapshotOfNew(row: NewJobRow): JobSnapshot {
   return toSnapshot(row as unknown as Row);
 }
@@ -105,7 +105,7 @@ const plainSnapshotColumns = [
   'finished_at', 'revision',
 ]; // prettier-ignore
 
-/** What a snapshot reads of a table, or of its alias; never a payload. */
+/** The select list for a snapshot, optionally with a table alias. Excludes the payload. */
 export function snapshotColumns(alias?: string): Raw {
   const prefix = alias === undefined ? '' : `${alias}.`;
   const columns = plainSnapshotColumns.map(column => prefix + column);
@@ -148,7 +148,7 @@ export function toSnapshot(row: Row): JobSnapshot {
   });
 }
 
-/** Of a row that has no more of the job. */
+/** Maps a row that has only the columns of `briefSearch`. */
 export function toBriefJob(row: Row): BriefJob {
   return {
     scope: row.scope as string,
@@ -162,7 +162,7 @@ export function toBriefJob(row: Row): BriefJob {
   };
 }
 
-/** What a start answers; the same list on every dialect. */
+/** The columns returned when a job starts, on every dialect. */
 export const attemptColumns = new Raw(
   `scope, id, attempt_count, attempt_token, name, version, queue, priority, coalesce(payload_override, payload) as payload,
    max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,
@@ -230,22 +230,22 @@ export function toAttemptSnapshot(key: JobKey, row: Row): AttemptSnapshot {
   });
 }
 
-/** A job's key as the statements take it. */
+/** A job's primary key. */
 export function hashedKey({ scope, id }: JobKey): RowKey {
   return [scopeHash(scope), id];
 }
 
-/** An attempt as the statements address it. */
+/** An attempt's primary key and fencing token. */
 export function attemptKey({ scope, id, attempt, token }: AttemptRef) {
   return { scope_hash: scopeHash(scope), id, ordinal: attempt, token };
 }
 
-/** One key for an attempt, to match answers with what was asked: one job's stale attempt and its owner may be asked about together. */
+/** Map key for matching result rows to attempts. A batch may hold both a stale and the current attempt of a job. */
 export function attemptRowKey({ scope_hash, id, ordinal, token }: ReturnType<typeof attemptKey>): string {
   return `${scope_hash}/${id}/${ordinal}/${token}`;
 }
 
-/** One key for a job, likewise. */
+/** Map key for matching result rows to jobs. */
 export function rowKey({ scope_hash, id }: { readonly scope_hash: string; readonly id: string }): string {
   return `${scope_hash}/${id}`;
 }
@@ -258,7 +258,7 @@ export function attemptRefKey(attempt: AttemptRef): string {
   return attemptRowKey(attemptKey(attempt));
 }
 
-/** Highest priority, longest due, oldest: what was claimed together begins in this order. */
+/** The start order within a claimed batch: highest priority, then earliest due time, then oldest. */
 export function byClaimOrder(a: Row, b: Row): number {
   return (
     Number(b.priority) - Number(a.priority) ||
@@ -267,7 +267,7 @@ export function byClaimOrder(a: Row, b: Row): number {
   );
 }
 
-/** As it was stored; only what is a trace context is. */
+/** The stored trace context; null if it is absent or invalid. */
 function toTrace({ trace_parent: traceParent, trace_state: traceState }: Row): TraceContext | null {
   return traceParent === null ? null : traceContextOf({ traceParent, traceState });
 }
@@ -276,7 +276,7 @@ function textOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/** PostgreSQL's driver gives a bigint as text. */
+/** The PostgreSQL driver returns a bigint as a string. */
 export function numberOrNull(value: unknown): number | null {
   return value === null || value === undefined ? null : Number(value);
 }

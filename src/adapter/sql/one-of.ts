@@ -1,11 +1,11 @@
 import { list, sql, type Statement } from './statement.ts';
 
-/** A condition on one column; undefined: there is none. An empty list matches nothing. */
+/** An `and` condition that a column has one of the values. Undefined adds no condition; `[]` matches nothing. */
 export function oneOf(column: Statement, values: readonly string[] | undefined): Statement {
   if (values === undefined) {
     return sql``;
   }
-  // As a comparison, as the conditions of the indexes are.
+  // Use `=` for a single value, to match the predicates of the partial indexes.
   return values.length === 0
     ? sql`and 1 = 0`
     : values.length === 1

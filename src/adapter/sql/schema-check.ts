@@ -8,8 +8,8 @@ type Privilege = 'select' | 'insert' | 'update';
 type Worker = 'executor' | 'relay';
 
 /**
- * The privileges without which a worker makes no progress. Others may be withheld on purpose, such as `delete` on the audit
- * trail; a maintenance loop that needs one reports its own failure.
+ * The privileges without which a worker makes no progress. Others may be withheld on purpose, such as `delete` on the
+ * audit trail; a maintenance loop that needs one reports its own failure.
  */
 const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, readonly Privilege[]>>>> = {
   executor: {
@@ -23,7 +23,9 @@ const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, r
   relay: { outbox: ['select', 'update'] },
 };
 
-/** Checks that the database has every table and column of the entities, and that workers have the privileges they need. */
+/**
+ * Checks that the database has every table and column of the entities, and that workers have the privileges they need.
+ */
 export class SchemaCheck {
   readonly #em: EntityManager;
   readonly #dialect: SqlDialect;

@@ -2,34 +2,34 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Statement } from './statement.ts';
 import type { Tables } from './tables.ts';
 
-/** A row as the driver gives it: the column's name, and whatever the driver makes of its type. */
+/** A raw result row. The types of its values depend on the driver. */
 export type Row = Readonly<Record<string, unknown>>;
 
-/** Sends one statement. */
+/** Executes one statement. */
 export type Run = (statement: Statement) => Promise<Row[]>;
 
-/** Where the store's statements go: to connections of its own, or into one transaction that is open already. */
+/** Executes the store's statements, either on connections of its own or in an already open transaction. */
 export interface Session {
   readonly tables: Tables;
-  /** Whether all goes into one transaction that is open already. */
+  /** Whether all statements run in an already open transaction. */
   readonly isTransaction: boolean;
-  /** One statement that writes nothing. */
+  /** Executes one read-only statement. */
   readonly read: Run;
-  /** Set where each read has a transaction of its own: those of `work` share one. Call it by `readTogether`. */
+  /** Set if every read needs a transaction; the reads of `work` then share one. Call it through `readTogether`. */
   readonly together?: <T>(work: (within: Session) => Promise<T>) => Promise<T>;
-  /** One statement that is atomic by itself. */
+  /** Executes one write atomically. */
   readonly write: Run;
-  /** Several statements, all or nothing, as short as they are. */
+  /** Executes several statements in one short transaction. */
   readonly atomically: <T>(work: (run: Run) => Promise<T>) => Promise<T>;
   /**
-   * The same, in the open transaction of this EntityManager.
+   * A session that runs in the open transaction of this EntityManager.
    *
-   * @param tables undefined: those that the EntityManager writes to
+   * @param tables defaults to the tables that the EntityManager writes to
    */
   inTransaction(em: EntityManager, tables?: Tables): Session;
 }
 
-/** The same session inside of one of its transactions. */
+/** A session bound to one transaction of `session`, whose statements `run` executes. */
 export function sessionWithin(session: Session, run: Run): Session {
   return {
     tables: session.tables,
@@ -41,7 +41,7 @@ export function sessionWithin(session: Session, run: Run): Session {
   };
 }
 
-/** Several reads of one call: fewer round trips where each of them by itself would need a transaction. */
+/** Groups several reads, to save round trips where each would otherwise need its own transaction. */
 export function readTogether<T>(session: Session, work: (within: Session) => Promise<T>): Promise<T> {
   return session.together === undefined ? work(session) : session.together(work);
 }

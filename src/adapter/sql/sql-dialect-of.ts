@@ -5,7 +5,7 @@ import type { SqlDialect } from './dialect.ts';
 import { postgresqlDialect } from './postgresql/postgresql-dialect.ts';
 import { sqliteDialect } from './sqlite/sqlite-dialect.ts';
 
-/** @throws UnsupportedDriverError for a driver that there are no statements for */
+/** @throws UnsupportedDriverError if the driver has no dialect */
 export function sqlDialectOf(em: EntityManager): SqlDialect {
   switch (databaseOf(em.getPlatform())) {
     case 'postgresql':

@@ -1,15 +1,15 @@
-/** What a statement may carry as a value. Never undefined: PostgreSQL under MikroORM 7 refuses it. */
+/** A bound parameter. Never undefined: MikroORM 7 rejects that on PostgreSQL. */
 export type Value = string | number | boolean | null;
 
 /** SQL with a `?` for each value, as `em.execute` takes it on every driver. */
 export interface Statement {
   readonly sql: string;
   readonly params: readonly Value[];
-  /** Whether the database should keep its plan: it is sent over and over, in one of few texts. */
+  /** Whether to prepare the statement and cache its plan: it runs often, and its SQL text has few variants. */
   readonly isPrepared?: boolean;
 }
 
-/** A quoted name, or another piece of SQL of ours, put into a statement as it is. */
+/** A quoted identifier or other trusted SQL fragment, interpolated verbatim. */
 export class Raw {
   readonly sql: string;
 
@@ -18,7 +18,7 @@ export class Raw {
   }
 }
 
-/** A statement, readable whole: names and pieces (`Raw`, other statements) are put in, everything else becomes a value. */
+/** Template tag for SQL. `Raw` fragments and nested statements are inlined; other values become bound parameters. */
 export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value | Raw | Statement>): Statement {
   const params: Value[] = [];
 
@@ -41,17 +41,17 @@ export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value
   return { sql: text, params };
 }
 
-/** A statement whose plan is worth keeping, as a whole; as a piece of another one it says nothing. */
+/** Marks a statement to be prepared. The flag is lost when the statement is nested in another. */
 export function prepared({ sql, params }: Statement): Statement {
   return { sql, params, isPrepared: true };
 }
 
-/** `…, …`: values, of which there is at least one. */
+/** `?, ?, …` for a non-empty list of values. */
 export function list(items: readonly Value[]): Statement {
   return { sql: items.map(() => '?').join(', '), params: items };
 }
 
-/** `values (…), (…)`: a batch of rows, of which there is at least one. */
+/** `values (…), (…)` for a non-empty list of rows. */
 export function values(rows: ReadonlyArray<readonly Value[]>): Statement {
   const row = `(${rows[0]!.map(() => '?').join(', ')})`;
   return { sql: `values ${rows.map(() => row).join(', ')}`, params: rows.flat() };

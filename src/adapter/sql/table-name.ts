@@ -1,6 +1,6 @@
 import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
 
-/** What the platforms of SQL drivers have beside core's. */
+/** What SQL platforms add to the `Platform` of @mikro-orm/core. */
 interface SqlPlatform {
   supportsSchemas?(): boolean;
 }
@@ -10,8 +10,8 @@ interface Driver {
 }
 
 /**
- * A table's name as MikroORM writes it for this schema: the entity's own schema wins, and the default one is left out,
- * so that `search_path` decides.
+ * A table's quoted name as MikroORM writes it for this schema. The entity's own schema takes precedence, and the
+ * default schema is omitted, so that `search_path` applies.
  */
 export function tableName(em: EntityManager, entity: abstract new () => object, schema: string | undefined): string {
   const meta = em.getMetadata().get(entity as never) as EntityMetadata;
@@ -30,7 +30,7 @@ interface Connection {
 /** The schema that an EntityManager without one of its own writes to. */
 export function configuredSchema(em: EntityManager): string | undefined {
   const { connected, options } = em.getConnection('write') as unknown as Connection;
-  // MikroORM 7 connects with the first statement, and reads the schema in a connection string only then.
+  // MikroORM 7 connects lazily, and only then reads the schema from the connection string.
   const unread = connected === false && options.schema === undefined && options.clientUrl;
 
   return (unread && URL.canParse(unread) && new URL(unread).searchParams.get('schema')) || em.config.get('schema');

@@ -15,7 +15,7 @@ import {
 import { configuredSchema, tableName } from './table-name.ts';
 import { Raw } from './statement.ts';
 
-/** The tables' names as SQL writes them, with the schema that an EntityManager writes to. */
+/** The quoted table names, qualified with the schema that an EntityManager writes to. */
 export interface Tables {
   readonly job: Raw;
   readonly attempt: Raw;
@@ -30,10 +30,10 @@ export interface Tables {
   readonly statistics: Raw;
 }
 
-/** By the ORM's metadata and the schema: every stage asks for them, and a host with a schema for each tenant has some hundreds. */
+/** Cache by ORM metadata and schema. Every `stage()` needs the names, and there may be hundreds of tenant schemas. */
 const known = new WeakMap<object, Map<string | undefined, Tables>>();
 
-/** The tables that this EntityManager writes to: a fork may have a schema of its own, and so may a request. */
+/** The tables that this EntityManager writes to. A fork or a request context may have its own schema. */
 export function tablesOf(em: EntityManager): Tables {
   const metadata = em.getMetadata();
   const bySchema = known.get(metadata) ?? new Map<string | undefined, Tables>();
@@ -46,7 +46,7 @@ export function tablesOf(em: EntityManager): Tables {
   return tables;
 }
 
-/** The tables of the ORM itself, whatever request the call comes from: there its own EntityManager answers for the request's. */
+/** The ORM's own tables, ignoring any request context, to which the global EntityManager would otherwise delegate. */
 export function ownTablesOf(em: EntityManager): Tables {
   return tablesOf(em.getContext(false) === em ? em : em.fork({ disableContextResolution: true }));
 }

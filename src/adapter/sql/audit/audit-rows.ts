@@ -25,7 +25,11 @@ export function insertAudit(
   `;
 }
 
-/** The last ones first, by the key or by the index of the target or the call. @param to the last id; null: all that follow */
+/**
+ * Lists audit entries, newest first, using the primary key or the index on target or call.
+ *
+ * @param to the oldest id to include; null for no bound
+ */
 export function listAudit(
   t: Tables,
   filter: AuditFilter,
@@ -40,7 +44,7 @@ export function listAudit(
   `;
 }
 
-/** The id behind so many others. */
+/** The `count`th entry after the cursor, newest first. */
 export function auditEnd(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
   return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${unplanned(count - 1)}`;
 }
@@ -67,7 +71,7 @@ export function toAuditEntry(row: Row): AuditEntry {
   });
 }
 
-/** Ids are in the order of time. */
+/** Translates the time filter and the cursor into an id range: ids are time-ordered. */
 function range({ from, before }: AuditFilter, after: string | null): Statement {
   const first = from === undefined ? '' : firstIdAt(microsOf(from));
   const behind = before === undefined ? afterAllIds : firstIdAt(microsOf(before));
@@ -75,7 +79,7 @@ function range({ from, before }: AuditFilter, after: string | null): Statement {
   return sql`id >= ${first} and id < ${after !== null && after < behind ? after : behind}`;
 }
 
-/** Ids are hexadecimal. */
+/** Sorts after every id, because ids are hexadecimal. */
 const afterAllIds = 'g';
 
 function matching({ actors, actions, scope, targets, callId }: AuditFilter): Statement {

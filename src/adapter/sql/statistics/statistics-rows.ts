@@ -13,7 +13,7 @@ export function writeStatistics(t: Tables, { since, executorId, definitions }: P
   `;
 }
 
-/** By the key, the first ones after another one. */
+/** A keyset page of statistics rows, in primary key order. */
 export function readStatistics(
   t: Tables,
   after: { readonly since: Micros; readonly executorId: string },
@@ -28,7 +28,7 @@ export function readStatistics(
   `;
 }
 
-/** Begun with `delete`, MikroORM 6 would give no rows on SQLite. */
+/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
 export function pruneStatistics(t: Tables, before: Micros, limit: number): Statement {
   return sql`
     with expired as (
