@@ -16,7 +16,7 @@ export interface DashboardAccess {
   readonly formFields?: Readonly<Record<string, string>>;
 }
 
-/** The access of one request, checked. All questions about it are answered here. */
+/** The validated permissions of one request. Every authorization check goes through this class. */
 export class Access {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
@@ -49,9 +49,9 @@ export class Access {
 }
 
 /**
- * Null: nothing is open to this person.
+ * Validates the `access` argument. Returns null if the user may open nothing.
  *
- * @throws InvalidOptionError for an access that is none: it must not open more than was meant
+ * @throws InvalidOptionError if it is malformed, so that a mistake never grants more than intended
  */
 export function checkedAccess(access: DashboardAccess | null | undefined): Access | null {
   if (access === null || access === undefined) {

@@ -26,7 +26,7 @@ interface Asked {
   readonly turns: Turns;
 }
 
-/** Shows a page, or does what a form asks for and then goes to one. Whatever goes wrong is told on a page, too. */
+/** Renders a page, or runs a form's action and redirects. Errors are rendered as pages too. */
 export async function answerTo({ request, access, options, nonce, turns }: Asked): Promise<Response> {
   const query = new URL(request.url).searchParams;
   const now = new Date(options.clock.now() / 1000);
@@ -38,7 +38,7 @@ export async function answerTo({ request, access, options, nonce, turns }: Asked
   };
 
   try {
-    // Actions take no turn: who stops a queue doesn't wait for the searches of others.
+    // Actions bypass the page concurrency limit, so pausing a queue never waits for other users' searches.
     if (request.method === 'POST') {
       const answer = await act(context, request);
       return 'to' in answer ? redirectTo(addressOf(answer)) : show(answer);
@@ -99,7 +99,7 @@ function actionNamed(name: string): Action {
   return actions[name as ActionName];
 }
 
-/** The answer stands in the address as a word: nobody can have the page say something of their own. */
+/** The redirect URL holds a result code, not a message, so that a crafted link can't put its own text on the page. */
 function addressOf({ to, answer, n, left }: Done): string {
   return linkTo({ ...to, told: answer, n, left: left && `${left.count}${left.isMore ? '+' : ''}` });
 }
@@ -129,7 +129,7 @@ function menuFor({ query, access }: Context, view: View): MenuEntry[] {
   });
 }
 
-/** Null: nobody has foreseen it. */
+/** The error page for an expected error, or null for an unexpected one. */
 function viewOf(error: unknown): View | null {
   if (error instanceof Refusal) {
     return {
@@ -160,7 +160,7 @@ function viewOf(error: unknown): View | null {
   return null;
 }
 
-/** Without the error, which may have whole statements in it. */
+/** Omits the error, which may contain whole SQL statements. */
 const failed: View = {
   title: 'Internal error',
   status: 500,

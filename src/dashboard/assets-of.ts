@@ -4,7 +4,7 @@ import { icon, script, styles } from './assets.ts';
 interface Asset {
   readonly type: string;
   readonly text: string;
-  /** Of its content: browsers may keep it forever, and fetch it anew after an update. */
+  /** A content hash for the URL, so that browsers can cache the asset forever and still fetch an updated one. */
   readonly version: string;
 }
 
@@ -20,7 +20,6 @@ export function assetLink(name: AssetName): string {
   return `?asset=${name}&v=${assets[name]!.version}`;
 }
 
-/** Undefined: there is none with this name. */
 export function assetNamed(name: string): Asset | undefined {
   return Object.hasOwn(assets, name) ? assets[name] : undefined;
 }

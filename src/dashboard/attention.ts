@@ -6,18 +6,18 @@ import { jobsText, numberText } from './parts/number.ts';
 import { age, duration } from './parts/time.ts';
 import type { CheckedOptions } from './options.ts';
 
-/** Something that an operator should look at. */
+/** A problem that needs an operator's attention. */
 export interface Concern {
   readonly kind: 'bad' | 'warn';
   readonly text: Html;
-  /** Where it is explained or repaired. */
+  /** The page that explains or fixes the problem. */
   readonly href: string;
   readonly label: string;
 }
 
 const shownOfAKind = 3;
 
-/** Renders the problems of an overview, in its order. */
+/** Renders the problems of an overview, preserving their order. */
 export function attentionOf({ problems, executors }: Overview, options: CheckedOptions, now: Date): Concern[] {
   return problems.flatMap(problem => concernsOf(problem, executors, options, now));
 }

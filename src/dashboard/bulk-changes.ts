@@ -23,12 +23,12 @@ export async function countsOf(context: Context, { name, parts }: Planned): Prom
 }
 
 /**
- * How many jobs there are to change: exactly, or at least as many as one step takes. A count gives up where few of very many jobs match;
- * the action doesn't, and must never change more than was said.
+ * Counts the jobs that the action would change: exactly, or at least up to one batch. The count query stops early when
+ * few of very many jobs match. The action doesn't, and must never change more jobs than the preview showed.
  */
 async function countOf(context: Context, name: BulkName, part: Part): Promise<BoundedCount> {
   const counted = await context.reach.count(part.scope, part.filter);
-  // Of running jobs the action leaves out those that were asked to stop already.
+  // The action skips running jobs whose cancellation was already requested, but the count includes them.
   const mayDiffer = part.filter.states?.includes('running') || (counted.isMore && counted.count < maxAtOnce);
   if (!mayDiffer) {
     return counted;

@@ -6,14 +6,14 @@ import type { BulkName } from './parts/bulk-buttons.ts';
 import { readableMatches } from './readable-matches.ts';
 import { BadRequestError, invalidValue } from './refusals.ts';
 
-/** Jobs to do something with: those of one scope, or of all that match. */
+/** The target of a bulk action: the jobs that match a filter, in one scope or in all. */
 export interface Part {
   /** Null: all scopes. */
   readonly scope: string | null;
   readonly filter: ListFilter;
 }
 
-/** One request changes no more than this. */
+/** The maximum number of jobs that one request changes. */
 export const maxAtOnce = 1000;
 
 /** The states that an action can change. */
@@ -23,22 +23,22 @@ const changeable: Readonly<Record<BulkName, readonly JobState[]>> = {
   'bulk-purge': finishedStates,
 };
 
-/** What a bulk action is about to change. */
+/** The jobs that a bulk action is about to change. */
 export interface Planned {
   readonly name: BulkName;
   readonly parts: readonly Part[];
-  /** The list that they are all of; left out: somebody has ticked them. */
+  /** The filtered list that the jobs come from. Absent if the user selected them with checkboxes. */
   readonly list?: JobList;
-  /** The instant of the preview: what is created or ends afterwards isn't swept along. */
+  /** The time of the preview. Jobs that are created or finish later are excluded. */
   readonly until: Date;
-  /** The jobs one by one, as the form names them; left out: all that the list has. */
+  /** The individual jobs, encoded by `tickOf()`. Absent if the action applies to the whole list. */
   readonly ticked?: readonly string[];
-  /** The cursor from which the list may have more than those. */
+  /** The cursor from which the list may contain further jobs, beyond `ticked`. */
   readonly next?: string | null;
 }
 
 /**
- * The jobs of the list in the address that were there at an instant.
+ * Plans an action on the job list in the URL, limited to jobs created or finished before `until`.
  *
  * @throws BadRequestError
  */
@@ -51,9 +51,9 @@ export async function plannedForList(context: Context, name: BulkName, until: Da
     );
   }
   const whole = { name, list, parts: [part], until };
-  // The database also finds a text in what is hidden, and those jobs are in no list.
+  // The database's text search also matches redacted values, and the list doesn't show those jobs.
   const hasHidden = part.filter.text !== undefined && context.options.redact !== 'none';
-  // No instant says when a job was queued again, or began to run.
+  // No timestamp records when a job was requeued or started, so a cancel lists its jobs individually if they fit.
   const areNamed =
     hasHidden ||
     (name === 'bulk-cancel' && (await context.reach.count(part.scope, part.filter)).count <= maxPages * pageSize);
@@ -66,7 +66,7 @@ export async function plannedForList(context: Context, name: BulkName, until: Da
 }
 
 const pageSize = 100;
-/** Each job is a field of the form, and the body parser of Express takes 1,000 of them, and 100 KB. */
+/** Each job is one form field, and the Express body parser accepts at most 1,000 fields and 100 KB. */
 const maxPages = 5;
 
 async function listedOf(context: Context, { view: { order } }: JobList, { scope, filter }: Part) {
@@ -85,7 +85,7 @@ async function listedOf(context: Context, { view: { order } }: JobList, { scope,
   return { ticked, next: cursor };
 }
 
-/** How a form names a job. */
+/** Encodes a job key as the value of a form field. */
 export function tickOf({ scope, id }: JobKey): string {
   return JSON.stringify([scope, id]);
 }
@@ -102,7 +102,8 @@ function changeableOf(name: BulkName, { scope, filter }: Part, until: Date): Par
 }
 
 /**
- * The jobs that were ticked, scope by scope, as two scopes may have the same id. Those that have left the list are left alone.
+ * Plans an action on the selected jobs, grouped by scope because ids are unique only within a scope. Jobs that no
+ * longer match the list's filter are skipped.
  *
  * @throws BadRequestError
  */
@@ -111,7 +112,7 @@ export function plannedForTicked(context: Context, name: BulkName, until: Date, 
     throw new BadRequestError(`Too many jobs selected. Select at most ${maxAtOnce.toLocaleString('en')}.`);
   }
 
-  // With the text, the count would tell whether a job has it in what is hidden.
+  // Drop the text filter: the count would reveal whether a redacted value contains the text.
   const { text: _, textIn: __, group: ___, ...filter } = jobListOf(context).filter;
   const keys = ticked.map(keyIn);
   const parts = [...new Set(keys.map(({ scope }) => scope))].map(scope => {
@@ -129,7 +130,7 @@ function keyIn(text: string): JobKey {
       return { scope, id };
     }
   } catch {
-    // It is no key of ours, either.
+    // Malformed input gets the same error as a key of the wrong shape.
   }
 
   throw invalidValue('job', text, 'Select the jobs from the list again.');

@@ -1,10 +1,10 @@
 import { html, type Html } from './html.ts';
 
 export interface Bar {
-  /** What it stands for, with its numbers. */
+  /** The bar's tooltip, including its numbers. */
   readonly title: string;
   readonly value: number;
-  /** The part of `value` that went wrong. */
+  /** The part of `value` that failed. */
   readonly bad: number;
 }
 
@@ -12,7 +12,7 @@ const height = 64;
 const step = 10;
 const gap = 2;
 
-/** Bars as wide as there is room. @param summary what they say, for those who don't see them */
+/** A bar chart that fills the available width. @param summary the text alternative for screen readers */
 export function barChart(bars: readonly Bar[], summary: string): Html {
   const most = Math.max(1, ...bars.map(({ value }) => value));
   const lengthOf = (value: number) => (value === 0 ? 0 : Math.max(2, Math.round((value / most) * height)));

@@ -47,7 +47,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
     try {
       known = checkedAccess(access);
     } catch (error) {
-      // Never with the value, which may be anything of the application's.
+      // Omit the invalid value, which may contain arbitrary application data.
       return closed(
         error instanceof InvalidOptionError ? `\`${error.option}\` must ${error.rule}.` : 'Invalid `access` argument.',
       );
@@ -68,7 +68,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
       try {
         await send(await answer(requestOf(request), access), response);
       } catch (error) {
-        // Express 4 would leave the request open.
+        // Respond here, because Express 4 leaves the request open when a handler rejects.
         await send(new Response(null, { status: 500 }), response);
         checked.logger.error({ event: 'dashboard_failed', error }, 'failed to handle a dashboard request');
       }

@@ -1,4 +1,4 @@
-/** Markup that is safe to send. Only `html` makes it, so no text can become markup by mistake. */
+/** Markup that is safe to send. Only the `html` tag creates it, so a string can't become markup by mistake. */
 export class Html {
   readonly #markup: string;
 
@@ -10,17 +10,17 @@ export class Html {
     return this.#markup;
   }
 
-  /** For `html` alone. */
+  /** Only for use by `html`. */
   static fromTemplate(strings: TemplateStringsArray, values: readonly Content[]): Html {
     return new Html(strings.reduce((markup, string, index) => markup + markupOf(values[index - 1]) + string));
   }
 }
 
-/** What may stand in a template. Null, undefined and false leave nothing. */
+/** A value that can be interpolated into a template. Null, undefined and false render as nothing. */
 export type Content = Html | string | number | null | undefined | false | readonly Content[];
 
 /**
- * A template whose values are escaped, between tags and in quoted attributes. Lists are joined.
+ * A template tag that escapes its values, for element content and quoted attributes. Arrays are concatenated.
  *
  * ```ts
  * html`<a href="${href}">${job.id}</a>`
@@ -31,20 +31,20 @@ export function html(strings: TemplateStringsArray, ...values: readonly Content[
 }
 
 /**
- * Text from the database or from users: it keeps its direction to itself, and characters that can't be seen, or that
- * turn the text around, are shown by their codes.
+ * Renders untrusted text, from the database or a user. `<bdi>` isolates its text direction, and invisible and
+ * bidirectional control characters are shown as code points.
  */
 export function shown(text: string): Html {
   const parts = text.split(unseen);
   return html`<bdi>${parts.map((part, index) => (index % 2 === 0 ? part : html`<span class="unseen">${codeOf(part)}</span>`))}</bdi>`; // prettier-ignore
 }
 
-/** The same as plain text, for titles and options, which can't have tags. */
+/** Like `shown()`, but returns plain text, for titles and `<option>` elements, which can't contain tags. */
 export function plain(text: string): string {
   return text.replace(unseen, found => `[${codeOf(found)}]`);
 }
 
-/** Controls except tab and line ends, marks of direction, and spaces without a width. */
+/** Control characters (except tab and line breaks), bidirectional controls, and zero-width characters. */
 const unseen =
   /([\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff])/g;
 

@@ -2,7 +2,7 @@ import type { JobEdge, JobFamily, JobSnapshot } from '../index.ts';
 import { html, plain, type Html } from './html.ts';
 import { linkTo } from './links.ts';
 
-/** One box: a job, or several that differ by their ids only. */
+/** One box in the graph: a job, or several jobs that differ only in their ids. */
 interface Node {
   readonly jobs: readonly JobSnapshot[];
   readonly ids: ReadonlySet<string>;
@@ -15,14 +15,14 @@ interface Placed extends Node {
 }
 
 const box = { width: 188, height: 42, across: 34, down: 10 } as const;
-/** So many alike jobs are one box. */
+/** The minimum number of similar jobs that are collapsed into one box. */
 const manyAlike = 4;
 
 /**
- * A picture of the jobs that wait for each other, from left to right. It is for those who see it and have a mouse: the same jobs have to
- * stand beside it as a list.
+ * Draws the dependency graph from left to right. It isn't accessible by screen reader or keyboard, so the caller must
+ * also render the same jobs as a list.
  *
- * @param id the job that it is about
+ * @param id the job to highlight
  */
 export function jobGraph(id: string, { jobs, edges }: JobFamily): Html {
   const nodes = placed(nodesOf(id, jobs, edges), edges);
@@ -44,10 +44,10 @@ function nodesOf(id: string, jobs: readonly JobSnapshot[], edges: readonly JobEd
     .map(group => ({ jobs: group, ids: new Set(group.map(job => job.id)), column: columns.get(group[0]!.id)! }));
 }
 
-/** A job stands right of all that it waits for. */
+/** Assigns each job a column to the right of all its parents. */
 function columnsOf(jobs: readonly JobSnapshot[], edges: readonly JobEdge[]): Map<string, number> {
   const columns = new Map(jobs.map(({ id }) => [id, 0]));
-  // Nobody waits for themselves, so as many rounds as there are jobs are enough.
+  // The graph has no cycles, so one round per job is enough.
   for (let round = 0, isMoving = true; isMoving && round < jobs.length; round++) {
     isMoving = false;
     for (const { parentId, childId } of edges) {
@@ -69,7 +69,7 @@ function traitsOf({ id, name, state }: JobSnapshot, edges: readonly JobEdge[]): 
   return JSON.stringify([name, state, parents.sort(), children.sort()]);
 }
 
-/** Each column in the middle, in the order of what stands left of it, so that few lines cross. */
+/** Centers each column vertically and orders its nodes by their parents' positions, to reduce edge crossings. */
 function placed(nodes: readonly Node[], edges: readonly JobEdge[]): Placed[] {
   const columns = [...groupedBy(nodes, ({ column }) => column)].sort(([a], [b]) => a - b);
   const longest = Math.max(...columns.map(([, { length }]) => length));
@@ -119,7 +119,7 @@ function boxOf({ jobs, x, y }: Placed, isCurrent: boolean): Html {
   </g>`;
 }
 
-/** Ids differ at their ends as often as at their beginnings. */
+/** Truncates in the middle, because ids differ at the end as often as at the start. */
 function shortened(text: string, length: number): string {
   const characters = [...plain(text)];
   const half = Math.floor((length - 1) / 2);

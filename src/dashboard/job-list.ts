@@ -5,14 +5,14 @@ import { BadRequestError, invalidValue } from './refusals.ts';
 
 export interface JobView {
   readonly label: string;
-  /** What its label doesn't say to everybody. */
+  /** An explanation for a label that isn't self-explanatory. */
   readonly about?: string;
-  /** Undefined: all. */
+  /** Undefined: all states. */
   readonly states?: readonly JobState[];
   readonly order: JobOrder;
 }
 
-/** What the list of jobs can show, in the order of its tabs. */
+/** The views of the job list, in tab order. */
 export const jobViews = {
   all: { label: 'All', order: 'created' },
   waiting: {
@@ -41,13 +41,13 @@ export const jobViews = {
 
 export type JobViewName = keyof typeof jobViews;
 
-/** The fields of the address that choose jobs. Bulk actions take the same ones. */
+/** The query parameters that filter jobs. Bulk actions accept the same ones. */
 export const listFields = [
   'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group',
 ] as const; // prettier-ignore
 export type ListField = (typeof listFields)[number];
 
-/** The periods that `within` may name, in ms. */
+/** The time ranges that the `within` parameter accepts. */
 export const periods: Readonly<Record<string, { readonly label: string; readonly ms: number }>> = {
   '1h': { label: 'Last hour', ms: 3_600_000 },
   '12h': { label: 'Last 12 hours', ms: 43_200_000 },
@@ -55,7 +55,7 @@ export const periods: Readonly<Record<string, { readonly label: string; readonly
   '7d': { label: 'Last 7 days', ms: 604_800_000 },
 };
 
-/** The jobs that an address asks for. */
+/** The job list that a URL selects. */
 export interface JobList {
   readonly name: JobViewName;
   readonly view: JobView;
@@ -64,7 +64,7 @@ export interface JobList {
   readonly filter: ListFilter;
 }
 
-/** @throws BadRequestError for a filter that can't be read: left out, it would widen what a bulk action changes */
+/** @throws BadRequestError for an invalid filter, because ignoring it would make a bulk action change more jobs */
 export function jobListOf({ query, access, options, now }: Omit<Context, 'reach'>): JobList {
   const given = (field: ListField) => query.get(field)?.trim() || undefined;
   const name = oneOf('view', Object.keys(jobViews) as JobViewName[], given('view') ?? 'all');
@@ -96,7 +96,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'reach'
   };
 }
 
-/** Null: all scopes. A form sends an empty field for that, so the scope `''` has a field of its own. */
+/** The selected scope, or null for all. An empty `scope` field means all, so the scope `''` has its own field. */
 export function scopeIn({ query, access }: Pick<Context, 'query' | 'access'>): string | null {
   if (access.scopes !== 'all') {
     return query.get('scope') ?? access.scopes[0]!;
@@ -105,12 +105,12 @@ export function scopeIn({ query, access }: Pick<Context, 'query' | 'access'>): s
   return query.get('scope')?.trim() || (query.get('unscoped') ? '' : null);
 }
 
-/** The fields of an address from which `scopeIn` reads it. */
+/** The query parameters that encode a scope for `scopeIn()`. */
 export function scopeFields(scope: string | null): { readonly scope: string | null; readonly unscoped: string | null } {
   return { scope, unscoped: scope === '' ? 'yes' : null };
 }
 
-/** The stacks of errors are full of numbers: who types 77 looks for an order. */
+/** The fields to search. A number skips errors: stack traces are full of numbers, and 77 likely means an order id. */
 function placesFor(text: string, { redact }: Context['options']): NonNullable<JobFilter['textIn']> {
   const isLeftOut = (place: string) =>
     (place === 'error' && /^\d+$/.test(text)) || (place === 'payload' && redact === 'all');
@@ -129,7 +129,7 @@ function labelIn(text: string | undefined): Pick<JobFilter, 'metadata'> {
   return { metadata: { [key.trim()]: value!.trim() } };
 }
 
-/** By what the view is ordered: finished jobs by their end. */
+/** Applies the time range to the finish time in views that are sorted by it, otherwise to the creation time. */
 function periodIn(order: JobOrder, given: (field: ListField) => string | undefined, now: Date): Partial<JobFilter> {
   const from = beginOf(given('within'), now) ?? instantIn(given('from'));
   const before = instantIn(given('before'));
@@ -146,7 +146,7 @@ export function beginOf(period: string | undefined, now: Date): Date | undefined
     : new Date(now.getTime() - periods[oneOf('time range', Object.keys(periods), period)]!.ms);
 }
 
-/** Only as ISO 8601 has it: `Date` would take 1.2.2026 for a day in January. @throws BadRequestError */
+/** Accepts only ISO 8601, because `Date` would parse 1.2.2026 as a day in January. @throws BadRequestError */
 export function instantIn(text: string | undefined): Date | undefined {
   if (text === undefined) {
     return undefined;

@@ -1,8 +1,8 @@
-/** A value of a JSON text. Repeated keys make several with the same path. */
+/** The position of a value in a JSON string. Duplicate keys produce several values with the same path. */
 export interface JsonValue {
-  /** A JSON pointer: `/lines/0/price`; '' is the whole text. */
+  /** A JSON pointer, such as `/lines/0/price`. `''` is the root. */
   readonly path: string;
-  /** Its own key; null for elements of lists, and for the whole. */
+  /** The value's key; null for array elements and for the root. */
   readonly key: string | null;
   readonly start: number;
   readonly end: number;
@@ -13,7 +13,7 @@ interface Token {
   readonly start: number;
 }
 
-/** A list or an object that is being read. */
+/** An array or object whose closing bracket hasn't been read yet. */
 interface Open {
   readonly path: string;
   readonly key: string | null;
@@ -24,8 +24,8 @@ interface Open {
 }
 
 /**
- * All values of a JSON text, outer ones after what is in them. The text isn't parsed into numbers and objects, so that each value
- * stands as it was written.
+ * Yields every value of a JSON string, children before their container. It yields positions instead of parsed numbers
+ * and objects, so that each value keeps its source text.
  *
  * @param text valid JSON
  */
@@ -67,9 +67,9 @@ export function* valuesIn(text: string): Generator<JsonValue> {
 }
 
 /**
- * Each value on a line of its own. Only whitespace between tokens changes.
+ * Pretty-prints JSON, one value per line. Only whitespace between tokens changes.
  *
- * @param maxLength indentation can multiply the length by 80, so it stops at the first token that exceeds this length
+ * @param maxLength indentation can multiply the length by 80, so output stops at the first token beyond this length
  */
 export function indented(text: string, maxLength = Infinity): string {
   let result = '';
@@ -80,7 +80,7 @@ export function indented(text: string, maxLength = Infinity): string {
     const isEnd = token === ']' || token === '}';
     depth -= isEnd ? 1 : 0;
     if (previous === ',' || (isEnd ? !isStart(previous) : isStart(previous))) {
-      // Deeper ones stay there, or a text of nothing but brackets would fill the memory.
+      // Limit the indentation, or deeply nested brackets would exhaust memory.
       result += `\n${'  '.repeat(Math.min(depth, 40))}`;
     }
     result += token === ':' ? ': ' : token;
@@ -100,7 +100,7 @@ export function indentedWithin(text: string, maxLength: number): string {
   return result.length > maxLength ? text : result;
 }
 
-/** Without any space between the values. */
+/** Removes all whitespace between JSON tokens. */
 export function compacted(text: string): string {
   return text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1');
 }

@@ -1,6 +1,6 @@
 import type { DashboardJobs } from './reach.ts';
 
-/** A read whose answer everybody gets for a while, also who opens a page. */
+/** Caches a query's result for `keptMsOf(result)` ms. All requests get the cached result, including page loads. */
 export function keptRead<T>(
   read: (jobs: DashboardJobs) => Promise<T>,
   keptMsOf: (answer: T) => number,

@@ -14,13 +14,13 @@ export interface Frame {
   readonly context: Context;
   readonly view: View;
   readonly menu: readonly MenuEntry[];
-  /** Allows our own script and styles, and no others. */
+  /** The Content Security Policy nonce, which allows only the dashboard's own script and styles. */
   readonly nonce: string;
-  /** What the last action has done. */
+  /** The result of the last action. */
   readonly told: Notice | null;
 }
 
-/** A whole page: the bar, the menu and the view. */
+/** Renders a complete page: header, menu and view. */
 export function layout({ context, view, menu, nonce, told }: Frame): Html {
   const { options, access, query, now } = context;
 
@@ -75,7 +75,7 @@ export function layout({ context, view, menu, nonce, told }: Frame): Html {
   });
 }
 
-/** For people who may open nothing: it says no more than that, and needs no other file. */
+/** A page for users without any access. It shows only the given text and loads no assets. */
 export function barePage({ title, text, nonce }: { title: string; text: string; nonce: string }): Html {
   return html`<!doctype html>
     <html lang="en">
@@ -115,7 +115,7 @@ interface Document {
   readonly body: Content;
 }
 
-/** The script stands in front, as it sets the colours before anything is drawn. */
+/** The script is in `<head>` because it sets the color scheme before the first paint. */
 function documentOf({ title, nonce, refresh, body }: Document): Html {
   return html`<!doctype html>
     <html lang="en" data-refresh="${refresh}">

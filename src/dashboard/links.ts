@@ -1,9 +1,9 @@
 import type { PageName } from './rules.ts';
 
-/** An address of the dashboard: a page, and what it shows. Null and undefined are left out. */
+/** The query parameters of a dashboard URL. Null and undefined values are omitted. */
 export type Query = { readonly page: PageName } & Readonly<Record<string, string | number | null | undefined>>;
 
-/** Relative to the page that it stands in, so it is right wherever the dashboard is mounted. */
+/** Builds a query-only relative URL, which works wherever the dashboard is mounted. */
 export function linkTo(query: Query): string {
   const given = Object.entries(query).flatMap(([name, value]) => {
     return value == null ? [] : [[name, String(value)] as [string, string]];
@@ -11,7 +11,7 @@ export function linkTo(query: Query): string {
   return `?${new URLSearchParams(given).toString()}`;
 }
 
-/** The address of a page with some fields changed; null removes one. */
+/** Builds a URL from `query` with some parameters changed. Null removes a parameter. */
 export function linkWith(query: URLSearchParams, changes: Readonly<Record<string, string | null>>): string {
   const changed = new URLSearchParams(query);
   for (const [name, value] of Object.entries(changes)) {

@@ -1,9 +1,9 @@
 import type { JobFilter } from '../index.ts';
 
-/** Jobs of one scope, or of all. `group`: one of `deadLetters.groups()`. */
+/** A job filter without the scope. `group` is the id of a group from `deadLetters.groups()`. */
 export type ListFilter = Omit<JobFilter, 'scope'> & { readonly group?: string };
 
-/** As `deadLetters` takes it: a group says itself which states, definition and reason it has. */
+/** Adapts a filter for `deadLetters`: a group already determines the states, definition and reason. */
 export function deadLetterFilter(filter: ListFilter): ListFilter {
   if (filter.group === undefined) {
     return filter;

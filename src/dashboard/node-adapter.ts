@@ -16,7 +16,7 @@ interface FastifyReply {
 
 const headersRead = ['host', 'origin', 'sec-fetch-site', 'content-type'] as const;
 
-/** Converts a request to one of `fetch`. Only the query of its URL is kept. */
+/** Converts a Node request to a Fetch API `Request`. Only the query string of its URL is kept. */
 export function requestOf(request: NodeRequest): Request {
   const incoming = isWrapper(request) ? request.raw : request;
   const { method = 'GET', url = '', headers } = incoming;
@@ -37,7 +37,7 @@ export function requestOf(request: NodeRequest): Request {
 export async function send(response: Response, to: NodeResponse): Promise<void> {
   const body = Buffer.from(await response.arrayBuffer());
   if (isWrapper(to)) {
-    // Not through `raw`: that would skip the hooks in which plugins add their cookies and headers.
+    // Don't write to `raw`: that would skip the hooks in which plugins add their cookies and headers.
     to.code(response.status);
     response.headers.forEach((value, name) => void to.header(name, value));
     // A reply is thenable. Fastify sends a second one if the route returns before the first is written.
@@ -50,12 +50,12 @@ export async function send(response: Response, to: NodeResponse): Promise<void> 
   to.end(body);
 }
 
-/** Fastify's request and reply keep those of Node in `raw`. */
+/** Detects Fastify's request and reply, which wrap Node's objects in `raw`. */
 function isWrapper<T extends object>(value: T): value is Extract<T, { readonly raw: object }> {
   return 'raw' in value && !('pipe' in value);
 }
 
-/** What a body parser has read already, or else the stream. */
+/** The body that a body parser has already read, or else the request stream. */
 function bodyOf(incoming: IncomingMessage, parsed: unknown): string | ReadableStream<Uint8Array> {
   if (typeof parsed === 'string' || Buffer.isBuffer(parsed)) {
     return parsed.toString();
@@ -86,7 +86,7 @@ function streamOf(incoming: IncomingMessage): ReadableStream<Uint8Array> {
   );
 }
 
-/** A field that was sent several times is a list. */
+/** A body parser returns a repeated field as an array. */
 function fieldsOf(body: object): [string, string][] {
   return Object.entries(body).flatMap(([name, value]) =>
     (Array.isArray(value) ? value : [value]).map((each): [string, string] => [name, String(each)]),

@@ -3,30 +3,33 @@ import { keptRead } from './kept-read.ts';
 import type { DashboardJobs } from './reach.ts';
 import { unservedLanes } from './unserved-lanes.ts';
 
-/** What a queue has to do, and what holds it back. */
+/** A queue's load, and the settings or missing handlers that hold it back. */
 export interface QueueRow {
   readonly name: string;
   readonly due: number;
   readonly hasMoreDue: boolean;
-  /** Since when the first due job waits; null: none is due. */
+  /** When the oldest due job became due; null if none is due. */
   readonly dueSince: Date | null;
   readonly running: number;
   readonly scheduled: number;
   readonly hasMoreScheduled: boolean;
-  /** The names of the jobs that wait in it and that no executor runs. */
+  /** The names of the queued jobs that no executor handles. */
   readonly unserved: readonly string[];
-  /** Null: it was never paused or capped. */
+  /** Null if the queue was never paused or given a concurrency limit. */
   readonly settings: QueueSettings | null;
 }
 
-/** What runs in the queues, who serves them, and how they are steered. */
+/** The running jobs and settings of all queues, and the active executors. */
 export interface QueueLoads {
   readonly running: readonly JobCount[];
   readonly settings: readonly QueueSettings[];
   readonly executors: readonly ExecutorSnapshot[];
 }
 
-/** Counting thousands of jobs is most of a page's time, and nobody misses two seconds of them. A single new job shows at once. */
+/**
+ * The job counts per lane (queue + name + version + priority). Counting thousands of jobs dominates a page's load time,
+ * so large counts are cached for two seconds. Small counts aren't, so a single new job shows immediately.
+ */
 export const lanesIn = keptRead(
   ({ admin }) => admin.lanes(),
   lanes => (lanes.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0) >= 1000 ? 2000 : 0),
@@ -45,9 +48,9 @@ export async function runningIn({ admin }: DashboardJobs): Promise<readonly JobC
 }
 
 /**
- * Every queue that jobs wait or run in, or that was ever paused or capped, in the order of their names.
+ * One row for each queue that has queued or running jobs, or was ever paused or limited, sorted by name.
  *
- * @param idle further ones, which may have nothing to do
+ * @param idle additional queues to list, even if they have no jobs
  */
 export function queueRows(
   lanes: readonly Lane[],

@@ -31,8 +31,8 @@ export interface DashboardJobs {
 }
 
 /**
- * The jobs, as far as a person may see them. Pages and actions have no other way to them, so none can forget whose they
- * are.
+ * The jobs API, restricted to the scopes that a user may see. Pages and actions access jobs only through this class, so
+ * none can forget the scope check.
  */
 export class Reach {
   readonly #jobs: DashboardJobs;
@@ -44,9 +44,9 @@ export class Reach {
   }
 
   /**
-   * The jobs of one scope.
+   * The API for the jobs of one scope.
    *
-   * @throws NotFoundError for one that isn't theirs: whether it exists is none of their business
+   * @throws NotFoundError if the user may not see the scope, so that the response doesn't reveal whether it exists
    */
   in(scope: string): Control {
     if (!this.#access.maySee(scope)) {
@@ -57,9 +57,9 @@ export class Reach {
   }
 
   /**
-   * What belongs to no scope, and the jobs of all scopes.
+   * The unrestricted API: the jobs of all scopes, and resources that have no scope.
    *
-   * @throws ForbiddenError for people who see some scopes only
+   * @throws ForbiddenError if the user may see only some scopes
    */
   everywhere(): DashboardJobs {
     if (this.#access.scopes !== 'all') {
@@ -93,14 +93,14 @@ export class Reach {
     return this.#jobs.admin.count({ ...filter, scope });
   }
 
-  /** What people did to a job, the last thing first. */
+  /** The audit entries of a job, newest first. */
   async doneTo({ scope, id }: JobKey): Promise<readonly AuditEntry[]> {
     this.in(scope);
     const { entries } = await this.#jobs.admin.audit({ scope, targets: [id], actions: actionsOnJobs }, { limit: 20 });
     return entries;
   }
 
-  /** The jobs with an id, the newest first, in all scopes that they may see. */
+  /** Finds the jobs with this id in all scopes that the user may see, newest first. */
   async find(id: string): Promise<JobSnapshot[]> {
     const found = await this.#jobs.admin.find(id);
     return found.filter(({ scope }) => this.#access.maySee(scope));
@@ -111,7 +111,7 @@ export class Reach {
   }
 }
 
-/** Recurring jobs and messages may have the same ids. */
+/** The audit actions that target a job. Needed as a filter, because recurring jobs and messages may share its id. */
 export const actionsOnJobs: readonly AuditAction[] = [
   'cancel',
   'retry',
@@ -121,5 +121,5 @@ export const actionsOnJobs: readonly AuditAction[] = [
   'repair',
 ];
 
-/** Jobs of a group are counted no further. */
+/** The limit for counting the jobs of a dead-letter group. */
 const maxOfGroup = 1000;

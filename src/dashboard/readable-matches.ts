@@ -4,8 +4,8 @@ import type { Context } from './pages/page.ts';
 import { redacted, withoutSecrets } from './secrets.ts';
 
 /**
- * Leaves out jobs that were found only by what is hidden of them: somebody could guess a secret letter by letter. Few are found by
- * their payloads alone, so few are read.
+ * Removes jobs that match the search text only in redacted values. Otherwise a user could guess a secret character by
+ * character. Few jobs match only in their payload, so few payloads are loaded.
  */
 export async function readableMatches(
   { reach, options }: Pick<Context, 'reach' | 'options'>,
@@ -26,7 +26,7 @@ export async function readableMatches(
   return readable;
 
   async function isInPayload({ scope, id }: JobSnapshot): Promise<boolean> {
-    // On SQLite no statement gives way to the application.
+    // SQLite is synchronous: yield to the event loop.
     await setImmediate();
     const job = await reach.in(scope).get(id, { payload: true });
     return job !== null && redacted(job.repairedPayload ?? job.payload, options.redact, job).text.includes(text!);

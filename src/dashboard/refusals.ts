@@ -1,11 +1,11 @@
 import { plain } from './html.ts';
 
-/** What a page or an action throws to end a request. `create-dashboard.ts` makes a page of it. */
+/** An HTTP error that a page or an action throws to end the request. `answer.ts` renders it as a page. */
 export abstract class Refusal extends Error {
   abstract readonly status: number;
 }
 
-/** There is no such thing, or it isn't theirs to see. */
+/** The resource doesn't exist, or the user may not see it. */
 export class NotFoundError extends Refusal {
   readonly status = 404;
 
@@ -22,7 +22,7 @@ export class ForbiddenError extends Refusal {
   }
 }
 
-/** The request can't be understood. */
+/** The request is malformed or invalid. */
 export class BadRequestError extends Refusal {
   readonly status = 400;
 }

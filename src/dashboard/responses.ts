@@ -1,11 +1,11 @@
 import type { Html } from './html.ts';
 import { assetNamed } from './assets-of.ts';
 
-/** For everything: what is shown is for one person, and for no other site. */
+/** Headers for every response. The content is private to one user and must not leak to other sites. */
 const always = {
   'x-content-type-options': 'nosniff',
   'x-robots-tag': 'noindex',
-  // With `no-referrer`, browsers would send `Origin: null` with our forms.
+  // With `no-referrer`, browsers would submit the dashboard's forms with `Origin: null`.
   'referrer-policy': 'same-origin',
 } as const;
 
@@ -21,7 +21,7 @@ export function pageResponse(page: Html, nonce: string, status = 200): Response 
   });
 }
 
-/** @param to relative to the address that was asked for */
+/** @param to a URL relative to the request's */
 export function redirectTo(to: string): Response {
   return new Response(null, { status: 303, headers: { ...always, 'cache-control': 'no-store', location: to } });
 }

@@ -1,8 +1,9 @@
 /**
- * What people may open and do, in one place: a page or an action that isn't named here can't be written.
+ * The authorization rule of every page. Page and action names are derived from these tables, so one without a rule
+ * doesn't compile.
  *
- * `scopes`: who may see some scopes only may open it, and finds those there. `all`: it shows or changes what belongs to no
- * scope.
+ * `scopes`: open to users who may see only some scopes, and limited to those. `all`: requires access to all scopes,
+ * because it shows or changes resources that have no scope.
  */
 export const pageRules = {
   overview: 'all',
@@ -18,7 +19,7 @@ export const pageRules = {
   audit: 'all',
 } as const satisfies Readonly<Record<string, Reaches>>;
 
-/** The right that an action needs, and what it reaches. */
+/** The permission and the scope access that each action requires. */
 export const actionRules = {
   retry: { right: 'retry', reaches: 'scopes' },
   'run-now': { right: 'retry', reaches: 'scopes' },

@@ -1,17 +1,17 @@
 /**
- * Whether a form comes from a page of this site: the protection against forms that another site sends with the cookies of
- * the person who visits it. A browser sets both headers by itself, and no page can change them.
+ * CSRF protection: checks that a form was submitted from this origin, and not by another site with the user's cookies.
+ * The browser sets `Sec-Fetch-Site` and `Origin` itself, and a page can't change them.
  *
- * @param origins what else may send them
+ * @param origins additional origins that may submit forms
  */
 export function isSameOrigin(request: Request, origins: readonly string[]): boolean {
   const site = request.headers.get('sec-fetch-site');
   if (site !== null) {
-    // `none`: the person did it, for example by loading the page again.
+    // `none`: the user initiated the request, for example by reloading the page.
     return site === 'same-origin' || site === 'none';
   }
 
-  // Browsers leave `Sec-Fetch-Site` out on plain http.
+  // Browsers omit `Sec-Fetch-Site` on plain HTTP.
   const origin = request.headers.get('origin');
   if (origin === null || !URL.canParse(origin)) {
     return false;

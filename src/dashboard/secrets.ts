@@ -3,7 +3,7 @@ import { valuesIn, type JsonValue } from './json-text.ts';
 import type { CheckedOptions, Redact } from './options.ts';
 import { BadRequestError } from './refusals.ts';
 
-/** Words of keys whose values nobody should see by the way. */
+/** The value of a key that contains one of these words is redacted. */
 const secretWords: ReadonlySet<string> = new Set(
   [
     ['password', 'passwd', 'passphrase', 'secret', 'token', 'authorization', 'cookie', 'apikey', 'credential'],
@@ -13,10 +13,10 @@ const secretWords: ReadonlySet<string> = new Set(
     .flatMap(word => [word, `${word}s`]),
 );
 
-/** A payload without its secrets: in place of each stands its path, so that the text can be edited and comes back whole. */
+/** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
 export interface Redacted {
   readonly text: string;
-  /** The hidden values as they are stored, by what stands for them. */
+  /** The stored JSON of each hidden value, by placeholder. */
   readonly hidden: ReadonlyMap<string, string>;
 }
 
@@ -38,7 +38,8 @@ export function redacted(text: string, redact: CheckedOptions['redact'], job: Jo
 }
 
 /**
- * Puts the stored values back. Each only where it was: anywhere else it might be shown.
+ * Replaces the placeholders with the stored values. A value is restored only at its original path, because it might not
+ * be redacted at another.
  *
  * @param edited valid JSON
  * @throws BadRequestError
@@ -71,12 +72,12 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
   return whole;
 }
 
-/** It looks like a placeholder, and would be stored as the value. */
+/** Detects an edited placeholder, which would otherwise be stored as the value. */
 function isAltered(text: string, hidden: Redacted['hidden']): boolean {
   return hidden.size > 0 && text.startsWith('‹hidden ') && ![...hidden.keys()].some(known => text.includes(known));
 }
 
-/** Hides in another text of a job what follows a word such as `password`, and what is hidden in its payload. */
+/** Redacts a string such as an error: values after a key like `password`, and the values hidden in the payload. */
 export function withoutSecrets(
   text: string,
   options: Pick<CheckedOptions, 'redact'>,
@@ -85,7 +86,7 @@ export function withoutSecrets(
   return hiderOf(options, hidden)(text);
 }
 
-/** The same for several texts. @param hidden what is hidden in the payload */
+/** Like `withoutSecrets()`, but reusable for several strings. @param hidden the values hidden in the payload */
 export function hiderOf(
   { redact }: Pick<CheckedOptions, 'redact'>,
   hidden: Iterable<string> = [],
@@ -105,7 +106,7 @@ export function hiderOf(
       .replace(assignment, (found, key: string, sign: string) => (isSpoken(key) ? `${key}${sign}${mark}` : found));
 }
 
-/** To look for more of them in each text would take seconds. */
+/** Searching each string for more values than this would take seconds, so the whole string is hidden instead. */
 const maxValues = 2000;
 
 export function isSecretKey(key: string): boolean {
@@ -113,7 +114,7 @@ export function isSecretKey(key: string): boolean {
   return words.some((word, index) => secretWords.has(word) || secretWords.has(word + (words[index + 1] ?? '')));
 }
 
-/** "invalid card: expired" tells no secret. */
+/** Whether a key in free text precedes a secret. `card` doesn't: "invalid card: expired" reveals nothing. */
 function isSpoken(key: string): boolean {
   return isSecretKey(key) && !/card/i.test(key);
 }
@@ -144,7 +145,7 @@ function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDe
       return whole;
     }
     if (isHidden(value, text, redact, job)) {
-      // An outer value comes after what is in it.
+      // A container is yielded after its children, and replaces those that were found.
       while (found.length > 0 && found.at(-1)!.start >= value.start) {
         found.pop();
       }
@@ -166,7 +167,7 @@ function isHidden(
     : redact(path, JSON.parse(text.slice(start, end)), job);
 }
 
-/** Of a repeated key, the second value has a number. */
+/** For a duplicate key, placeholders after the first get a numeric suffix. */
 function placeholderFor(path: string, repeats: Map<string, number>): string {
   const count = (repeats.get(path) ?? 0) + 1;
   repeats.set(path, count);
@@ -179,7 +180,7 @@ function pathOf(placeholder: string): string {
   return name === 'payload' ? '' : name;
 }
 
-/** The strings and numbers of a JSON text, without those that stand in any sentence. */
+/** The strings and numbers in a JSON string, except short ones, which could occur in any sentence. */
 function scalarsOf(stored: string): string[] {
   const scalars: string[] = [];
   for (const { start, end } of valuesIn(stored)) {

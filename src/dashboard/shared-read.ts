@@ -4,15 +4,15 @@ import type { DashboardJobs } from './reach.ts';
 interface Kept<T> {
   readonly at: number;
   readonly answer: Promise<T>;
-  /** By `performance.now()`; Infinity while it is being read. */
+  /** When the query finished, as `performance.now()`; Infinity while it is in flight. */
   endedAt: number;
 }
 
 const keptMs = 4000;
 
 /**
- * A read of what is the same for everybody who sees all scopes. Who opens a page gets one that ends after they came; pages that
- * are open and look again by themselves share an answer for four seconds. So ten of them cost what one costs.
+ * Shares a query among all users who may see all scopes. A page load only reuses a query that finished after its
+ * request arrived. Auto-refreshes share a result for four seconds, so ten open pages cost as much as one.
  */
 export function sharedRead<T>(
   read: (jobs: DashboardJobs, context: Context) => Promise<T>,
@@ -37,7 +37,10 @@ export function sharedRead<T>(
   };
 }
 
-/** Only the script sends `since`. With `told`, the person has just changed something, which a read on its way may have missed. */
+/**
+ * Only auto-refresh sends `since`. `told` means that the user just made a change, which a query in flight may have
+ * missed.
+ */
 function isFreshFor({ query, now, askedAt }: Context, { at, endedAt }: Kept<unknown>): boolean {
   return now.getTime() - at < keptMs && (query.has('since') || (askedAt < endedAt && !query.has('told')));
 }

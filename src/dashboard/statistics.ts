@@ -3,8 +3,9 @@ import { keptRead } from './kept-read.ts';
 import type { DashboardJobs } from './reach.ts';
 
 /**
- * Of the last three hours, half a minute old at most: executors store their numbers once a minute, and those of a large fleet take longer
- * to read than all else on a page. Null: there are none, as before the migration that makes their table, or with another store.
+ * The statistics of the last three hours, cached for 30 seconds: executors write theirs once a minute, and for a large
+ * fleet this is the slowest query on a page. Null if there are none, for example before the migration that creates
+ * their table, or with another store.
  */
 export const statisticsIn = keptRead(read, statistics => (statistics === null ? 0 : 30_000));
 

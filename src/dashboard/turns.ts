@@ -2,10 +2,12 @@ import { BusyError } from './refusals.ts';
 
 const atOnce = 2;
 const maxWaiting = 200;
-/** A read on a connection that has gone silent may never end, and must not close the dashboard. */
+/**
+ * A slot is released after this time. A query on a dead connection may never finish, and must not block the dashboard.
+ */
 const longestTurnMs = 15_000;
 
-/** Lets two pages read at a time, in the order in which they came: the other connections of the pool are the application's. */
+/** A FIFO semaphore that lets two pages query at a time, leaving the rest of the pool to the application. */
 export class Turns {
   readonly #waiting: Array<() => void> = [];
   #free = atOnce;

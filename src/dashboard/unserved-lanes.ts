@@ -1,6 +1,8 @@
 import type { ExecutorSnapshot, Lane } from '../index.ts';
 
-/** The jobs that wait and that no executor runs: as `admin.unknown()`, from what is read already. */
+/**
+ * The lanes (queue + name + version + priority) that no executor handles. Like `admin.unknown()`, but without a query.
+ */
 export function unservedLanes(lanes: readonly Lane[], executors: readonly ExecutorSnapshot[]): Lane[] {
   return lanes.filter(({ queue, name, version }) => {
     return !executors.some(

@@ -3,37 +3,37 @@ import type { Query } from '../links.ts';
 import type { Context, View } from '../pages/page.ts';
 import type { Notice } from '../parts/notice.ts';
 
-/** What a form does that is sent with the field `action`. */
+/** Handles a submitted form. The form's `action` field selects the action. */
 export interface Action {
   /** @throws Refusal */
   run(context: Context, form: URLSearchParams): Promise<Done | View>;
-  /** What to tell when it is done, by the answer. */
+  /** The notice to show afterwards, by result code. */
   readonly answers: Readonly<Record<string, Answer>>;
 }
 
 export interface Answer extends Notice {
-  /** `{n}` and `{left}` are the numbers of `Done`. */
+  /** `{n}` and `{left}` are replaced with the counts in `Done`. */
   readonly text: string;
-  /** In its place, where `n` is 1. */
+  /** Replaces `text` when `n` is 1. */
   readonly ofOne?: string;
 }
 
-/** The browser is sent to a page, which tells the answer. An action that shows a page itself answers a view. */
+/** A redirect to a page that shows the action's result. An action that renders a page itself returns a `View`. */
 export interface Done {
-  /** Where to go on. */
+  /** The redirect target. */
   readonly to: Query;
-  /** The name of the action, a dot, and one of its `answers`. */
+  /** `<action name>.<key in its answers>`. */
   readonly answer: string;
   readonly n?: number;
   readonly left?: BoundedCount;
 }
 
-/** It did what was asked for. */
+/** The notice for an action that did what was requested. */
 export function good(text: string): Answer {
   return { kind: 'good', text };
 }
 
-/** It did nothing, or less. */
+/** The notice for an action that did nothing, or less than requested. */
 export function warn(text: string): Answer {
   return { kind: 'warn', text };
 }

@@ -26,7 +26,7 @@ export const bulkPurge = bulkAction('bulk-purge', {
   part: '{n} jobs were deleted. {left} remaining: continue below.',
 });
 
-/** Shows first what it would do, and does it when the form of that page comes back. */
+/** Shows a preview first, and applies the change when the preview's confirmation form is submitted. */
 function bulkAction(name: BulkName, answers: Readonly<Record<'one' | 'done' | 'part' | 'none', string>>): Action {
   return {
     answers: {
@@ -55,7 +55,7 @@ async function plannedIn(context: Context, name: BulkName, form: URLSearchParams
   const until = instantIn(form.get('until') ?? undefined);
   const ticked = form.getAll('job');
   if (ticked.length > 0) {
-    // Jobs have microseconds, and one that was ticked may have ended in this very millisecond.
+    // Add 1 ms: job timestamps have microseconds, and a selected job may have finished in this millisecond.
     const instant = until ?? new Date(context.now.getTime() + 1);
     return { ...plannedForTicked(context, name, instant, ticked), next: form.get('next') };
   }

@@ -26,7 +26,7 @@ export const resumeRecurring = onRecurring(
   async (recurring, { id }, actor) => ((await recurring.resume(id, { actor })) ? { page: 'recurring' } : null),
 );
 
-/** Where to go on; null: it is gone. */
+/** Returns the redirect target, or null if the recurring job no longer exists. */
 type Change = (recurring: RecurringControl, key: JobKey, actor: string) => Promise<Done['to'] | null>;
 
 function onRecurring(name: ActionName, done: Answer, change: Change): Action {

@@ -14,7 +14,7 @@ import { BadRequestError, NotFoundError } from '../refusals.ts';
 import { redacted, restored, withoutSecrets } from '../secrets.ts';
 import { good, warn, type Action } from './action.ts';
 
-/** Changes payload, queue or priority of a job that waits, or runs a finished one again with them. */
+/** Edits the payload, queue or priority of a waiting job, or retries a finished job with those changes. */
 export const repair: Action = {
   answers: {
     queued: good('Changes saved. The job was requeued.'),
@@ -64,7 +64,7 @@ function changesIn(context: Context, form: URLSearchParams, job: JobDetails): Re
   const priority = Number(form.get('priority') ?? job.priority);
   const payload = form.get('payload');
   const repaired = payload === null ? undefined : repairedBy(context, payload, job);
-  // Refuses what can't be, while it can still be told at its field.
+  // Validate the queue and priority here, where an error can still be shown next to its form field.
   defineJob<unknown>()({ name: job.name, queue, priority });
 
   return {
@@ -74,13 +74,13 @@ function changesIn(context: Context, form: URLSearchParams, job: JobDetails): Re
   };
 }
 
-/** Undefined: the payload is as it was. */
+/** Builds a submission from the edited payload. Returns undefined if the payload is unchanged. */
 function repairedBy({ options }: Context, text: string, job: JobDetails): Submission | undefined {
   const stored = job.repairedPayload ?? job.payload;
   const edited = withPlainLineEnds(text);
   checkJson(edited);
   const whole = restored(edited, redacted(stored, options.redact, job).hidden);
-  // The page has set the values on lines of their own.
+  // The edit page indents a compact payload, so compact it again.
   const payload = stored === compacted(stored) ? compacted(whole) : whole;
   if (withPlainLineEnds(payload) === withPlainLineEnds(stored)) {
     return undefined;
@@ -93,7 +93,7 @@ function repairedBy({ options }: Context, text: string, job: JobDetails): Submis
   return definition.createFromJson(payload, { id: job.id, scope: job.scope });
 }
 
-/** Forms send CRLF at the end of each line, whatever stood there. */
+/** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */
 function withPlainLineEnds(text: string): string {
   return text.replace(/\r\n?/g, '\n');
 }
@@ -106,7 +106,7 @@ function checkJson(text: string): void {
   }
 }
 
-/** Errors of schemas may repeat a value that is hidden. */
+/** Converts a validation error to a field error. Redacts it, because a schema error may quote a hidden value. */
 function mistakeOf(error: unknown, { options }: Context, job: JobDetails): Mistake {
   const { hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
   const clean = (text: string) => withoutSecrets(text, options, hidden.values());

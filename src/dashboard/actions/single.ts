@@ -15,7 +15,7 @@ const ofReturn = {
   not_found: gone,
 } as const;
 
-/** Runs a job again with new attempts, or with those it has left. */
+/** Retries a job with new attempts, or with its remaining attempts. */
 export const retry = onJob('retry', {
   answers: { ...ofReturn, no_starts_left: warn('The job has no attempts left. Retry it with new attempts.') },
   act: (jobs, id, form, actor) => {
@@ -81,7 +81,7 @@ interface OnJob<Told extends string> {
   readonly act: (jobs: Control, id: string, form: URLSearchParams, actor: string) => Promise<Told>;
 }
 
-/** An action on the job whose page the form stands on. */
+/** Creates an action on the job that the page's URL identifies. */
 function onJob<Told extends string>(name: ActionName, { answers, act }: OnJob<Told>): Action {
   return {
     answers,

@@ -12,7 +12,7 @@ import type { Page } from './page.ts';
 import { queuesPage } from './queues.ts';
 import { recurringPage } from './recurring.ts';
 
-/** In the order of the menu. */
+/** All pages, in menu order. */
 export const pages: Readonly<Record<PageName, Page>> = {
   overview: overviewPage,
   jobs: jobsPage,

@@ -14,7 +14,7 @@ import { table } from '../parts/table.ts';
 import { BadRequestError, ForbiddenError } from '../refusals.ts';
 import type { Context, Page, View } from './page.ts';
 
-/** What will happen to these jobs? It shows that before anything is done. */
+/** Previews a bulk action before anything is changed. */
 export const bulkPage: Page = {
   menu: null,
   show: async context => {
@@ -32,10 +32,10 @@ export const bulkPage: Page = {
 };
 
 const examples = 5;
-/** More jobs than this ask for their number to be typed. */
+/** Above this many jobs, the user must type the count to confirm. */
 const manyJobs = 100;
 
-/** @param error what was wrong with the form */
+/** @param error why the submitted form was rejected */
 export async function previewOf(context: Context, planned: Planned, error?: string): Promise<View> {
   const { name, list, until, next } = planned;
   const counts = await countsOf(context, planned);

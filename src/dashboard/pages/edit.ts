@@ -12,7 +12,7 @@ import { ForbiddenError, NotFoundError } from '../refusals.ts';
 import { redacted } from '../secrets.ts';
 import type { Context, Page, View } from './page.ts';
 
-/** What should be different when it runs again? */
+/** The form that edits a job's payload, queue and priority. */
 export const editPage: Page = {
   menu: null,
   show: async context => {
@@ -36,11 +36,11 @@ export interface Mistake {
 
 interface Refused {
   readonly form: URLSearchParams;
-  /** Left out: the job has changed since the form was opened. */
+  /** Absent if the form was rejected because the job has changed since it was opened. */
   readonly mistake?: Mistake;
 }
 
-/** @param refused what was sent, and what is wrong with it */
+/** @param refused the rejected form and its error */
 export function editView(context: Context, job: JobDetails, refused?: Refused): View {
   const { scope, id } = job;
   const given = (name: string, stored: string | number) => refused?.form.get(name) ?? String(stored);
@@ -118,27 +118,30 @@ function payloadField({ options, query }: Context, job: JobDetails, refused?: Re
     label: 'Payload',
     error: errorAt('payload', refused),
     hint: hidden.size > 0 && 'Leave a ‹hidden› placeholder in place to keep the stored value, or replace it with a new value.',
-    // Browsers drop the first line end.
+    // Browsers drop the first newline in a `<textarea>`.
     input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${marked('payload', refused)}>${'\n'}${value}</textarea>`,
   }); // prettier-ignore
 }
 
-/** A payload with whitespace of its own is shown, and stored, with it. Indentation is left out if the form would get too big. */
+/**
+ * Indents a compact payload, unless the form would get too large. A payload that is already formatted is shown and
+ * stored with its own whitespace.
+ */
 function editable(text: string): string {
   const formatted = text === compacted(text) ? indentedWithin(text, maxFormBytes) : text;
   return formBytesOf(formatted) > maxFormBytes - otherFieldsBytes ? text : formatted;
 }
 
-/** Browsers send each line end as CRLF. */
+/** The URL-encoded size of a field. Browsers submit each line ending as CRLF. */
 function formBytesOf(value: string): number {
   return new URLSearchParams({ value: value.replaceAll('\n', '\r\n') }).toString().length;
 }
 
 const otherFieldsBytes = 10_000;
-/** The body parser of Express, and so of Nest, takes 100 kB by default. */
+/** The Express body parser, which Nest also uses, accepts 100 kB by default. */
 const usualFormBytes = 100_000 - otherFieldsBytes;
 
-/** Without the payload in the form, queue and priority can be saved behind any body parser. */
+/** Replaces the payload field, so that the queue and priority can be saved whatever the body parser's limit. */
 function largePayloadNotice({ scope, id }: JobDetails): Html {
   const text = html`The payload is large, so this form leaves it unchanged.
     <a href="${linkTo({ page: 'edit', scope, id, payload: 'edit' })}">Edit the payload too</a>: the application’s body

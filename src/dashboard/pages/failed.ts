@@ -12,7 +12,7 @@ import { table } from '../parts/table.ts';
 import { age, time } from '../parts/time.ts';
 import type { Context, Page } from './page.ts';
 
-/** Jobs with the same kind of error are one row. */
+/** Lists dead letters, with one row per kind of error. */
 export const failedPage: Page = {
   menu: 'Failed jobs',
   question: 'Dead letters, grouped by error',
@@ -44,7 +44,7 @@ export const failedPage: Page = {
 };
 
 function pager({ query }: Context, found: number, searchedTo: Date | null, before: Date | undefined): Html {
-  // The search has ended within that millisecond, which is looked at again unless the whole page was of it.
+  // The search stopped partway through that millisecond, so the next page repeats it, unless it filled this whole page.
   const next = searchedTo && new Date(Math.min(searchedTo.getTime() + 1, (before?.getTime() ?? Infinity) - 1));
 
   return html`<nav class="pager row" aria-label="Earlier jobs">
@@ -79,7 +79,7 @@ function tableOf(context: Context, scope: string | null, groups: readonly DeadLe
   }); // prettier-ignore
 }
 
-/** They lead to a page that says first what will happen. */
+/** The buttons link to the preview page of the bulk action. */
 function buttonsFor({ access, query }: Context, scope: string | null, { id, state }: DeadLetterGroup): Content {
   const possible: readonly BulkName[] = ['bulk-retry', 'bulk-purge'];
 

@@ -16,7 +16,7 @@ import { NotFoundError } from '../refusals.ts';
 import { hiderOf, redacted } from '../secrets.ts';
 import type { Context, Page } from './page.ts';
 
-/** What became of this job, why, and what can be done about it? */
+/** The job detail page: the job's state, the reason for it, and the available actions. */
 export const jobPage: Page = {
   menu: null,
   show: async context => {

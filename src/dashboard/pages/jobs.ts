@@ -16,7 +16,7 @@ import { readableMatches } from '../readable-matches.ts';
 import { selectionButtons, wholeListLinks } from '../parts/bulk-buttons.ts';
 import type { Context, Go, Page, View } from './page.ts';
 
-/** One view, narrowed by filters; all of it stands in the address. */
+/** The job list. The view and all its filters are encoded in the URL. */
 export const jobsPage: Page = {
   menu: 'Jobs',
   question: 'Browse and filter jobs',
@@ -26,7 +26,7 @@ export const jobsPage: Page = {
   },
 };
 
-/** The search box takes anything: an id opens its job at once, and all else is searched for. */
+/** Handles the search box: an id that identifies one job opens it, and anything else becomes a text search. */
 async function found({ reach }: Context, text: string): Promise<Go> {
   const isId = /^[\x21-\x7e]{1,128}$/.test(text);
   const [job, ...others] = isId ? await reach.find(text) : [];
@@ -65,7 +65,7 @@ const tooSlow: Notice = {
   text: 'The search timed out. Filter by queue, definition or a shorter time range, or try again later.',
 };
 
-/** Null: it took too long. */
+/** Returns null if the query timed out. */
 async function pageOf({ query, reach }: Context, { scope, filter, view }: JobList): Promise<JobPage | null> {
   const cursor = query.get('cursor');
   try {
@@ -116,7 +116,7 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
   return table({ caption: 'Jobs', columns, rows: jobs, liveName: ({ scope, id }) => `job ${scope} ${id}` });
 }
 
-/** @param within the scope of the list, which needs no mention */
+/** @param within the scope of the list, which the row doesn't repeat */
 function nameOf({ scope, id, name, version, queue }: JobSnapshot, within: string | null): Html {
   return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
     <span class="sub"
@@ -129,7 +129,7 @@ function pick(job: JobSnapshot): Content {
   return html`<input type="checkbox" name="job" value="${tickOf(job)}" aria-label="Select ${job.id}" />`;
 }
 
-/** How many came after the reader has opened the page: they don't push away what somebody reads. */
+/** A link with the number of jobs since the page was opened. Inserting them would shift the rows being read. */
 function news({ query }: Context, jobs: readonly JobSnapshot[]): Content {
   const since = new Date(query.get('since') ?? '');
   const count = jobs.filter(({ createdAt, finishedAt }) => (finishedAt ?? createdAt) > since).length;

@@ -10,7 +10,7 @@ import { age } from '../parts/time.ts';
 import { withoutSecrets } from '../secrets.ts';
 import type { Context, Page } from './page.ts';
 
-/** What of the outgoing messages each view shows. */
+/** The filter of each outbox tab. */
 const outgoing = {
   stopped: { label: 'Needs review', filter: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] } },
   waiting: { label: 'Pending', filter: { states: ['pending', 'sending'] } },
@@ -100,7 +100,7 @@ function firstLineOf(error: string): string {
   return error.split('\n')[0]!;
 }
 
-/** Sending again can't help a message that is too late or damaged. */
+/** Resending can't help a message that missed its deadline or is damaged. */
 const worthSending: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
 
 function buttonsFor({ access }: Context, { id, state, stopCode }: OutboxMessageSnapshot): Content {

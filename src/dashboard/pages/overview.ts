@@ -20,7 +20,7 @@ const read = sharedRead(async (jobs, { options: { maxLag }, now }) => {
   return { overview, rows, statistics: await statisticsIn(jobs, now) };
 });
 
-/** The heading is the answer. */
+/** The page's heading states how many problems there are. */
 export const overviewPage: Page = {
   menu: 'Overview',
   question: 'Overview',

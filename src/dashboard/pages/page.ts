@@ -4,50 +4,54 @@ import type { Query } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import type { Reach } from '../reach.ts';
 
-/** What a page or an action gets. */
+/** The request context of a page or an action. */
 export interface Context {
-  /** The address: a page depends on nothing else, so that it can be sent to a colleague. */
+  /** The URL's query string. It holds all page state, so that a link can be shared. */
   readonly query: URLSearchParams;
-  /** Who asks, and what they may do. Ask it which buttons to show; it is checked again when they are pressed. */
+  /** The user's permissions. They decide which buttons to show, and are checked again when a form is submitted. */
   readonly access: Access;
-  /** The jobs, as far as this person may see them. */
+  /** The jobs API, restricted to the scopes that the user may see. */
   readonly reach: Reach;
   readonly options: CheckedOptions;
-  /** The same instant in all of the page. */
+  /** One timestamp for the whole page. */
   readonly now: Date;
-  /** When the request came, by `performance.now()`. */
+  /** When the request arrived, as `performance.now()`. */
   readonly askedAt: number;
 }
 
 export interface Page {
-  /** Its entry in the menu; null: it has none. */
+  /** The page's menu label, or null if it isn't in the menu. */
   readonly menu: string | null;
-  /** What it answers; stands above its heading. */
+  /** A short description of the page, shown above its heading. */
   readonly question?: string;
-  /** Reads, one thing after the other so that it takes one connection, and never changes anything. @throws Refusal */
+  /**
+   * Renders the page. It never writes, and runs its queries sequentially to use only one connection.
+   *
+   * @throws Refusal
+   */
   show(context: Context): Promise<View | Go>;
 }
 
-/** Sends the browser to another page. */
+/** A redirect to another page. */
 export interface Go {
   readonly to: Query;
 }
 
 export interface View {
-  /** The heading, and the title of the window. */
+  /** The heading and the document title. */
   readonly title: string;
-  /** The title is an id: somebody may want to copy it. @default false */
+  /** Whether the title is an id, which the user can copy. @default false */
   readonly isId?: boolean;
-  /** Above the heading: where it belongs. */
+  /** Shown above the heading, such as breadcrumbs. */
   readonly above?: Content;
-  /** Beside the heading: buttons. */
+  /** Buttons next to the heading. */
   readonly tools?: Content;
-  /** Parts with `data-live="a-name"` are replaced by what the same address answers later. */
+  /** On auto-refresh, elements with `data-live="a-name"` are replaced with their counterparts from the same URL. */
   readonly body: Html;
-  /** The entry of the menu that it belongs to, if it has none itself. */
+  /** The menu entry to highlight, for a page without its own. */
   readonly within?: string;
   /** @default 200 */
   readonly status?: number;
-  /** How often it is read again while somebody looks at it, in seconds; 0: never. @default 5 */
+  /** The auto-refresh interval while the page is visible, in seconds. 0 disables it. @default 5 */
   readonly refresh?: number;
 }

@@ -9,7 +9,7 @@ import { sharedRead } from '../shared-read.ts';
 import { statisticsIn } from '../statistics.ts';
 import type { Context, Page } from './page.ts';
 
-/** Also queues that have nothing to do now: somebody may want to pause one before it has. */
+/** Includes idle queues, so that an operator can pause one before it gets jobs. */
 const read = sharedRead(async (jobs, { now }) => {
   const loads = await queueLoads(jobs);
   const served = loads.executors.flatMap(({ queues }) => queues ?? []);
@@ -68,7 +68,7 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
   </div>`;
 }
 
-/** No list can have them all: an executor of all queues names none. */
+/** Pauses a queue by name. The list can't be complete, because an executor that processes all queues names none. */
 function pauseByName({ access }: Context) {
   const name = field({
     label: 'Queue name',

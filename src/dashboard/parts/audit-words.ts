@@ -1,6 +1,6 @@
 import type { AuditAction } from '../../index.ts';
 
-/** What somebody did, after their name: "ann retried it". */
+/** The phrase that follows the actor's name: "ann retried it". */
 export const auditWords: Readonly<Record<AuditAction, string>> = {
   cancel: 'cancelled it',
   retry: 'retried it',
@@ -21,7 +21,7 @@ export const auditWords: Readonly<Record<AuditAction, string>> = {
   replay_message: 'replayed it',
 };
 
-/** The same by itself, in the words of the buttons. */
+/** Standalone labels for audit actions, worded like the buttons. */
 export const auditLabels: Readonly<Record<AuditAction, string>> = {
   cancel: 'cancel',
   retry: 'retry with remaining attempts',

@@ -1,12 +1,12 @@
 import type { AttemptState, JobState } from '../../index.ts';
 import { html, type Html } from '../html.ts';
 
-/** A state as a word with a quiet mark. */
+/** A state's name with a small status marker. */
 export function stateBadge(state: JobState | AttemptState): Html {
   return html`<span class="state ${state}">${state}</span>`;
 }
 
-/** A short word about something, such as `paused` or `repaired`. */
+/** A short label, such as `paused` or `repaired`. */
 export function badge(text: string, kind: 'plain' | 'warn' | 'bad' | 'good' = 'plain'): Html {
   return html`<span class="badge ${kind}">${text}</span>`;
 }

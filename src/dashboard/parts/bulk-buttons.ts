@@ -7,14 +7,14 @@ import { actionForm } from './form.ts';
 
 export type BulkName = Extract<ActionName, `bulk-${string}`>;
 
-/** What is done with them, as on a button: `Retry 20 jobs`. */
+/** The button labels of the bulk actions, such as `Retry 20 jobs`. */
 export const bulkLabels: Readonly<Record<BulkName, (jobs: string) => string>> = {
   'bulk-retry': jobs => `Retry ${jobs}`,
   'bulk-cancel': jobs => `Cancel ${jobs}`,
   'bulk-purge': jobs => `Delete ${jobs}`,
 };
 
-/** What can be done with all jobs of a view. */
+/** The bulk actions that each view offers. */
 const ofViews: Readonly<Record<JobViewName, readonly BulkName[]>> = {
   all: [],
   waiting: ['bulk-cancel'],
@@ -26,7 +26,7 @@ const ofViews: Readonly<Record<JobViewName, readonly BulkName[]>> = {
   cancelled: ['bulk-retry', 'bulk-purge'],
 };
 
-/** The rows with their boxes; the buttons appear when one is chosen. */
+/** Wraps the rows and their checkboxes in a form. The buttons appear once a row is selected. */
 export function selectionButtons({ access }: Context, { name }: JobList, rows: Html): Html {
   const possible: readonly BulkName[] = name === 'all' ? ['bulk-retry', 'bulk-cancel', 'bulk-purge'] : ofViews[name];
   const mine = possible.filter(action => access.mayDo(action));
@@ -47,10 +47,10 @@ export function selectionButtons({ access }: Context, { name }: JobList, rows: H
   });
 }
 
-/** Links to the pages that do something with all jobs of this list, also with those on other pages. */
+/** Links to the bulk actions on the whole list, including the jobs on other pages. */
 export function wholeListLinks({ access, query }: Context, { name, scope }: JobList): Content {
   const chosen = Object.fromEntries(listFields.map(field => [field, query.get(field)]));
-  // Succeeded jobs can be deleted scope by scope only.
+  // Succeeded jobs can only be deleted one scope at a time.
   const possible = ofViews[name].filter(action => name !== 'succeeded' || (action === 'bulk-purge' && scope !== null));
 
   return possible

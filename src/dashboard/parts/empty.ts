@@ -3,11 +3,11 @@ import { html, type Content, type Html } from '../html.ts';
 export interface Empty {
   readonly title: string;
   readonly text: Content;
-  /** The lines that would put something here. */
+  /** A code sample that would create the missing entries. */
   readonly code?: string;
 }
 
-/** In place of a table without rows: what would stand here. */
+/** The empty state of a table: it explains what would appear there. */
 export function empty({ title, text, code }: Empty): Html {
   return html` <div class="empty-state">
     <h2>${title}</h2>

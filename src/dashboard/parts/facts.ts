@@ -1,6 +1,6 @@
 import { html, type Content, type Html } from '../html.ts';
 
-/** Names and values in two columns. What has no value is left out. */
+/** A two-column list of names and values. Entries without a value are omitted. */
 export function facts(list: ReadonlyArray<readonly [name: Content, value: Content]>): Html {
   const given = list.filter(([, value]) => value !== null && value !== undefined && value !== false && value !== '');
   return html`<dl class="facts">

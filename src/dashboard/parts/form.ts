@@ -4,7 +4,7 @@ import type { ActionName } from '../rules.ts';
 
 export interface ActionForm {
   readonly access: Access;
-  /** Left out: the buttons of the form name it. */
+  /** Omit it if the form's submit buttons supply the action. */
   readonly action?: ActionName;
   /** Hidden fields. */
   readonly fields?: Readonly<Record<string, string | number | null | undefined>>;
@@ -12,7 +12,7 @@ export interface ActionForm {
   readonly className?: string;
 }
 
-/** A form that does something, on the address that it stands on. */
+/** A form that posts an action to the current URL. */
 export function actionForm({ access, action, fields = {}, content, className }: ActionForm): Html {
   const hidden = [['action', action] as const, ...access.formFields, ...Object.entries(fields)];
   return html` <form method="post" class="${className}">
@@ -27,7 +27,7 @@ export interface ButtonForm extends Omit<ActionForm, 'content' | 'action'> {
   readonly kind?: 'primary' | 'danger' | 'plain';
 }
 
-/** A single button; null for people who may never press it. */
+/** A form with a single button, or null if the user lacks permission for its action. */
 export function actionButton({ label, kind = 'plain', ...form }: ButtonForm): Html | null {
   if (!form.access.mayDo(form.action)) {
     return null;
@@ -39,7 +39,7 @@ export function actionButton({ label, kind = 'plain', ...form }: ButtonForm): Ht
   });
 }
 
-/** A labelled field. `hint` and `error` are read out with it. */
+/** A labelled form field. Screen readers announce `hint` and `error` with it. */
 export function field({
   label,
   hint,

@@ -6,7 +6,7 @@ import type { CheckedOptions } from '../options.ts';
 import { withoutSecrets } from '../secrets.ts';
 import { reasonText } from './job-note.ts';
 
-/** What the jobs of a group have in common: their error, or the reason. */
+/** Describes a dead-letter group by its error pattern, or else by its failure reason. */
 export function groupText({ pattern, reason }: DeadLetterGroup, options: CheckedOptions): Html {
   return pattern === null
     ? html`${reasonText(reason) ?? 'No error recorded'}`
@@ -14,10 +14,10 @@ export function groupText({ pattern, reason }: DeadLetterGroup, options: Checked
 }
 
 /**
- * Its jobs.
+ * Links to the jobs of a dead-letter group.
  *
  * @param scope null: all scopes
- * @param within the period in which they were counted; null: any
+ * @param within the time range in which the jobs were counted; null: all time
  */
 export function linkToGroup({ id, state }: DeadLetterGroup, scope: string | null, within: string | null): string {
   return linkTo({ page: 'jobs', view: state, ...scopeFields(scope), group: id, within });

@@ -7,12 +7,12 @@ import { drop } from './drop.ts';
 import { actionButton, actionForm, field } from './form.ts';
 import { reasonsAgainst } from './unfit-actions.ts';
 
-/** What can be done with a job in its state, for those who may. */
+/** The action buttons that the job's state and the user's permissions allow. */
 export function jobButtons({ access, now }: Context, job: JobDetails, family: JobFamily): Content {
   const { scope, id, state, nextRunAt } = job;
   const reasons = reasonsAgainst(job, family);
   const isOffered = (action: keyof typeof reasons) => access.mayDo(action) && !(action in reasons);
-  // Of an interrupted job the page asks whether its work was done.
+  // For an interrupted job, `wasItDone()` renders the retry and mark-as-succeeded buttons instead.
   const isAsked = state === 'interrupted';
   const [parent] = state === 'cancelled' ? deadParents(job, family) : [];
   const edit = html`<a class="button" href="${linkTo({ page: 'edit', scope, id })}">Edit…</a>`;
@@ -31,7 +31,7 @@ export function jobButtons({ access, now }: Context, job: JobDetails, family: Jo
   ];
 }
 
-/** With the choices that matter, if there are any: who else comes back, and how often it is tried. */
+/** The retry button, with options where they apply: include dependent jobs, or use only the remaining attempts. */
 function runAgain(access: Context['access'], job: JobDetails, { jobs }: JobFamily): Content {
   const children = jobs.filter(
     ({ id, failureReason }) => id !== job.id && failureReason === 'cancelled_by_parent',

@@ -12,7 +12,7 @@ import { numberText } from './number.ts';
 import { table } from './table.ts';
 import { duration, time } from './time.ts';
 
-/** Shows a text of the job without its secrets. */
+/** Renders a string from a job with its secrets redacted. */
 export type Clean = (text: string) => Html;
 
 export function errorCard(error: string, clean: Clean): Html {

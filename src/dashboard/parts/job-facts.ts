@@ -7,9 +7,9 @@ import type { Clean } from './job-cards.ts';
 import { duration, time } from './time.ts';
 
 /**
- * What a job is, beside what became of it.
+ * The job's properties and links, for the sidebar of its detail page.
  *
- * @param executor who runs it, if that is known
+ * @param executor the executor that runs the job, if known
  */
 export function factsOf(
   job: JobDetails,

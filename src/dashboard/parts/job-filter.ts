@@ -6,7 +6,7 @@ import type { Context } from '../pages/page.ts';
 import { field } from './form.ts';
 import { reasonText } from './job-note.ts';
 
-/** What the list is narrowed by, each with a link that takes it away, and the form to narrow it further. */
+/** The filter form, and the active filters, each with a link that removes it. */
 export function filterForm(context: Context, list: JobList, jobs: readonly JobSnapshot[]): Html {
   const { query } = context;
   const given = narrowing.filter(
@@ -40,7 +40,7 @@ const labels: Readonly<Record<ListField, string>> = {
   group: 'Group',
 };
 
-/** The same in words, for a page that asks before it changes these jobs. */
+/** Describes the active filters, for the confirmation page of a bulk action. */
 export function filterText(query: URLSearchParams, { view, scope }: JobList): Html {
   const given = narrowing.filter(name => name !== 'scope' && query.get(name)?.trim());
 
@@ -107,7 +107,7 @@ function input(name: ListField, query: URLSearchParams, attributes?: Html): Html
   return html`<input name="${name}" value="${query.get(name)}" maxlength="1000" autocomplete="off" ${attributes} />`;
 }
 
-/** Any name may be typed: to offer them all, every job would have to be read. */
+/** A free-text input with suggestions. Listing every possible name would require reading every job. */
 function suggesting(name: ListField, query: URLSearchParams, known: readonly string[]): Html {
   const choices = [...new Set(known)].sort().map(value => html`<option value="${value}"></option>`);
   return html`${input(name, query, html`list="known-${name}"`)} <datalist id="known-${name}">${choices}</datalist>`;

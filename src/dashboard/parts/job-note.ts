@@ -5,7 +5,7 @@ import type { Context } from '../pages/page.ts';
 import { withoutSecrets } from '../secrets.ts';
 import { age } from './time.ts';
 
-/** The one thing to know about a job in a list: its error, its progress, or what it waits for. */
+/** The details cell of a job in a list: its error, its progress, or what it is waiting for. */
 export function jobNote(job: JobSnapshot, { now, options }: Pick<Context, 'now' | 'options'>): Content {
   const error =
     job.lastErrorMessage && html`<span class="cut">${shown(withoutSecrets(job.lastErrorMessage, options))}</span>`;
@@ -43,7 +43,7 @@ export function progressOf(
     ${progressMessage !== null && html`<span class="sub">${shown(withoutSecrets(progressMessage, options))}</span>`}`;
 }
 
-/** What a failure reason means, in a few words. */
+/** A short description of a failure reason. */
 export function reasonText(reason: FailureReason | null): string | null {
   return reason === null ? null : reasons[reason];
 }

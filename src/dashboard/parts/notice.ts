@@ -5,7 +5,7 @@ export interface Notice {
   readonly text: Content;
 }
 
-/** A sentence that stands out: what was done, or what is wrong. */
+/** A banner with an action's result or an error. */
 export function notice({ kind, text }: Notice): Html {
   return html`<div class="notice ${kind}" role="${kind === 'bad' ? 'alert' : 'status'}">${text}</div>`;
 }

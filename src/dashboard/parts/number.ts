@@ -1,4 +1,4 @@
-/** `1,204`, or `10,000+` where counting ended early. */
+/** `1,204`, or `10,000+` if counting stopped early. */
 export function numberText(count: number, isMore = false): string {
   return `${count.toLocaleString('en')}${isMore ? '+' : ''}`;
 }

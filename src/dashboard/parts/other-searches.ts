@@ -1,7 +1,7 @@
 import { html, shown, type Content } from '../html.ts';
 import { linkWith } from '../links.ts';
 
-/** For a list that is empty: what somebody may have meant who typed `Order #77`, or a definition with its version. */
+/** Suggests other searches when nothing matched: `77` for `Order #77`, or a definition name without its version. */
 export function otherSearches(query: URLSearchParams): Content {
   const text = query.get('text')?.trim() ?? '';
   const name = query.get('name')?.trim() ?? '';

@@ -7,7 +7,7 @@ import { numberText } from './number.ts';
 import { table, type Column } from './table.ts';
 import { age, duration } from './time.ts';
 
-/** What each queue has to do. @param further columns that stand behind */
+/** The table of queues with their load. @param further extra columns to append */
 export function queueTable(
   { now }: Pick<Context, 'now'>,
   rows: readonly QueueRow[],

@@ -2,7 +2,7 @@ import { html, shown, type Content } from '../html.ts';
 import { linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 
-/** For people who see several scopes, but not all: a page has one at a time. */
+/** Scope tabs for a user who may see several scopes, but not all. A page then shows one scope at a time. */
 export function scopeChoice({ access: { scopes }, query }: Context, current: string | null): Content {
   return (
     scopes !== 'all' &&

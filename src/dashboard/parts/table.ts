@@ -1,23 +1,26 @@
 import { html, type Content, type Html } from '../html.ts';
 
 export interface Column<Row> {
-  /** Stands above the column, and in front of the value where rows are cards. */
+  /** The column header. In the card layout, it precedes the value. */
   readonly label: string;
   readonly cell: (row: Row) => Content;
-  /** `number`: at the right. `wide`: takes what is left. `main`: the heading of the card. `small`: no wider than needed. `pick`: a box. `actions`: buttons. */
+  /**
+   * `number`: right-aligned. `wide`: fills the remaining width. `main`: the card's heading. `small`: as narrow as
+   * possible. `pick`: a checkbox. `actions`: buttons.
+   */
   readonly kind?: 'number' | 'wide' | 'main' | 'small' | 'pick' | 'actions';
 }
 
 export interface TableOptions<Row> {
-  /** For screen readers: what the rows are. */
+  /** Describes the rows for screen readers. */
   readonly caption: string;
   readonly columns: ReadonlyArray<Column<Row>>;
   readonly rows: readonly Row[];
-  /** Names each row, so that the script can bring it up to date where it stands. @default rows stay as they are */
+  /** A key for each row, so that auto-refresh can update the row in place. @default rows aren't updated */
   readonly liveName?: (row: Row) => string;
 }
 
-/** Rows that become cards where there is no room. The roles stay when the styles take the table apart. */
+/** A table whose rows become cards on narrow screens. Explicit ARIA roles keep its semantics in the card layout. */
 export function table<Row>({ caption, columns, rows, liveName }: TableOptions<Row>): Html {
   return html` <table role="table" class="table">
     <caption class="sr">

@@ -5,7 +5,7 @@ import { facts } from './facts.ts';
 import { numberText } from './number.ts';
 import { clockTime, duration } from './time.ts';
 
-/** How many attempts started in the last hours, how many jobs failed, and how long they waited and took. */
+/** The throughput card for the last hours: started attempts, failed jobs, wait time and run time. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {
   const bars = periods.map(({ since, started, failed }) => ({
     title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} attempts, ${numberText(failed)} failed`,

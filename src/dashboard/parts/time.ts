@@ -1,23 +1,23 @@
 import { html, type Html } from '../html.ts';
 
-/** An instant in UTC; the script shows it in the zone that the reader has chosen. */
+/** A timestamp in UTC. The browser script converts it to the time zone that the user has chosen. */
 export function time(at: Date): Html {
   const iso = at.toISOString();
   return html`<time datetime="${iso}" title="${iso}">${iso.slice(0, 10)} ${iso.slice(11, 19)} UTC</time>`;
 }
 
-/** The time of the day alone. */
+/** The time of day, without the date. */
 export function clockTime(at: Date, to: 'second' | 'minute' = 'second'): Html {
   const iso = at.toISOString();
   const [form, length] = to === 'second' ? ['clock', 8] : ['minute', 5];
   return html`<time datetime="${iso}" title="${iso}" data-form="${form}">${iso.slice(11, 11 + length)} UTC</time>`;
 }
 
-/** How long ago it was, or how long it is until then. The exact instant shows under the pointer, and with the focus. */
+/** A relative time, past or future. The exact timestamp is shown on hover and on focus. */
 export function age(at: Date, now: Date, { takesFocus = true } = {}): Html {
   const iso = at.toISOString();
   const ms = now.getTime() - at.getTime();
-  // Seconds say nothing about what was minutes ago.
+  // From one minute on, round down to whole minutes.
   const step = Math.abs(ms) < 60_000 ? 1000 : 60_000;
   const long = duration(Math.floor(Math.abs(ms) / step) * step);
   const text = Math.abs(ms) < 1000 ? 'now' : ms > 0 ? `${long} ago` : `in ${long}`;
@@ -27,7 +27,7 @@ export function age(at: Date, now: Date, { takesFocus = true } = {}): Html {
   >`;
 }
 
-/** In one unit, or two where the second says something: `340 ms`, `12 s`, `2 h 5 min`, `3 d`. */
+/** Formats a duration in one unit, or in two if the second is significant: `340 ms`, `12 s`, `2 h 5 min`, `3 d`. */
 export function duration(ms: number): string {
   if (ms < 1000) {
     return `${Math.round(ms)} ms`;

@@ -38,7 +38,7 @@ const byState: Readonly<Record<JobState, Reasons>> = {
   },
 };
 
-/** Why an action doesn't fit a job as it is now. The others do. */
+/** The reason why each unavailable action doesn't apply to the job now. Actions without an entry are available. */
 export function reasonsAgainst(job: JobDetails, family: JobFamily): Reasons {
   const { state, cancelRequestedAt } = job;
 
@@ -49,7 +49,7 @@ export function reasonsAgainst(job: JobDetails, family: JobFamily): Reasons {
   };
 }
 
-/** For somebody who misses a button that they may press on other jobs. */
+/** Explains why actions that the user is permitted to take are unavailable for this job. */
 export function unfitActions(access: Access, job: JobDetails, family: JobFamily): Content {
   const reasons = reasonsAgainst(job, family);
   const unfit = (Object.keys(labels) as JobAction[]).filter(action => action in reasons && access.mayDo(action));

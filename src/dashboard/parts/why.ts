@@ -8,9 +8,9 @@ import { stateBadge } from './badge.ts';
 import { age } from './time.ts';
 
 /**
- * Why a job doesn't run, and the way out, with links to where that is.
+ * Explains why a job isn't running and how to fix that, with links to the relevant pages.
  *
- * @param found null: it doesn't wait
+ * @param found null if the job isn't waiting
  */
 export function whyText(
   found: WhyWaiting | null,
@@ -51,7 +51,7 @@ export function whyText(
   }
 }
 
-/** For a job that was cancelled because of others: which ones, as they are what has to be repaired. */
+/** For a job that was cancelled by its parents, links to those parents, because they need to be fixed first. */
 function blameOf(job: JobDetails, family: JobFamily): Content {
   const { scope, failureReason } = job;
   const guilty = deadParents(job, family);

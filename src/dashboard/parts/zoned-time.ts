@@ -1,6 +1,6 @@
 import { html, type Html } from '../html.ts';
 
-/** An instant as the clocks of a time zone show it: `Fri 25 Dec, 03:00`. Null: this process doesn't know the zone. */
+/** Formats a time in a time zone: `Fri 25 Dec, 03:00`. Returns null if this process doesn't know the zone. */
 export function zonedTime(at: Date, timeZone: string): Html | null {
   const hasSeconds = at.getUTCSeconds() !== 0;
   try {
