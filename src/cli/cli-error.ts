@@ -1,11 +1,11 @@
 /**
- * What a command ends with. `needsYou`: it found something, or couldn't change a job. `refused`: wrong use, or not confirmed; nothing was
- * changed. `unreachable`: no configuration, no database or no tables.
+ * `needsYou`: the command found a problem, or couldn't change a job. `refused`: a usage error or a missing
+ * confirmation; nothing was changed. `unreachable`: no configuration, no database or no tables.
  */
 export const exitCodes = { fine: 0, needsYou: 1, refused: 2, unreachable: 3 } as const;
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];
 
-/** Ends a command with a text for people, and a `code` for scripts. */
+/** Ends a command with a human-readable message and a machine-readable `code`. */
 export class CliError extends Error {
   readonly code: string;
   readonly exitCode: ExitCode;
@@ -18,7 +18,7 @@ export class CliError extends Error {
   }
 }
 
-/** The command was typed wrongly. */
+/** Creates a usage error. */
 export function wrongUse(message: string): CliError {
   return new CliError('WRONG_USE', exitCodes.refused, message);
 }

@@ -1,7 +1,7 @@
 import type { Command } from './commands/command.ts';
 import { commonOptions } from './options/option.ts';
 
-/** `--help`: every command in a line. */
+/** The output of `--help`: one line per command. */
 export function overview(commands: readonly Command[]): string {
   return [
     'npx mikro-orm-jobs COMMAND',
@@ -12,7 +12,7 @@ export function overview(commands: readonly Command[]): string {
   ].join('\n');
 }
 
-/** `list --help` */
+/** The output of `COMMAND --help`. */
 export function helpFor(command: Command): string {
   const options = Object.entries({ ...command.options, ...commonOptions });
 

@@ -5,6 +5,6 @@ import { run } from './run.ts';
 
 void run(process.argv.slice(2), processTerminal(), connect).then(exitCode => {
   process.exitCode = exitCode;
-  // Whatever the configuration has opened besides must not keep a finished command alive.
+  // Exit once stdout is flushed: handles opened by the application's configuration must not keep the process alive.
   process.stdout.write('', () => process.exit());
 });

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { WriteStream } from 'node:tty';
 import type { Output, Terminal } from './terminal.ts';
 
-/** The terminal, or whatever this process was given instead. */
+/** A `Terminal` on this process's standard streams, which may be redirected. */
 export function processTerminal(): Terminal {
   const { stdin, stdout, stderr, env } = process;
   const host = os.hostname();
@@ -19,7 +19,7 @@ export function processTerminal(): Terminal {
     wait: (ms, signal) => delay(ms, undefined, { signal }).catch(() => {}),
     untilInterrupted: () => {
       const interrupted = new AbortController();
-      // The second time, Ctrl+C ends the process.
+      // The listener runs once, so a second Ctrl+C terminates the process.
       process.once('SIGINT', () => interrupted.abort());
       return interrupted.signal;
     },
@@ -28,7 +28,7 @@ export function processTerminal(): Terminal {
 
 function outputOf(stream: WriteStream, env: NodeJS.ProcessEnv): Output {
   let isClosed = false;
-  // As with `| head`: whoever has read enough isn't an error.
+  // EPIPE isn't an error: the reader has closed the pipe, as `| head` does.
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') {
       throw error;
@@ -46,7 +46,7 @@ function outputOf(stream: WriteStream, env: NodeJS.ProcessEnv): Output {
 
 async function askOn(output: NodeJS.WritableStream, question: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, output });
-  // Ctrl+C or the end of the input is a no.
+  // Ctrl+C or end of input counts as "no".
   const ended = new Promise<string>(resolve => lines.once('close', () => resolve('')));
 
   try {
@@ -56,7 +56,7 @@ async function askOn(output: NodeJS.WritableStream, question: string): Promise<s
   }
 }
 
-/** Containers run as users without a name. */
+/** Falls back to the uid, because a container's user may have no name. */
 function userName(): string {
   try {
     return os.userInfo().username;

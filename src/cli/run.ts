@@ -10,7 +10,7 @@ import { tellError } from './tell-error.ts';
 import type { Terminal } from './terminal.ts';
 import { ownVersion } from './version.ts';
 
-/** What somebody typed, from the first word to the exit code. Never rejects. */
+/** Runs a command line and returns its exit code. Never rejects. */
 export async function run(args: readonly string[], terminal: Terminal, connect: Connect): Promise<ExitCode> {
   const screen = new Screen(terminal.out);
   const notes = new Screen(terminal.err);

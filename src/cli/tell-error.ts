@@ -10,7 +10,7 @@ import { reasonOf } from './orm/reason-of.ts';
 import type { Screen } from './screen/screen.ts';
 import { styled } from './screen/span.ts';
 
-/** Says what went wrong, and answers the exit code. */
+/** Prints an error and returns its exit code. */
 export function tellError(error: unknown, notes: Screen, isJson: boolean): ExitCode {
   const { code, message, exitCode } = describe(error);
   if (isJson) {

@@ -1,28 +1,31 @@
-/** Where a command writes and asks, and who calls it. */
+/** A command's environment: its output streams, prompt, user and clock. */
 export interface Terminal {
-  /** What was asked for. */
+  /** The command's output (stdout). */
   readonly out: Output;
-  /** Questions, progress and errors. */
+  /** Prompts, progress and errors (stderr). */
   readonly err: Output;
-  /** Asks a person; null: nobody is there to answer. */
+  /** Prompts the user. Null if the session isn't interactive. */
   readonly ask: ((question: string) => Promise<string>) | null;
-  /** For the audit trail: `ann@laptop (command line)`. */
+  /** The actor for the audit log: `ann@laptop (command line)`. */
   readonly actor: string;
   /** The name of this machine. */
   readonly host: string;
-  /** In ms. */
+  /** The current time, in ms since the Unix epoch. */
   readonly now: () => number;
-  /** Resolves after so long, or at once when the signal fires. */
+  /** Resolves after `ms`, or as soon as the signal aborts. */
   readonly wait: (ms: number, signal: AbortSignal) => Promise<void>;
-  /** From now on, Ctrl+C doesn't end the process but fires this. */
+  /** After this call, Ctrl+C aborts the returned signal instead of terminating the process. */
   readonly untilInterrupted: () => AbortSignal;
 }
 
 export interface Output {
   readonly write: (text: string) => void;
-  /** How many characters a line has room for; null: it isn't a terminal, and nothing is cut. */
+  /** The terminal's width. Null if the stream isn't a terminal, in which case nothing is truncated. */
   readonly columns: number | null;
   readonly hasColors: boolean;
-  /** Whether nobody reads any more, as after `| head`. */
+  /**
+   * Whether the reader has closed the pipe, as `
+   *  head` does.
+   */
   readonly isClosed: () => boolean;
 }

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 
-/** Of this package. From `dist` and from here, its manifest is in different places. */
+/** This package's version. The relative path to `package.json` differs between `dist` and the sources. */
 export function ownVersion(): string {
   const places = ['../package.json', '../../package.json'].map(place => new URL(place, import.meta.url));
   const manifests = places

@@ -1,4 +1,4 @@
-/** The calls that the library advises, as what one types here. */
+/** The API calls that the library's advice mentions, with the equivalent CLI commands. */
 const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `jobs.queues.resume()`', 'use `resume`'],
   ['with `jobs.queues.limit()`', 'with `limit`'],
@@ -10,7 +10,7 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['`retry()`', '`retry`'],
 ];
 
-/** `whyWaiting().text` names functions; here, commands have other names. */
+/** Replaces the method names in `whyWaiting().text` with CLI command names. */
 export function inWordsOfCommands(text: string): string {
   return commandFor.reduce((rest, [call, command]) => rest.replaceAll(call, command), text);
 }

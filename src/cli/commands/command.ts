@@ -4,31 +4,31 @@ import type { Connected } from '../orm/connect.ts';
 import type { Screen } from '../screen/screen.ts';
 import type { Terminal } from '../terminal.ts';
 
-/** One command: what is parsed, what help and the docs say, and what it does. */
+/** A CLI command: its arguments, its text for `--help` and the docs, and its implementation. */
 export interface Command {
   /** One word, or two: `recurring pause`. */
   readonly name: string;
-  /** What follows the name: `ID…`. */
+  /** The positional arguments in the usage line, such as `ID…`. */
   readonly words?: string;
   readonly summary: string;
   readonly options: Options;
   /** Without `npx mikro-orm-jobs`. */
   readonly examples: readonly string[];
-  /** Whether it only looks. Then its connection can't write. */
+  /** Whether the command only reads. If so, it gets a read-only connection. */
   readonly isReadOnly: boolean;
   readonly run: (call: Call) => Promise<ExitCode>;
 }
 
-/** One call of a command, with all that it works with. */
+/** One invocation of a command, with its arguments and dependencies. */
 export interface Call extends Connected {
   readonly words: readonly string[];
   readonly given: Given;
   readonly terminal: Terminal;
-  /** What was asked for. */
+  /** The command's output (stdout). */
   readonly screen: Screen;
-  /** Questions and progress. */
+  /** Prompts and progress (stderr). */
   readonly notes: Screen;
   readonly isJson: boolean;
-  /** The same database with a connection that can write, for a command that may find out that it needs one. It closes by itself. */
+  /** Opens a writable connection to the same database, for a command that may need one. It is closed automatically. */
   readonly openToWrite: () => Promise<Connected>;
 }

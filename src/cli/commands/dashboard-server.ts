@@ -9,8 +9,8 @@ export interface Listening {
 }
 
 /**
- * Serves one address on this machine, on the first of these ports that is free. The path is a secret that others on this machine don't
- * have, and with another `Host`, a page of somebody else's has pointed its own name here (DNS rebinding): both get a 404.
+ * Serves one path on the loopback interface, on the first free port in `ports`. The path is a secret that keeps out
+ * other local users, and the `Host` check prevents DNS rebinding. A wrong path or host gets a 404.
  */
 export async function listen(ports: readonly number[], path: string, answer: Answer): Promise<Listening> {
   let port = 0;

@@ -26,7 +26,7 @@ export const dashboard: Command = {
     const { jobs } = mayAct ? await call.openToWrite() : call;
     const interrupted = terminal.untilInterrupted();
 
-    // Only who calls this command loads the pages.
+    // Imported lazily, so that other commands don't load the dashboard.
     const { createDashboard } = await import('../../dashboard/index.ts');
     const pages = createDashboard({ jobs, title: textOf(nameOf(call)) });
     const access = { actor: terminal.actor, may: mayAct ? 'act' : 'read', scopes: 'all' } as const;
@@ -54,7 +54,7 @@ function portsOf({ given }: Call): readonly number[] {
     throw wrongUse(`Invalid --port "${text}". Use an integer from 0 to 65535.`);
   }
 
-  // 0: any free one, if somebody has all of these.
+  // Port 0, the last resort, picks any free port.
   return text === undefined ? [...Array.from({ length: 10 }, (_, index) => usualPort + index), 0] : [Number(text)];
 }
 

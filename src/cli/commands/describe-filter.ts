@@ -1,7 +1,7 @@
 import type { JobFilter } from '../../index.ts';
 import { timeOf } from '../screen/times.ts';
 
-/** `named card.charge in queue billing, finished since 13:40`: everything that narrows it, so that a slip is seen. */
+/** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
 export function describeFilter(filter: JobFilter, now: number): string {
   const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
   const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);

@@ -49,11 +49,11 @@ export const doctor: Command = {
 interface Result {
   readonly check: string;
   readonly findings: readonly Finding[];
-  /** Why it couldn't be looked at; null: it was. */
+  /** Why the check was skipped; null if it ran. */
   readonly skipped: string | null;
 }
 
-/** One that may not read something mustn't end the others. */
+/** Reports a check that throws as skipped, so that a missing privilege doesn't abort the other checks. */
 async function resultOf({ name: check, run }: Check, call: Call): Promise<Result> {
   try {
     return { check, findings: await run(call), skipped: null };

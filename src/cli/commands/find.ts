@@ -26,7 +26,7 @@ async function foundBy(jobs: Jobs, text: string): Promise<Matching> {
   return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : jobs.admin.list({ text });
 }
 
-/** In whatever scopes they are. */
+/** Finds the jobs with this id in all scopes. */
 export async function jobsWithId(jobs: Jobs, id: string): Promise<readonly JobSnapshot[]> {
   return /^[\x21-\x7e]{1,128}$/.test(id) ? jobs.admin.find(id) : [];
 }

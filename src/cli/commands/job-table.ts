@@ -8,7 +8,7 @@ export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'Q
   title,
 }));
 
-/** The scope is shown if there is one. */
+/** A job's table row. The scope cell is empty for a job without a scope. */
 export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
   const { id, scope, name, version, queue, lastErrorMessage, lastError } = withMaskedError(job);
   const error = lastErrorMessage ?? lastError?.split('\n')[0] ?? '';
@@ -16,13 +16,13 @@ export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
   return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, timeOf(whenOf(job), now), error];
 }
 
-/** What follows a word such as `password` is hidden in errors, as in the dashboard. */
+/** Redacts values after a key such as `password` in the job's errors, as the dashboard does. */
 export function withMaskedError<J extends JobSnapshot>(job: J, hidden: readonly string[] = []): J {
   const mask = (text: string | null) => (text === null ? null : withoutSecrets(text, { redact: 'secrets' }, hidden));
   return { ...job, lastError: mask(job.lastError), lastErrorMessage: mask(job.lastErrorMessage ?? null) };
 }
 
-/** `report.build@2`; the first version goes without saying. */
+/** `report.build@2`. Version 1 is omitted. */
 export function nameOf({ name, version }: { readonly name: string; readonly version: string }): string {
   return version === '1' ? name : `${name}@${version}`;
 }
@@ -40,7 +40,7 @@ export function stateOf(state: JobState): Span {
   return style === undefined ? state : styled(style, state);
 }
 
-/** When it ended, is due, or was created. */
+/** When the job finished, is due, or was created. */
 function whenOf({ finishedAt, state, nextRunAt, createdAt }: JobSnapshot): Date {
   return finishedAt ?? (state === 'queued' ? nextRunAt : createdAt);
 }

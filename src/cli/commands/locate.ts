@@ -4,9 +4,9 @@ import { shellWord } from '../screen/shell-word.ts';
 import { jobsWithId } from './find.ts';
 
 /**
- * The job that an id means, in whatever scope it is; null: there is none.
+ * Finds the job with this id, in `scope` or else in any scope. Returns null if there is none.
  *
- * @throws CliError if several scopes have one
+ * @throws CliError if the id exists in several scopes
  */
 export async function locate(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot | null> {
   const found = (await jobsWithId(jobs, id)).filter(job => scope === undefined || job.scope === scope);
@@ -18,7 +18,7 @@ export async function locate(jobs: Jobs, id: string, scope: string | undefined):
   return found[0] ?? null;
 }
 
-/** @throws CliError if there is none */
+/** @throws CliError if the job doesn't exist */
 export async function theJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot> {
   const job = await locate(jobs, id, scope);
   if (job === null) {

@@ -3,10 +3,10 @@ import type { JobFilter, JobOrder, JobPage, Jobs, JobSnapshot } from '../../inde
 export type Matching = JobPage;
 
 const pageSize = 200;
-/** A search looks at about 10,000 jobs a page, on SQLite at 2,000. Nobody waits for more. */
+/** Bounds the search time. Each search query scans about 10,000 jobs, or 2,000 on SQLite. */
 const mostSearches = 10;
 
-/** Up to so many jobs, as one page. */
+/** Collects up to `limit` matching jobs into one page. */
 export async function jobsMatching(jobs: Jobs, filter: JobFilter, order: JobOrder, limit: number): Promise<Matching> {
   const found: JobSnapshot[] = [];
   let page: JobPage | undefined;

@@ -35,7 +35,7 @@ const discard: Change = {
 
 const examples = 3;
 
-/** Says how many there are and shows some of them, asks, and changes no others than were there at that instant. */
+/** Prints the count and a sample, asks for confirmation, and changes only messages that existed at that time. */
 async function changeMessages(call: Call, { states, isFinal, would, done, change }: Change): Promise<ExitCode> {
   const { jobs, words, given, screen, notes, isJson, terminal } = call;
   const now = terminal.now();
@@ -75,7 +75,7 @@ async function changeMessages(call: Call, { states, isFinal, would, done, change
   return total.affected === 0 ? exitCodes.needsYou : exitCodes.fine;
 }
 
-/** What became of a replay. */
+/** The message for each result of a replay. */
 const replayed = {
   resent: '✓ will be resent and handled as a new message',
   waits_for_delivery: '✓ will be handled as a new message when your broker redelivers it',

@@ -84,7 +84,7 @@ function errorOf(error: string | null): string {
   return withoutSecrets(error?.split('\n')[0] ?? '', { redact: 'secrets' });
 }
 
-/** @throws CliError for what is none, so that a slip doesn't widen what is changed */
+/** @throws CliError for an invalid filter, so that a typo doesn't make a command change more messages */
 export function messageFilterOf(given: Given, now: number): Omit<OutboxFilter, 'states'> {
   const [names, destinations, keys] = [given.list('name'), given.list('destination'), given.list('key')];
   const since = given.text('since');

@@ -4,21 +4,21 @@ import type { Cell, Column } from '../screen/screen.ts';
 import { styled, type Span } from '../screen/span.ts';
 import { spanOf } from '../screen/times.ts';
 
-/** What a queue has, and how it is steered. */
+/** A queue's current load and settings. */
 export interface QueueLoadNow {
   readonly queue: string;
   readonly due: number;
   readonly hasMoreDue: boolean;
-  /** How long the first due job has waited. */
+  /** How long the oldest due job has waited. */
   readonly lagMs: number;
   readonly running: number;
   readonly scheduled: number;
   readonly hasMoreScheduled: boolean;
-  /** Null: it has the defaults. */
+  /** Null if the queue has the default settings. */
   readonly settings: QueueSettings | null;
 }
 
-/** All queues that have jobs or settings, the one that is furthest behind first. */
+/** All queues that have jobs or settings, highest lag first. */
 export async function queueLoads(jobs: Jobs): Promise<QueueLoadNow[]> {
   const lanes = await jobs.admin.lanes();
   const lag = await jobs.admin.lag();

@@ -81,7 +81,9 @@ const limit: Command = {
   },
 };
 
-/** Says what would be, asks, does it, and says what the queue has. */
+/**
+ * Changes a queue's settings: prints a preview, asks for confirmation, applies the change and prints the job counts.
+ */
 async function steer(
   call: Call,
   queue: string,

@@ -120,7 +120,7 @@ function commandFor({ name, summary, reach, would, done, act }: Action): Command
   };
 }
 
-/** @throws CliError if there is none, or several scopes have one */
+/** @throws CliError if the recurring job doesn't exist, or exists in several scopes */
 async function theRecurring(jobs: Jobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
   const [found, ...others] = (await allRecurring(jobs, scope)).filter(job => job.id === id);
   if (found === undefined) {

@@ -50,7 +50,7 @@ interface Shown {
   readonly audit: readonly AuditEntry[];
 }
 
-/** Without their errors, which may repeat secrets of payloads that aren't read here. */
+/** Related jobs without their errors, which may quote secrets from payloads that aren't loaded here. */
 interface Relatives extends Omit<JobFamily, 'jobs'> {
   readonly jobs: ReadonlyArray<Pick<JobSnapshot, 'id' | 'name' | 'version' | 'state'>>;
 }
@@ -59,7 +59,7 @@ function relativesIn({ jobs, ...others }: JobFamily): Relatives {
   return { jobs: jobs.map(({ id, name, version, state }) => ({ id, name, version, state })), ...others };
 }
 
-/** Secrets are hidden as in the dashboard, also where an error repeats them. */
+/** Redacts secrets as the dashboard does, including where an error quotes them. */
 function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Shown, 'job' | 'attempts'> {
   const { text: payload, hidden } = redacted(job.repairedPayload ?? job.payload, redact, job);
   const mask = (text: string | null | undefined) => {
@@ -70,7 +70,7 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Sho
     job: {
       ...withMaskedError(job, [...hidden.values()]),
       payload,
-      // The one that was submitted would tell what is hidden in the repaired one.
+      // `payload` holds the repaired payload too: the original would reveal values that are hidden in it.
       repairedPayload: job.repairedPayload === null ? null : payload,
     },
     attempts: attempts.map(attempt => ({
@@ -141,7 +141,7 @@ function showLabels({ screen }: Call, { metadata, uniqueKey, recurringId, result
   );
 }
 
-/** Who waits for whom: the job itself stands in one of the two columns. */
+/** Prints the dependency graph as a table of parent and child pairs. */
 function showFamily({ screen }: Call, { jobs, edges }: Relatives): void {
   const states = new Map(jobs.map(({ id, state }) => [id, state]));
   const cellOf = (id: string) => {

@@ -24,7 +24,7 @@ export const status: Command = {
   run: async call => {
     refuseWords(call);
     const { jobs, given, terminal } = call;
-    // First, because it throws without the tables, which has an exit code of its own.
+    // Query this first: it throws if the tables are missing, which has its own exit code.
     const queues = await queueLoads(jobs);
     const overview = await jobs.admin.overview({ failedSince: instantOf(given.text('since') ?? '1d', terminal.now()) });
     const isFine = overview.problems.length === 0;

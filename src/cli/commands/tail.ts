@@ -10,7 +10,7 @@ import { refuseWords } from './refuse-words.ts';
 
 const { limit: _, since, ...filters } = filterOptions;
 const everyMs = 1000;
-/** What was committed later than it was dated is found, too. */
+/** Each poll looks back this far, to find rows that were committed later than their timestamp. */
 const lookBackMs = 15_000;
 const mostAtOnce = 200;
 
@@ -53,7 +53,7 @@ type Happening = { readonly key: string; readonly at: Date } & (
   | { readonly event: 'done'; readonly entry: AuditEntry }
 );
 
-/** In the order of time. Of very many, the last ones. */
+/** The events since `from`, in chronological order. If there are very many, only the latest. */
 async function happeningsSince({ jobs }: Call, filter: JobFilter, from: Date): Promise<readonly Happening[]> {
   const { states, scope, ...others } = filter;
   const page = { limit: mostAtOnce } as const;

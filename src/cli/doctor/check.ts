@@ -1,15 +1,15 @@
 import type { Call } from '../commands/command.ts';
 
-/** Something that isn't as it should be. */
+/** A problem that a check has found. */
 export interface Finding {
-  /** `broken`: jobs suffer. `risky`: they may. */
+  /** `broken`: jobs are affected. `risky`: they may be. */
   readonly level: 'broken' | 'risky';
   readonly problem: string;
-  /** What to type or to change, a line each. */
+  /** The commands or changes that fix the problem, one per line. */
   readonly remedy?: readonly string[];
 }
 
-/** Looks at one thing. */
+/** One diagnostic check of the `doctor` command. */
 export interface Check {
   readonly name: string;
   /** @default every database */
@@ -17,7 +17,7 @@ export interface Check {
   readonly run: (call: Call) => Promise<readonly Finding[]>;
 }
 
-/** Rows of a statement on a connection that can't write. */
+/** Runs a query and returns its rows. */
 export async function rowsOf<Row>({ orm }: Pick<Call, 'orm'>, sql: string): Promise<readonly Row[]> {
   return (await orm.em.fork().getConnection().execute(sql, [], 'all')) as unknown as readonly Row[];
 }

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { resolvedFrom } from '../orm/find-configuration.ts';
 import type { Check, Finding } from './check.ts';
 
-/** With a second copy, entities and errors of one aren't known to the other. */
+/** Two copies of a package don't recognize each other's entities and error classes. */
 export const copies: Check = {
   name: 'one copy of each package',
   run: async () => [...secondCopyOf('@mikro-orm/core'), ...secondCopyOf('mikro-orm-jobs')],

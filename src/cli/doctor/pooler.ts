@@ -5,7 +5,7 @@ import type { Check } from './check.ts';
 const channel = 'mikro_orm_jobs_doctor';
 const patienceMs = 2000;
 
-/** Executors hear of new jobs by NOTIFY, which a pooler in transaction mode doesn't pass on. */
+/** Executors learn of new jobs through NOTIFY, which a pooler in transaction mode doesn't forward. */
 export const pooler: Check = {
   name: 'notifications arrive',
   on: 'postgresql',
@@ -32,7 +32,7 @@ async function hears(client: Client, { terminal }: Call): Promise<boolean> {
   client.on('notification', () => heard.abort());
   await client.query(`listen ${channel}`);
   await client.query(`notify ${channel}`);
-  // A client reads when it is answered.
+  // Run another query: the client reads pending notifications along with a response.
   await client.query('select 1');
   await terminal.wait(patienceMs, heard.signal);
   await client.query(`unlisten ${channel}`);

@@ -2,9 +2,9 @@ import type { Call } from '../commands/command.ts';
 import { spanOf } from '../screen/times.ts';
 import { rowsOf, type Check, type Finding } from './check.ts';
 
-/** As executors have it by default. */
+/** The executors' default clock skew tolerance. */
 const clockSkewMs = 5000;
-/** An executor uses so many connections more than it has handlers, and one to listen on. */
+/** The connections that an executor uses beyond one per handler, including the one for LISTEN. */
 const moreThanHandlers = 3;
 const usualConcurrency = 8;
 
@@ -45,7 +45,7 @@ export const clock: Check = {
   },
 };
 
-/** Each as the application has it: on a connection without settings of ours. */
+/** Reads the settings as the application sees them: on the writable connection, which has no CLI overrides. */
 export const settings: Check = {
   name: 'settings of the database',
   on: 'postgresql',

@@ -2,7 +2,7 @@ import type { MikroORM } from '@mikro-orm/core';
 import type { Call } from '../commands/command.ts';
 import { rowsOf, type Check, type Finding } from './check.ts';
 
-/** What both majors of MikroORM have. */
+/** The part of the schema generator that MikroORM 6 and 7 share. */
 interface Schema {
   getUpdateSchemaSQL(options: object): Promise<string>;
 }
@@ -24,7 +24,7 @@ export const tables: Check = {
   },
 };
 
-/** The statements that would bring the library's tables up to date. The ORM knows no others. */
+/** The statements that would bring the library's tables up to date. This ORM instance has no other entities. */
 async function missingStatements(call: Call): Promise<readonly string[]> {
   const generator = (call.orm as unknown as { readonly schema: Schema }).schema;
   if (call.isPostgresql) {
@@ -62,7 +62,7 @@ async function checksOfOtherOwners(call: Call): Promise<readonly string[]> {
   return checks.map(({ name }) => name);
 }
 
-/** `index durable_job_claim`, of the statement that would make it. */
+/** Names the object that a DDL statement would create, such as `index durable_job_claim`. */
 function whatIsMissing(statement: string): string {
   const name = '["`]?([\\w.]+)["`]?';
   const [, index] = new RegExp(`^create (?:unique )?index (?:if not exists )?${name}`, 'i').exec(statement) ?? [];
@@ -152,7 +152,7 @@ export const rowSecurity: Check = {
   },
 };
 
-/** Whether the table `t` is one of ours. */
+/** An SQL condition: the `pg_class` row `t` is one of the library's tables. */
 export function isOurs(orm: MikroORM): string {
   const names = ownTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);
   const schema = orm.config.get('schema');
@@ -167,7 +167,7 @@ export function isOurs(orm: MikroORM): string {
 
 function ownTables({ orm }: Pick<Call, 'orm'>): readonly string[] {
   const all = orm.getMetadata().getAll() as unknown as object;
-  // A map with MikroORM 7, and a record with 6.
+  // The metadata is a Map in MikroORM 7, and a plain object in 6.
   const entities = (all instanceof Map ? [...all.values()] : Object.values(all)) as ReadonlyArray<{
     tableName: string;
   }>;

@@ -43,7 +43,7 @@ function held(problem: string, remedy: string): Finding {
   return { level: 'risky', problem: `${problem} It prevents vacuum from removing dead rows.`, remedy: [remedy] };
 }
 
-/** So few are normal. */
+/** Up to this many dead rows are normal. */
 const fewRows = 10_000;
 
 export const deadRows: Check = {

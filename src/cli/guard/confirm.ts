@@ -3,14 +3,14 @@ import type { Call } from '../commands/command.ts';
 import { shellWord } from '../screen/shell-word.ts';
 
 /**
- * What a command changes. `one`: a job or a message. `steer`: a queue or a recurring job, and with it all its jobs. `many`: whatever
- * matches. `delete`: it is gone for good.
+ * The impact of a command. `one`: one job or message. `steer`: a queue or a recurring job, and so all its jobs. `many`:
+ * everything that matches a filter. `delete`: permanent deletion.
  */
 export type Reach = 'one' | 'steer' | 'many' | 'delete';
 
 type Question = 'nothing' | 'y' | 'name';
 
-/** On a database that is only yours, a mistake costs little. */
+/** The confirmation that each impact requires. It is weaker on a private database, where a mistake costs little. */
 const questions: Readonly<Record<Reach, { readonly own: Question; readonly shared: Question }>> = {
   one: { own: 'nothing', shared: 'y' },
   steer: { own: 'nothing', shared: 'name' },
@@ -18,14 +18,14 @@ const questions: Readonly<Record<Reach, { readonly own: Question; readonly share
   delete: { own: 'name', shared: 'name' },
 };
 
-/** Asks before something is changed. What will be, has been said before. @throws CliError if the answer isn't yes */
+/** Asks for confirmation. The caller has already printed what will change. @throws CliError if it isn't confirmed */
 export async function confirm(call: Call, reach: Reach): Promise<void> {
   const { database, given, terminal } = call;
   const isShared = await isSharedDatabase(call);
   const asked = questions[reach][isShared ? 'shared' : 'own'];
-  // A script that runs in the wrong environment has said another name, or none.
+  // Scripts must name a shared database, so that one running in the wrong environment fails.
   const question = terminal.ask === null && isShared ? 'name' : asked;
-  // Another name than this was refused at the start.
+  // A `--database` that doesn't match was already rejected on connecting.
   const isNamed = given.has('database');
   if (question === 'nothing' || (given.has('yes') && (question === 'y' || isNamed))) {
     return;
@@ -46,8 +46,8 @@ export async function confirm(call: Call, reach: Reach): Promise<void> {
 }
 
 /**
- * Whether others work with it. The address alone doesn't say: through a tunnel, production looks local. So one that executors of other
- * machines have used in the last week is shared, too, even if all of them are down.
+ * Whether other people use the database. Its address isn't enough to tell, because production looks local through a
+ * tunnel. So it also counts as shared if executors on other hosts used it in the last week, even if all are down.
  */
 export async function isSharedDatabase({ database, jobs, terminal }: Call): Promise<boolean> {
   return !database.isHere || (await jobs.admin.executors({ all: true })).some(({ host }) => host !== terminal.host);

@@ -2,7 +2,11 @@ import { wrongUse } from '../cli-error.ts';
 
 const inMs = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
-/** `30m` ago, `13:40` today (or yesterday, if that is still to come), `2026-12-24`, or an instant as ISO 8601 has it. @throws CliError */
+/**
+ * Parses `30m` (ago), `13:40` (today, or yesterday if that is in the future), `2026-12-24` or an ISO 8601 timestamp.
+ *
+ * @throws CliError
+ */
 export function instantOf(text: string, now: number): Date {
   const [, amount, unit] = /^(\d{1,6})(s|m|h|d)$/.exec(text) ?? [];
   if (amount !== undefined) {
@@ -19,7 +23,7 @@ export function instantOf(text: string, now: number): Date {
     return today;
   }
 
-  // Without a time, a date would be midnight in London.
+  // Date-only strings parse as UTC, so append a time to get local midnight.
   const at = new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
     throw wrongUse(`Invalid --since "${text}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24.`);

@@ -26,7 +26,7 @@ export const filterOptions: Options = {
   limit: { value: 'N', summary: 'The maximum number of jobs.' },
 };
 
-/** @throws CliError for what is no filter, so that a slip doesn't widen what is changed */
+/** @throws CliError for an invalid filter, so that a typo doesn't make a command change more jobs */
 export function jobFilterOf(given: Given, now: number, usual: readonly JobState[] = []): JobFilter {
   const states = given.list('state') === undefined ? usual : oneOf(given, 'state', jobStates);
   const [queues, names, scope, text] = [
@@ -53,7 +53,7 @@ export function isOfFinished(states: readonly JobState[] | undefined = []): bool
   return states.length > 0 && states.every(state => (finishedStates as readonly JobState[]).includes(state));
 }
 
-/** Undefined: as many as there are. */
+/** The value of `--limit`, or undefined for no limit. */
 export function limitOf(given: Given): number | undefined {
   const text = given.text('limit');
   if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) {
@@ -63,7 +63,7 @@ export function limitOf(given: Given): number | undefined {
   return text === undefined ? undefined : Number(text);
 }
 
-/** Also with commas: `--state failed,interrupted`. */
+/** Validates an option's values against `known`. Values may be comma-separated: `--state failed,interrupted`. */
 export function oneOf<T extends string>(given: Given, option: string, known: readonly T[]): readonly T[] {
   const values = given.list(option)!.flatMap(value => value.split(','));
   const unknown = values.find(value => !known.includes(value as T));

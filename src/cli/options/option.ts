@@ -1,7 +1,7 @@
-/** An option of a command. Those with the same name are the same in all commands. */
+/** A command-line option. Options with the same name must be parsed the same way in all commands. */
 export interface Option {
   readonly summary: string;
-  /** What stands for its value in help; without it, the option has none. */
+  /** The placeholder for the option's value in `--help`. An option without one is a boolean flag. */
   readonly value?: string;
   /** Whether it may be repeated. @default false */
   readonly isList?: boolean;
@@ -9,7 +9,7 @@ export interface Option {
 
 export type Options = Readonly<Record<string, Option>>;
 
-/** What was typed, by the names of options. */
+/** The parsed option values, by option name. */
 export class Given {
   readonly #values: ReadonlyMap<string, readonly string[]>;
 
@@ -21,12 +21,12 @@ export class Given {
     return this.#values.has(name);
   }
 
-  /** The last one counts, as usual. */
+  /** The option's value. If it is repeated, the last one wins. */
   text(name: string): string | undefined {
     return this.#values.get(name)?.at(-1);
   }
 
-  /** Undefined: there is none. */
+  /** All values of the option, or undefined if it wasn't given. */
   list(name: string): readonly string[] | undefined {
     return this.#values.get(name);
   }

@@ -6,14 +6,14 @@ import { commonOptions, Given, type Options } from './option.ts';
 import { saidByOthers } from './said-by-others.ts';
 
 export interface Parsed {
-  /** Null: only help was asked for, or nothing at all. */
+  /** Null if no command was given, as in a bare `--help`. */
   readonly command: Command | null;
-  /** What follows the command's name. */
+  /** The positional arguments after the command name. */
   readonly words: readonly string[];
   readonly given: Given;
 }
 
-/** @throws CliError for what no command takes, with what was probably meant */
+/** @throws CliError for an unknown command or option, with a suggestion */
 export function parse(args: readonly string[], commands: readonly Command[]): Parsed {
   const known: Options = Object.assign({}, commonOptions, ...commands.map(({ options }) => options)) as Options;
   const { tokens } = parseArgs({
@@ -41,7 +41,7 @@ export function parse(args: readonly string[], commands: readonly Command[]): Pa
   return { command, words: words.slice(command?.name.split(' ').length ?? 0), given: new Given(values) };
 }
 
-/** The longest name that fits: `recurring pause` before `recurring`. */
+/** Picks the longest matching name: `recurring pause` before `recurring`. */
 function commandOf(words: readonly string[], commands: readonly Command[]): Command | null {
   const [first, second] = words;
   if (first === undefined) {

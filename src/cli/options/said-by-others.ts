@@ -1,4 +1,4 @@
-/** What other tools call our commands. */
+/** Maps the command names of other tools to ours, for "Did you mean" suggestions. */
 export const saidByOthers: Readonly<Record<string, string>> = {
   'run-again': 'retry',
   rerun: 'retry',

@@ -4,7 +4,12 @@ import type { WhichOrm } from './find-configuration.ts';
 import { importFile } from './import-file.ts';
 import { noConfiguration, nothingFound } from './no-configuration.ts';
 
-/** The places of `npx mikro-orm`, without `@mikro-orm/cli`, which has the loaders for TypeScript. @throws CliError */
+/**
+ * Loads the configuration from the same paths as `npx mikro-orm`, but without `@mikro-orm/cli` and its TypeScript
+ * loaders.
+ *
+ * @throws CliError
+ */
 export async function configurationByOurselves(which: WhichOrm, folder: string): Promise<object> {
   const places = which.config === undefined ? placesIn(folder) : [which.config];
   const file = places.find(place => fs.existsSync(path.resolve(folder, place)));
@@ -25,7 +30,7 @@ function placesIn(folder: string): readonly string[] {
   return [...(own === undefined ? [] : [own]), ...configPaths, ...usual].filter(place => !/\.[mc]?ts$/.test(place));
 }
 
-/** What `package.json` says under `mikro-orm`. */
+/** The `mikro-orm` section of `package.json`. */
 function settingsIn(folder: string): { readonly configPaths?: readonly string[] } {
   const file = path.join(folder, 'package.json');
   const manifest = fs.existsSync(file) ? (JSON.parse(fs.readFileSync(file, 'utf8')) as object) : {};
@@ -33,12 +38,12 @@ function settingsIn(folder: string): { readonly configPaths?: readonly string[] 
   return (manifest as { readonly 'mikro-orm'?: { readonly configPaths?: readonly string[] } })['mikro-orm'] ?? {};
 }
 
-/** An import of CommonJS that was compiled from a module has two. */
+/** Unwraps a default export. An ES module that was compiled to CommonJS has two levels of `default`. */
 function defaultOf(module: unknown): unknown {
   return (module as { readonly default?: unknown }).default ?? module;
 }
 
-/** A file exports the options of an ORM, a list of them, or functions that make them. */
+/** A configuration file exports an options object, a function that returns one, or an array of either. */
 async function optionsOf(exported: unknown, context: string, file: string): Promise<object> {
   for (const each of Array.isArray(exported) ? (exported as unknown[]) : [exported]) {
     const options = (typeof each === 'function' ? await (each as (context: string) => unknown)(context) : each) as

@@ -9,7 +9,7 @@ import { noDatabase } from './opened.ts';
 import { ownOptions } from './own-options.ts';
 import { withoutStdout } from './with-warnings-kept.ts';
 
-/** What commands work with. */
+/** An open database connection, with the objects that commands use. */
 export interface Connected {
   readonly jobs: Jobs;
   readonly orm: MikroORM;
@@ -19,14 +19,14 @@ export interface Connected {
 }
 
 export interface Connection extends WhichOrm {
-  /** Commands that only look get a connection that can't write. */
+  /** Read-only commands get a read-only connection. */
   readonly isReadOnly: boolean;
   readonly logger: Logger;
 }
 
 export type Connect = (connection: Connection) => Promise<Connected>;
 
-/** Opens the host's database, with nothing but our entities. @throws CliError */
+/** Connects to the application's database, with only the library's entities. @throws CliError */
 export async function connect(
   { isReadOnly, logger, ...which }: Connection,
   folder = process.cwd(),

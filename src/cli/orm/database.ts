@@ -5,11 +5,11 @@ import { withClient } from './with-client.ts';
 
 /** The database that a command works on. It never contains a user name, a password or a token. */
 export interface Database {
-  /** What one types to confirm: `shop`, or the file `shop.db`. */
+  /** The name to type as confirmation: `shop`, or the file name `shop.db`. */
   readonly name: string;
-  /** Null: it is a file, or in this process. */
+  /** Null for a file or an in-process database. */
   readonly host: string | null;
-  /** Whether its address is this machine. Through a tunnel, that says nothing. */
+  /** Whether the address is local. It may still be a tunnel to a remote server. */
   readonly isHere: boolean;
 }
 
@@ -37,7 +37,7 @@ export async function postgresqlDatabaseOf(orm: MikroORM, ownHost: string): Prom
   return { name, host: isSocket ? 'localhost' : host, isHere: isSocket || isThisMachine(host, ownHost) };
 }
 
-/** The server is the last resort: behind a pooler, it has another name and address than those in the configuration. */
+/** Queries the server only as a last resort: behind a pooler, its name and address differ from the configured ones. */
 async function addressWithoutClient(orm: MikroORM): Promise<Address> {
   const connection = orm.em.getConnection();
   const given = orm.config.get('driverOptions') as object;

@@ -9,7 +9,7 @@ import { noConfiguration, nothingFound } from './no-configuration.ts';
 import { ownEntities, ownOptions } from './own-options.ts';
 import { withWarningsKept } from './with-warnings-kept.ts';
 
-/** Which of the ORMs of an application. */
+/** Selects one of the application's ORM configurations. */
 export interface WhichOrm {
   /** A configuration file. */
   readonly config?: string | undefined;
@@ -17,23 +17,23 @@ export interface WhichOrm {
   readonly context?: string | undefined;
 }
 
-/** What we use of `@mikro-orm/cli`. */
+/** The parts of `@mikro-orm/cli` that are used here. */
 interface MikroOrmCli {
   readonly CLIHelper: {
     getConfiguration(context?: string, paths?: readonly string[], options?: object): Promise<Configuration>;
     getConfigPaths(): readonly string[] | Promise<readonly string[]>;
   };
-  /** MikroORM 7. It registers the project's loader for TypeScript. */
+  /** MikroORM 7. Registers the project's TypeScript loader. */
   readonly configure?: () => Promise<unknown>;
   /** MikroORM 6. */
   readonly CLIConfigurator?: { configure(): unknown };
 }
 
 /**
- * The host's configuration, found as `npx mikro-orm` finds it. Where `@mikro-orm/cli` isn't installed, as in most production images, we
- * look in the same places for JavaScript.
+ * Finds the application's configuration the way `npx mikro-orm` does. Without `@mikro-orm/cli`, as in most production
+ * images, it searches the same paths for JavaScript files.
  *
- * @throws CliError if there is none, or it can't be loaded
+ * @throws CliError if there is no configuration, or it can't be loaded
  */
 export async function findConfiguration(which: WhichOrm, folder: string): Promise<Configuration> {
   if (which.config !== undefined && !fs.existsSync(path.resolve(folder, which.config))) {
@@ -59,7 +59,7 @@ async function resolved(options: object): Promise<Configuration> {
   return (await MikroORM.init({ ...options, ...ownOptions() } as Options)).config;
 }
 
-/** The file that an import of the host's would get; null: the package isn't installed there. */
+/** Resolves a package from the application's folder. Returns null if it isn't installed there. */
 export function resolvedFrom(folder: string, name: string): string | null {
   try {
     return createRequire(path.join(folder, 'package.json')).resolve(name);
@@ -77,9 +77,9 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: WhichOrm):
   const { CLIHelper, CLIConfigurator } = cli;
   const paths = config === undefined ? undefined : [config];
   const load = () => CLIHelper.getConfiguration(context, paths, ownEntities());
-  // A monorepo may have it in the folder above; it was found from here.
+  // A monorepo may install `@mikro-orm/cli` in a parent folder. It was resolved from this project, so allow it.
   process.env.MIKRO_ORM_ALLOW_GLOBAL_CLI ??= '1';
-  // Every project without a loader for TypeScript is told so, also those that need none.
+  // Capture the warning about a missing TypeScript loader: MikroORM prints it even for projects that need none.
   const warnings = await withWarningsKept(async () => (cli.configure ?? CLIConfigurator!.configure)());
 
   try {
@@ -90,7 +90,7 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: WhichOrm):
     }
   }
 
-  // Without a loader, MikroORM leaves out files that this Node can read by itself.
+  // Without a loader, MikroORM skips TypeScript files, even if this Node version can run them natively.
   process.env.MIKRO_ORM_CLI_PREFER_TS = canReadTypeScript ? '1' : '0';
   try {
     return await load();
@@ -101,7 +101,7 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: WhichOrm):
 
 const canReadTypeScript = Boolean((process.features as { readonly typescript?: unknown }).typescript);
 
-/** It names the file, or says that a word of TypeScript is none of JavaScript. */
+/** Whether the error names a TypeScript file, or is a syntax error, as from parsing TypeScript as JavaScript. */
 function isAboutTypeScript(error: unknown): error is Error {
   return error instanceof Error && (error instanceof SyntaxError || /\.[mc]?ts\b/.test(error.message));
 }

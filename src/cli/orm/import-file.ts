@@ -1,6 +1,6 @@
 import { pathToFileURL } from 'node:url';
 
-/** A file of the host's, which is known only here and now. */
+/** Imports an application file whose path is known only at run time. */
 export function importFile(file: string): Promise<unknown> {
   return import(pathToFileURL(file).href);
 }

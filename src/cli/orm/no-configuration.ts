@@ -4,7 +4,7 @@ export function noConfiguration(message: string, cause?: unknown): CliError {
   return new CliError('NO_CONFIGURATION', exitCodes.unreachable, message, { cause });
 }
 
-/** @param places where it was looked for */
+/** @param places the paths that were searched */
 export function nothingFound(places: readonly string[], more = ''): CliError {
   return noConfiguration(
     `No MikroORM configuration found. Searched for ${places.join(', ')}.\n` +

@@ -11,7 +11,7 @@ const isOf6 = 'initSync' in MikroORM;
 const patienceMs = 10_000;
 const readOnly = `-c default_transaction_read_only=on -c statement_timeout=${patienceMs}`;
 
-/** Opens a database of PostgreSQL, if asked for with connections that can't write. @throws CliError */
+/** Connects to PostgreSQL, with read-only connections if requested. @throws CliError */
 export async function openOnServer(
   configuration: Configuration,
   options: Options,
@@ -25,7 +25,7 @@ export async function openOnServer(
     try {
       return await opened({ ...options, ...serverOptions(configuration, readOnly) });
     } catch (error) {
-      // PgBouncer takes only the settings that it knows.
+      // PgBouncer rejects startup parameters that it doesn't know.
       if (!(error as Error).message.includes('unsupported startup parameter')) {
         throw error;
       }
@@ -37,7 +37,7 @@ export async function openOnServer(
   return orm;
 }
 
-/** In `pg`, `options` in a connection string replace those beside it. */
+/** In `pg`, an `options` parameter in the connection string overrides the client's `options` setting. */
 function acceptsStartupOptions(configuration: Configuration): boolean {
   const own = clientOptionsOf(configuration);
   return own !== null && !/[?&]options=/.test(own.connectionString ?? '');

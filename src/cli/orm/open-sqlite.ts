@@ -17,7 +17,7 @@ interface LibSqlOptions {
   readonly connection?: { readonly filename?: string; readonly syncUrl?: string };
 }
 
-/** Opens a SQLite or libSQL database, with a connection that can't write if requested and the database is local. @throws CliError */
+/** Opens a SQLite or libSQL database, read-only if requested and the database is local. @throws CliError */
 export async function openSqlite(
   configuration: Configuration,
   options: Options,

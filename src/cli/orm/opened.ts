@@ -2,7 +2,7 @@ import { MikroORM, type Options } from '@mikro-orm/core';
 import { CliError, exitCodes } from '../cli-error.ts';
 import { reasonOf } from './reason-of.ts';
 
-/** An ORM whose database has answered. @throws CliError */
+/** Initializes an ORM and verifies its connection with a query. @throws CliError */
 export async function opened(options: Options): Promise<MikroORM> {
   const orm = await MikroORM.init(options);
 

@@ -1,21 +1,24 @@
 import type { MikroORM, Options } from '@mikro-orm/core';
 
-/** What we use of a connection of Kysely's. */
+/** The part of a Kysely connection that is used here. */
 interface Reserved {
   executeQuery(query: { readonly sql: string; readonly parameters: readonly unknown[] }): Promise<unknown>;
 }
 
-/** What we use of knex. */
+/** The part of knex that is used here. */
 interface Knex {
   readonly client: { acquireConnection: () => Promise<{ query(sql: string): Promise<unknown> }> };
 }
 
-/** Ends what an earlier command has left open. Nothing of it outlives the transaction, so a pooler can't hand it to others. */
+/**
+ * Rolls back the transaction that the connection's previous use left open, and begins a read-only one. No setting
+ * outlives the transaction, so a pooler can't leak it to other clients.
+ */
 const begin = 'rollback; begin read only; set local statement_timeout = 10000';
 
 /**
- * For poolers that refuse the settings of a connection: each time when one is taken from the pool, it gets a transaction that can't write.
- * MikroORM 7 has an option for that.
+ * The fallback for poolers that reject startup parameters: begins a read-only transaction whenever a connection is
+ * acquired from the pool, through MikroORM 7's `onReserveConnection`.
  */
 export function readOnlyOptions(configuration: { get(option: never): unknown }): Partial<Options> {
   const host = configuration.get('onReserveConnection' as never) as
@@ -25,11 +28,11 @@ export function readOnlyOptions(configuration: { get(option: never): unknown }):
     await connection.executeQuery({ sql: begin, parameters: [] });
   };
 
-  // An idle one would keep its transaction, and with it a connection of the pooler.
+  // Close idle connections quickly: each holds an open transaction, and so a server connection of the pooler.
   return { onReserveConnection, pool: { min: 0, max: 2, idleTimeoutMillis: 500 } } as unknown as Partial<Options>;
 }
 
-/** The same for MikroORM 6, once it is connected. */
+/** The MikroORM 6 equivalent of `readOnlyOptions()`. Call it after connecting. */
 export function beginReadOnlyWithKnex(orm: MikroORM): void {
   const connection = orm.em.getConnection() as unknown as { getKnex?(): Knex };
   if (connection.getKnex === undefined) {

@@ -1,6 +1,5 @@
 /**
- * Why the database refused something, in its own words. MikroORM 6 puts the statement with its values in front of them, which mustn't
- * be shown.
+ * The database's own error message. MikroORM 6 prefixes it with the statement and its values, which must not be shown.
  */
 export function reasonOf(error: unknown): string {
   let innermost = error as Partial<NodeJS.ErrnoException> & {

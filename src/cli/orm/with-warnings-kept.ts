@@ -1,6 +1,6 @@
-/* eslint-disable no-console -- others write there */
+/* eslint-disable no-console -- intercepts the console output of other code */
 
-/** Runs something that writes warnings to the console, and answers them instead. */
+/** Runs `work`, and returns its `console.warn` output instead of printing it. */
 export async function withWarningsKept(work: () => Promise<unknown>): Promise<string> {
   const { warn } = console;
   const kept: string[] = [];
@@ -14,7 +14,7 @@ export async function withWarningsKept(work: () => Promise<unknown>): Promise<st
   }
 }
 
-/** Runs something of the host's that may write to stdout, which is ours: it goes to stderr. */
+/** Runs application code with `console.log` and `console.info` redirected to stderr. Stdout is for command output. */
 export async function withoutStdout<T>(work: () => Promise<T>): Promise<T> {
   const { log, info } = console;
   console.log = console.info = console.error;

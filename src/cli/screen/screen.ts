@@ -2,7 +2,6 @@ import type { Output } from '../terminal.ts';
 import { cutSpans, lineOf, widthOfSpans, type Span } from './span.ts';
 import { visibleJson } from './visible.ts';
 
-/** A cell of a table. */
 export type Cell = Span | readonly Span[];
 
 export interface Column {
@@ -11,7 +10,7 @@ export interface Column {
   readonly align?: 'right';
 }
 
-/** Writes what people read. */
+/** Writes formatted output to a stream. */
 export class Screen {
   readonly #output: Output;
 
@@ -19,22 +18,22 @@ export class Screen {
     this.#output = output;
   }
 
-  /** A terminal breaks it where it is too long. */
+  /** Writes a line without truncating it. The terminal wraps it if necessary. */
   line(...spans: readonly Span[]): void {
     this.#output.write(`${lineOf(spans, this.#output)}\n`);
   }
 
-  /** One of many, cut to the width of a terminal. */
+  /** Writes a line, truncated to the terminal's width. */
   row(...spans: readonly Span[]): void {
     this.line(...cutSpans(spans, this.#output.columns ?? Infinity));
   }
 
-  /** Each of its lines on one of its own, with something in front. */
+  /** Writes a multi-line string, prefixing each line with `indent`. */
   text(text: string, indent = ''): void {
     text.split(/\r?\n/).forEach(line => this.line(indent, line));
   }
 
-  /** Columns in which nothing stands are left out. */
+  /** Writes a table. Columns whose cells are all empty are omitted. */
   table(columns: readonly Column[], rows: ReadonlyArray<readonly Cell[]>): void {
     const cells = rows.map(row => row.map(spansOf));
     const shown = columns.flatMap(({ title, align }, index) => {
@@ -55,7 +54,7 @@ export class Screen {
     this.#output.write(`${visibleJson(value, 2)}\n`);
   }
 
-  /** One of many documents. */
+  /** Writes one JSON document on a single line, for streaming output. */
   jsonLine(value: unknown): void {
     this.#output.write(`${visibleJson(value)}\n`);
   }
@@ -73,10 +72,12 @@ export class Screen {
 }
 
 const gapBetween = '  ';
-/** Narrower, a column says nothing. */
+/** The minimum width to which a column is shrunk. A narrower one would be unreadable. */
 const narrowest = 8;
 
-/** Takes from the widest column what a terminal has no room for: the last ones say what to do. */
+/**
+ * Fits a table to the terminal by shrinking the widest columns, not by cutting off the last ones, which hold advice.
+ */
 function fittedTo<C extends { readonly width: number }>(columns: number | null, all: readonly C[]): readonly C[] {
   const total = all.reduce((sum, { width }) => sum + width + gapBetween.length, -gapBetween.length);
   const widest = all.reduce((best, column, index) => (column.width > all[best]!.width ? index : best), 0);

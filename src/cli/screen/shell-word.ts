@@ -1,4 +1,4 @@
-/** A text of users' in a command that people copy: one word, in which nothing has a meaning for the shell. */
+/** Quotes a user-supplied string as one shell argument, for a command that the user may copy. */
 export function shellWord(text: string): string {
   return /^[\w.,:@/+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

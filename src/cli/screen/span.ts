@@ -5,7 +5,7 @@ import { cutTo, widthOf } from './width.ts';
 
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 
-/** A piece of a line. Whatever its text holds is shown, never obeyed: only styles make escape sequences. */
+/** A piece of a line. Control characters in its text are escaped, so only styles produce ANSI sequences. */
 export type Span = string | { readonly text: string; readonly style: Style };
 
 export function styled(style: Style, text: string): Span {
@@ -20,7 +20,7 @@ export function widthOfSpans(spans: readonly Span[]): number {
   return spans.reduce((sum, span) => sum + widthOf(textOf(span)), 0);
 }
 
-/** In so many columns, with what is shown of their texts. */
+/** Escapes the spans' text and truncates them to a total width of `columns`. */
 export function cutSpans(spans: readonly Span[], columns: number): readonly Span[] {
   let left = columns;
 
@@ -31,7 +31,7 @@ export function cutSpans(spans: readonly Span[], columns: number): readonly Span
   });
 }
 
-/** One line, with its colours. */
+/** Joins spans into one line, with colors if the output supports them. */
 export function lineOf(spans: readonly Span[], { hasColors }: Output): string {
   return spans
     .map(span => {
@@ -42,5 +42,5 @@ export function lineOf(spans: readonly Span[], { hasColors }: Output): string {
     .trimEnd();
 }
 
-/** Whether there are colours was decided before. */
+/** Skips Node's own color detection, because `hasColors` has already decided. */
 const forced = { validateStream: false } as const;

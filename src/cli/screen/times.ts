@@ -5,7 +5,7 @@ const units = [
   ['s', 1000],
 ] as const;
 
-/** `4 min`, `2 h`: one unit says enough. */
+/** Formats a duration in its largest unit: `4 min`, `2 h`. */
 export function spanOf(ms: number): string {
   const [unit, length] = units.find(([, length]) => ms >= length) ?? ['s', 1000];
   return `${Math.max(0, Math.floor(ms / length)).toLocaleString('en')} ${unit}`;
@@ -13,7 +13,9 @@ export function spanOf(ms: number): string {
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 
-/** In the time zone of whoever reads it: `13:41:05` today, otherwise `23 Dec 13:41`, and with its year if that is another one. */
+/**
+ * Formats a time in the local time zone: `13:41:05` for today, otherwise `23 Dec 13:41`, with the year if it differs.
+ */
 export function timeOf(at: Date | null, now: number): string {
   if (at === null) {
     return '';

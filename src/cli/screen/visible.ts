@@ -1,19 +1,19 @@
 /**
- * Control characters, also those that turn the direction of writing or can't be seen, and halves of characters. A stored text may have
- * any of them, and a terminal would obey.
+ * Control characters, including bidirectional and invisible ones, and lone surrogates. A stored string may contain any
+ * of them, and a terminal would interpret them.
  */
 const unseen = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 const short: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
-/** A text of users' on one line, with control characters shown: `\u001b`. */
+/** Escapes control characters (`\u001b`), so that an untrusted string prints safely on one line. */
 export function visible(text: string): string {
   return text.replace(unseen, character => short[character] ?? escaped(character));
 }
 
-/** A value as JSON that is safe on a terminal, and reads back as the same. */
+/** Serializes a value as JSON that is safe to print on a terminal and parses back to the same value. */
 export function visibleJson(value: unknown, space?: number): string {
   const text = JSON.stringify(value, null, space);
-  // Between the values, `stringify` writes line feeds. In texts it has escaped them.
+  // Any raw line feed is formatting, because `stringify` has already escaped those inside strings.
   return text.replace(unseen, character => (character === '\n' ? character : escaped(character)));
 }
 

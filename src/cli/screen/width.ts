@@ -1,10 +1,10 @@
 const characters = new Intl.Segmenter('en', { granularity: 'grapheme' });
-/** Letters of East Asia, and pictures, take two columns. */
+/** East Asian characters and emoji are two columns wide. */
 const wide =
   /^(?:\p{Emoji_Presentation}|[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}])/u;
 const ascii = /^[\x20-\x7e]*$/;
 
-/** How many columns of a terminal a text takes. */
+/** The display width of a string, in terminal columns. */
 export function widthOf(text: string): number {
   if (ascii.test(text)) {
     return text.length;
@@ -13,7 +13,7 @@ export function widthOf(text: string): number {
   return [...characters.segment(text)].reduce((sum, { segment }) => sum + (wide.test(segment) ? 2 : 1), 0);
 }
 
-/** The text in so many columns; `…` stands for the rest. */
+/** Truncates a string to a display width of `columns`, ending it with `…`. */
 export function cutTo(text: string, columns: number): string {
   if (widthOf(text) <= columns) {
     return text;

@@ -22,7 +22,7 @@ function withChildren(given: Given) {
   return given.has('children') ? { children: true } : {};
 }
 
-/** The filters of failed jobs know states, too, but no others than these. */
+/** Narrows a job filter to a dead-letter filter. The states have already been validated. */
 function deadFilter(filter: JobFilter) {
   return { ...filter, states: filter.states! };
 }

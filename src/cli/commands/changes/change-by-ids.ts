@@ -7,7 +7,7 @@ import { jobColumns, jobRow } from '../job-table.ts';
 import { locate } from '../locate.ts';
 import type { Change } from './change.ts';
 
-/** Does it to each of these jobs, and says what became of it. */
+/** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(call: Call, change: Change, confirmed: () => Promise<void>): Promise<ExitCode> {
   const { words, jobs, given, terminal, screen, notes, isJson } = call;
   const ids = [...new Set(words)];

@@ -6,7 +6,7 @@ import { reachOf, type Change } from './change.ts';
 import { changeByIds } from './change-by-ids.ts';
 import { changeMatching } from './change-matching.ts';
 
-/** A command for ids or for the filters of `list`: a list becomes an action by changing its first word. */
+/** Creates a command that takes ids or the filters of `list`, so it can act on exactly what `list` shows. */
 export function commandFor(change: Change): Command {
   const { name, summary, options, examples } = change;
 

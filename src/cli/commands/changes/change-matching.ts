@@ -13,7 +13,7 @@ import { untilStopped, type Stopped } from './until-stopped.ts';
 
 const examples = 3;
 
-/** Says how many jobs match and shows some of them; then changes those that matched at that instant, and no others. */
+/** Prints the count and a sample of the matching jobs, then changes only those that matched at that time. */
 export async function changeMatching(call: Call, change: Change, confirmed: () => Promise<void>): Promise<ExitCode> {
   const { screen, notes, isJson, given, terminal } = call;
   const now = terminal.now();
@@ -21,7 +21,7 @@ export async function changeMatching(call: Call, change: Change, confirmed: () =
   const limit = limitOf(given) ?? Infinity;
   const head = isJson ? notes : screen;
 
-  // From here on, Ctrl+C ends it between two batches.
+  // From here on, Ctrl+C stops the command between two batches.
   const interrupted = terminal.untilInterrupted();
   const { count: preview, isMore, others, examined } = await previewOf(call, change, filter, limit);
   if (interrupted.aborted) {
@@ -60,7 +60,9 @@ export async function changeMatching(call: Call, change: Change, confirmed: () =
 
 const nothing: Stopped = { answer: { matched: 0, affected: 0 }, isStopped: false };
 
-/** @throws CliError for a state in which it can't be done: it would change nothing, or other jobs than were listed */
+/**
+ * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
+ */
 function filterOf({ given }: Call, { name, states, usualStates = states }: Change, now: number): JobFilter {
   const filter = jobFilterOf(given, now, usualStates);
   const impossible = filter.states!.find(state => !states.includes(state));
@@ -71,7 +73,7 @@ function filterOf({ given }: Call, { name, states, usualStates = states }: Chang
   return filter;
 }
 
-/** Only what existed at this instant: what fails while the command runs isn't what was confirmed. */
+/** Limits a filter to the jobs that match at `now`. A job that fails while the command runs wasn't confirmed. */
 function asOf(now: number, filter: JobFilter): JobFilter {
   const next = new Date(now + 1);
   const isFinished = filter.states!.every(state => !(activeStates as readonly JobState[]).includes(state));
@@ -100,7 +102,7 @@ async function changeUpTo(
 
   const total = { matched: 0, affected: 0 };
   for (;;) {
-    // A call takes up to 1,000, or all.
+    // The `limit` of a bulk call is at most 1,000, or `'all'`.
     const left = limit - total.affected;
     const { answer, isStopped } = await untilStopped(
       onProgress => {

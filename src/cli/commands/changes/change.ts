@@ -2,29 +2,29 @@ import type { BulkAnswer, BulkOptions, JobFilter, Jobs, JobState, ScopedJobs } f
 import type { Given, Options } from '../../options/option.ts';
 import type { Reach } from '../../guard/confirm.ts';
 
-/** Something that operators do to jobs: to some by their ids, or to all that match a filter. */
+/** An operator action on jobs, which are selected by id or by a filter. */
 export interface Change {
   readonly name: string;
   readonly summary: string;
   readonly options: Options;
   readonly examples: readonly string[];
-  /** Whether the jobs are gone afterwards. @default false */
+  /** Whether the action deletes the jobs. @default false */
   readonly deletes?: boolean;
-  /** Which jobs it can change. */
+  /** The states of the jobs that it can change. */
   readonly states: readonly JobState[];
-  /** Of these, those that are meant where no state is named. @default all */
+  /** The subset of `states` that is used without `--state`. @default all */
   readonly usualStates?: readonly JobState[];
-  /** `would be retried` */
+  /** The phrase for the preview, such as `would be retried`. */
   readonly would: string;
-  /** Does it to one job. */
+  /** Changes one job, and returns a key of `answers`. */
   readonly one: (jobs: ScopedJobs<never>, id: string, how: How) => Promise<string>;
-  /** What became of one job, as one says it after the id. Those that begin with `✓` went well. */
+  /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
   readonly answers: Readonly<Record<string, string>>;
-  /** Does it to all that match. */
+  /** Changes all matching jobs. */
   readonly many: (jobs: Jobs, filter: JobFilter, options: BulkOptions, given: Given) => Promise<BulkAnswer>;
-  /** `queued` */
+  /** The phrase for the summary, such as `queued`. */
   readonly done: string;
-  /** What is said of jobs that match and are passed over. @default nothing */
+  /** The phrase for matching jobs that are skipped. @default nothing is printed */
   readonly others?: string;
 }
 

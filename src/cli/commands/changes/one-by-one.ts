@@ -2,7 +2,7 @@ import type { BulkAnswer, BulkOptions, JobFilter, Jobs, ScopedJobs } from '../..
 
 const pageSize = 200;
 
-/** What has no bulk call. The newest first; those that can't be changed are passed over. */
+/** Emulates a bulk call for an action that has none, newest job first. Jobs that can't be changed are skipped. */
 export async function oneByOne(
   jobs: Jobs,
   filter: JobFilter,

@@ -3,7 +3,7 @@ import type { Call } from '../command.ts';
 import type { Change } from './change.ts';
 import { untilStopped } from './until-stopped.ts';
 
-/** So many jobs are looked at one by one. Of more, only the number is told. */
+/** The preview examines this many jobs individually. Beyond that, it only counts them. */
 const mostExamined = 1000;
 
 export interface Preview {
@@ -11,13 +11,13 @@ export interface Preview {
   readonly count: number;
   /** Whether there are more than were counted. */
   readonly isMore: boolean;
-  /** How many jobs match and would be passed over. */
+  /** How many matching jobs would be skipped. */
   readonly others: number;
-  /** Among how many of the newest ones `others` were counted; null: among all. */
+  /** How many of the newest jobs were examined to count `others`; null if all were. */
   readonly examined: number | null;
 }
 
-/** How many jobs would be changed; in the same time with a thousand as with a million. */
+/** Counts the jobs that would be changed. It takes as long for a million jobs as for a thousand. */
 export async function previewOf(
   { jobs, given }: Call,
   change: Change,

@@ -1,12 +1,12 @@
 import type { BulkAnswer } from '../../../index.ts';
 
 export interface Stopped {
-  /** How far it came. */
+  /** The counts up to the point where the call ended. */
   readonly answer: BulkAnswer;
   readonly isStopped: boolean;
 }
 
-/** Runs a bulk call until it ends, or until enough was done: a call whose `onProgress` throws ends after that batch. */
+/** Runs a bulk call until it finishes or `isEnough` is true. Throwing from `onProgress` stops it after that batch. */
 export async function untilStopped(
   call: (onProgress: (soFar: BulkAnswer) => void) => Promise<BulkAnswer>,
   isEnough: (soFar: BulkAnswer) => boolean,
