@@ -5,16 +5,16 @@ import { notedMethods, type Note } from './noted-methods.ts';
 type NestModule = ModulesContainer extends Map<string, infer M> ? M : never;
 type Wrapper = ReturnType<NestModule['controllers']['get']> & object;
 
-/** A method that was noted, of a provider or controller of the application. */
+/** A decorated method of one of the application's providers or controllers. */
 export interface FoundMethod<N extends Note = Note> {
-  /** For people: `Billing.charge`. */
+  /** The name for messages, such as `Billing.charge`. */
   readonly name: string;
   readonly note: N;
-  /** Calls it, where needed on an instance that is made for this request. */
+  /** Calls the method. A request-scoped or transient provider is instantiated for `request` first. */
   readonly call: (request: object, ...given: readonly unknown[]) => unknown;
 }
 
-/** In all modules. What an alias stands for, and an instance that several tokens have, is found once. */
+/** Finds the decorated methods in all modules. An instance with aliases or several tokens is scanned only once. */
 export function findMethods(modules: ModulesContainer): FoundMethod[] {
   const seen = new Set<unknown>();
 

@@ -10,9 +10,9 @@ type AnyJob = RunningJob<unknown, EntityManager>;
 type Result = HandlerResult | Promise<HandlerResult>;
 
 /**
- * The handlers of the methods, and none twice.
+ * Creates a handler for each `@HandleJob` method, and rejects two methods for one definition.
  *
- * @param definitions what has to be handled
+ * @param definitions the definitions that must have a handler
  * @throws InvalidOptionError
  */
 export function jobHandlers(
@@ -49,7 +49,7 @@ function runnerOf({ note, call }: FoundMethod<JobNote>): (job: AnyJob) => Result
     : job => call(job, job) as Result;
 }
 
-/** The same job with the transaction's EntityManager. Not by spreading, which would ask for the one that nobody needs. */
+/** Copies the job with the transaction's EntityManager. Spreading would needlessly evaluate the lazy `em` getter. */
 function withEm(job: AnyJob, em: EntityManager): AnyJob {
   const properties = { ...Object.getOwnPropertyDescriptors(job), em: { value: em, enumerable: true } };
   return Object.freeze(Object.defineProperties({}, properties)) as AnyJob;

@@ -26,7 +26,7 @@ Module({})(JobsModule);
 
 function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsModuleAsyncOptions): DynamicModule {
   const ofOptions = `${runnerToken(contextName)}Options`;
-  const ofOrm = contextName === undefined ? MikroORM : `${contextName}_MikroORM`; // as `getMikroORMToken()` has it
+  const ofOrm = contextName === undefined ? MikroORM : `${contextName}_MikroORM`; // same as `getMikroORMToken()`
   const runnerOf = (orm: MikroORM, options: JobsModuleOptions, modules: ModulesContainer, lifecycle: Lifecycle) => {
     return lifecycle.add(new JobsRunner(orm, options, contextName, modules));
   };

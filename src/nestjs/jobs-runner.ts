@@ -13,12 +13,12 @@ import { nestLogger } from './nest-logger.ts';
 import type { JobNote, MessageNote, Note } from './noted-methods.ts';
 import { PersistentStart, type Startable } from './persistent-start.ts';
 
-/** A text, so that `get()` finds it from any copy of this package. */
+/** The runner's injection token. It is a string, so that `get()` finds it from any copy of this package. */
 export function runnerToken(contextName?: string): string {
   return `${contextName ?? 'default'}_JobsRunner`;
 }
 
-/** @throws InvalidOptionError where `JobsModule` isn't imported for this ORM */
+/** @throws InvalidOptionError if `JobsModule` isn't imported for this ORM */
 export function runnerIn(module: HasProviders, contextName?: string): JobsRunner {
   try {
     return module.get(runnerToken(contextName), { strict: false }) as JobsRunner;
@@ -33,7 +33,7 @@ export interface HasProviders {
   get(token: string, options: { strict: false }): unknown;
 }
 
-/** The `Jobs` of one ORM, and all that runs for it from the start of the application to its end. */
+/** Owns the `Jobs` of one ORM, and runs its executors, relay and consumers from application bootstrap to shutdown. */
 export class JobsRunner {
   readonly jobs: Jobs;
   /** Undefined: the default ORM. */
@@ -42,15 +42,15 @@ export class JobsRunner {
   readonly #modules: ModulesContainer;
   readonly #logger: Logger;
   readonly #em: EntityManager;
-  /** The application's other ORMs: known when all its providers are made. */
+  /** The EntityManagers of the application's other ORMs. Filled once all providers are instantiated. */
   readonly #context: EntityManager[] = [];
   #handlers: ReadonlyArray<RegisteredHandler<EntityManager>> | undefined;
   #startables: readonly Startable[] = [];
   #ignoreSignals = () => {};
-  /** Null while it runs. */
+  /** Null while the runner is started. */
   #stopped: Promise<void> | null = Promise.resolve();
 
-  /** @throws InvalidOptionError, and what `new Jobs()` throws */
+  /** @throws InvalidOptionError, and any error of `new Jobs()` */
   constructor(
     orm: { readonly em: EntityManager },
     options: JobsModuleOptions,
@@ -66,13 +66,13 @@ export class JobsRunner {
     this.jobs = new Jobs({ ...ofJobs, orm, logger, context: this.#context });
   }
 
-  /** @throws InvalidOptionError if a definition is handled twice, or not at all and has to be */
+  /** @throws InvalidOptionError if a definition has two handlers, or a required one has none */
   get handlers(): ReadonlyArray<RegisteredHandler<EntityManager>> {
     this.#handlers ??= this.#findHandlers();
     return this.#handlers;
   }
 
-  /** What a dashboard of these jobs has to know. */
+  /** The options for a dashboard of these jobs. */
   get ofDashboard() {
     const handled = this.handlers.map(({ definition }) => definition);
     const { definitions, ofJobs } = this.#options;
@@ -85,12 +85,12 @@ export class JobsRunner {
     };
   }
 
-  /** Makes all that runs here, when the application's providers are made. @throws InvalidOptionError */
+  /** Creates the executors, relay and consumers, once all providers are instantiated. @throws InvalidOptionError */
   prepare(): void {
     this.#startables = [...this.#executors(), ...this.#transfers()];
   }
 
-  /** @throws what no repetition mends */
+  /** @throws startup errors that a retry can't fix */
   async start(): Promise<void> {
     if (this.#startables.length === 0) {
       return;
@@ -157,7 +157,7 @@ export class JobsRunner {
     return executors.map(options => this.#persistent('an executor', this.jobs.executor({ ...options, handlers })));
   }
 
-  /** What sends and receives messages. */
+  /** Creates the outbox relay and the message consumers. */
   #transfers(): Startable[] {
     const { broker, executors } = this.#options;
     const consumers = this.#methods<MessageNote>('message');

@@ -3,11 +3,11 @@ import { ModulesContainer } from '@nestjs/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobsRunner } from './jobs-runner.ts';
 
-/** What runs in an application: after everything else has started, and before anything else stops. */
+/** Starts the runners after the rest of the application has started, and stops them before anything else stops. */
 export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   readonly #runners: JobsRunner[] = [];
 
-  /** @throws InvalidOptionError for a second one of the same ORM, which would run everything twice */
+  /** @throws InvalidOptionError for a second runner on the same ORM, which would run everything twice */
   add(runner: JobsRunner): JobsRunner {
     const ofOrm = [...this.#runners, runner].filter(({ contextName }) => contextName === runner.contextName);
     if (ofOrm.length > 1) {
@@ -19,7 +19,7 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
     return runner;
   }
 
-  /** Before anything has begun to work: mistakes show here. */
+  /** Runs before anything starts, so that configuration errors surface first. */
   onModuleInit(): void {
     this.#runners.forEach(runner => runner.prepare());
   }
@@ -28,7 +28,7 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
     try {
       await Promise.all(this.#runners.map(runner => runner.start()));
     } catch (error) {
-      // Nest calls no hooks of an application that didn't start.
+      // Nest doesn't call shutdown hooks if the application fails to start.
       await this.onModuleDestroy();
       throw error;
     }
@@ -40,8 +40,9 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
 }
 
 /**
- * Nest calls the hooks of modules by their distance from the root, the most distant first. At the end, Nest 10 begins there, too, and Nest
- * 11 and 12 at the other side. So a module on each side can say that the application ends, and whichever is asked first does it.
+ * Nest calls module hooks by distance from the root, most distant first. Nest 10 uses the same order at shutdown, while
+ * Nest 11 and 12 reverse it. So there is one module at each end of the order, and whichever is destroyed first stops
+ * the runners.
  */
 export class JobsStartModule {}
 export class JobsStopModule {}

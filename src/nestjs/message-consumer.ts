@@ -9,10 +9,12 @@ import type { Startable } from './persistent-start.ts';
 
 type Consume = (jobs: Jobs, options: object, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
 
-/** As long as an executor waits for its handlers. A callback that goes on is delivered again. */
+/**
+ * How long `stop()` waits: as long as an executor waits for its handlers. A message still being handled is redelivered.
+ */
 const patienceMs = 25_000;
 
-/** Has a method handle what comes from the broker. */
+/** Passes messages from the broker to a `@ConsumeMessage` method. */
 export class MessageConsumer implements Startable {
   readonly #start: () => Promise<RunningConsumer>;
   #running: Promise<RunningConsumer | null> = Promise.resolve(null);

@@ -54,7 +54,7 @@ export interface JobsModuleAsyncOptions {
 
 const known: ReadonlyArray<keyof JobsModuleOptions> = ['executor', 'start', 'definitions', 'broker', 'contextName'];
 
-/** The module's options with their defaults, and those of `Jobs`. @throws InvalidOptionError */
+/** Applies defaults to the module's options, and splits off those of `Jobs`. @throws InvalidOptionError */
 export function resolveModuleOptions(options: JobsModuleOptions) {
   const ofJobs = knownJobsOptions.filter(option => option !== 'orm' && option !== 'context');
   const {
@@ -85,7 +85,7 @@ function executorsOf(executor: NonNullable<JobsModuleOptions['executor']>): OwnE
   return [executor].flat().map(containerised);
 }
 
-/** Containers get 30 seconds to end, and a stop may take seven more than this. */
+/** Containers get a 30-second grace period, and stopping may take seven seconds longer than `drainTimeout`. */
 function containerised(options: OwnExecutorOptions): OwnExecutorOptions {
   return { drainTimeout: '20s', ...options };
 }

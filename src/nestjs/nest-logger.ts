@@ -2,7 +2,7 @@ import { Logger as NestLogger } from '@nestjs/common';
 import { errorText } from '../core/basics/error-text.ts';
 import type { LogFields, Logger } from '../core/basics/logger.ts';
 
-/** Writes lines for people to Nest's logger, which would show an object over many lines. */
+/** Adapts Nest's logger. Fields are serialized into the message, because Nest prints an object over many lines. */
 export function nestLogger(): Logger {
   const logger = new NestLogger('Jobs');
 
@@ -20,6 +20,6 @@ function lineOf({ error, ...fields }: LogFields, message: string): string {
   }
 
   const text = errorText(error);
-  // What is missing at the start is told again and again, and its first line has the remedy.
+  // Omit the stack trace: startup failures recur, and the error's first line names the fix.
   return fields.event === 'start_failed' ? `${message}: ${text.split('\n')[0]}` : `${line}\n${text}`;
 }

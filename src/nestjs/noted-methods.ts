@@ -1,7 +1,7 @@
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 
-/** What a decorator has noted of a method. */
+/** The metadata that a decorator records for a method. */
 export type Note = JobNote | MessageNote;
 
 export interface JobNote {
@@ -22,14 +22,14 @@ export interface NotedMethod {
   readonly note: Note;
 }
 
-/** Registered, so that an ESM and a CommonJS copy of this package find each other's notes. */
+/** A global symbol, so that the ESM and CommonJS copies of this package see each other's metadata. */
 const key = Symbol.for('mikro-orm-jobs.methods');
 
 /**
- * Notes the method by its name, on its class: another decorator may replace the function, and what was kept on it would be
- * lost.
+ * Records a method's metadata on its class prototype, by method name. Metadata on the function itself would be lost if
+ * another decorator replaced the function.
  *
- * @throws InvalidOptionError for a static method, which no provider has
+ * @throws InvalidOptionError for a static method, which a provider instance doesn't have
  */
 export function noteMethod(decorator: string, target: object, name: string | symbol, note: Note): void {
   if (typeof target === 'function') {
@@ -42,7 +42,7 @@ export function noteMethod(decorator: string, target: object, name: string | sym
   ownMethodsOf(target).push({ name, note });
 }
 
-/** Those that a class has, or inherits and doesn't decorate anew. */
+/** The decorated methods of a class, including inherited ones that it doesn't decorate again. */
 export function notedMethods(prototype: object | null): NotedMethod[] {
   if (prototype === null) {
     return [];

@@ -2,7 +2,7 @@ import { isJobsError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
-/** What runs from its start to its stop, and may need a server that is away. */
+/** A background service, which may depend on a server that is unavailable. */
 export interface Startable {
   /** Leaves nothing running if it rejects. */
   start(): Promise<void>;
@@ -13,7 +13,7 @@ export interface Startable {
 const patienceMs = 5000;
 const pauseMs = 5000;
 
-/** Starts it until that works, so that an application can start before its database. */
+/** Retries a service's start until it succeeds, so that an application can start before its database. */
 export class PersistentStart implements Startable {
   readonly #what: string;
   readonly #startable: Startable;
@@ -21,14 +21,18 @@ export class PersistentStart implements Startable {
   readonly #stopping = new AbortController();
   #trying: Promise<void> = Promise.resolve();
 
-  /** @param what for people: `an executor` */
+  /** @param what the service's name in log messages, such as `an executor` */
   constructor(what: string, startable: Startable, logger: Logger) {
     this.#what = what;
     this.#startable = startable;
     this.#logger = logger;
   }
 
-  /** Resolves when it has started, or has to be tried again. @throws what no repetition mends, such as a wrong option */
+  /**
+   * Resolves once the service has started, or its start continues in the background.
+   *
+   * @throws errors that a retry can't fix, such as an invalid option
+   */
   async start(): Promise<void> {
     const first = this.#try();
     if (!(await settlesWithin(first, patienceMs))) {
@@ -49,7 +53,7 @@ export class PersistentStart implements Startable {
     await this.#trying;
   }
 
-  /** Answers the error; null if it has started. */
+  /** Returns the startup error, or null on success. */
   async #try(): Promise<Error | null> {
     return this.#startable.start().then(
       () => null,

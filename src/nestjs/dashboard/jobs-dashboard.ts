@@ -41,9 +41,9 @@ export abstract class JobsDashboard implements OnModuleInit {
 
   /** Handles every request to the controller's path. */
   async showJobs(request: object, response: object): Promise<void> {
-    // Before the answer begins: what your method throws, Nest's filters answer.
+    // Called before the response starts, so that Nest's exception filters handle anything it throws.
     const access = await this.accessOf(request);
-    // Nest calls no hooks of controllers that are made for each request.
+    // Nest doesn't call lifecycle hooks on request-scoped controllers.
     this.onModuleInit();
 
     await this.jobsDashboard!.node(request as NodeRequest, response as NodeResponse, access);
