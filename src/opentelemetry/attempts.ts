@@ -13,15 +13,17 @@ import { spanContextOf } from './trace-context.ts';
 interface RunningAttempt {
   readonly about: EventAttempt;
   readonly executorId: string;
-  /** In ms since 1970. */
+  /** In ms since the Unix epoch. */
   readonly startedAt: number;
-  /** Null: its handler hasn't begun. */
+  /** Null until the handler starts. */
   span: Span | null;
-  /** What its handler threw, in a line. */
+  /** A one-line summary of the error that the handler threw. */
   summary?: string;
 }
 
-/** The attempts of this process. A span ends when the outcome is stored, so that it tells what has become of the job. */
+/**
+ * Tracks this process's attempts. A span ends only when the outcome is stored, so that it can report the job's state.
+ */
 export class Attempts {
   readonly #continueTrace: boolean;
   readonly #hasBaggage: boolean;
@@ -63,7 +65,7 @@ export class Attempts {
     }
   }
 
-  /** No handler is called for a payload that is invalid, so that the span begins only here. */
+  /** If the payload was invalid, no handler ran, so the span is only started here. */
   settled(event: JobsEvent<'attempt_settled'>): void {
     const { outcome, state, failureReason, error, runMs } = event;
     const attempt = this.#running.get(keyOf(event));
@@ -75,7 +77,7 @@ export class Attempts {
     }
   }
 
-  /** It has ended without an outcome of its own. One that ran in another process has its span there, or none. */
+  /** Ends an attempt that stored no outcome itself. Attempts of other processes are ignored: any span is theirs. */
   cutShort(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
     const attempt = this.#running.get(keyOf(event));
     if (attempt !== undefined) {
@@ -83,7 +85,7 @@ export class Attempts {
     }
   }
 
-  /** What it could not write is never told of. */
+  /** Ends the executor's remaining attempts. No event is ever emitted for an outcome that it couldn't write. */
   executorStopped(executorId: string): void {
     for (const attempt of [...this.#running.values()].filter(each => each.executorId === executorId)) {
       this.#cutShort(attempt, 'unsettled', 'unsettled');
@@ -127,7 +129,7 @@ export class Attempts {
   }
 }
 
-/** Ids have no spaces. */
+/** The key is unambiguous, because job ids contain no spaces. */
 function keyOf({ scope, id, attempt }: Pick<EventAttempt, 'scope' | 'id' | 'attempt'>): string {
   return `${id} ${attempt} ${scope}`;
 }

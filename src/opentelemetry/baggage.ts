@@ -13,7 +13,7 @@ export function currentBaggage(): string | undefined {
   return members?.join(',') || undefined;
 }
 
-/** Adds the members of a valid header to the baggage of a context. One that can't be decoded is left out. */
+/** Adds the members of a valid header to a context's baggage. Members that can't be decoded are skipped. */
 export function withBaggage(given: Context, header: string | null | undefined): Context {
   if (!header) {
     return given;
@@ -29,7 +29,7 @@ export function withBaggage(given: Context, header: string | null | undefined): 
   return propagation.setBaggage(given, baggage);
 }
 
-/** A key can't contain parentheses, which `encodeURIComponent` leaves. */
+/** A baggage key can't contain parentheses, which `encodeURIComponent` doesn't escape. */
 function encoded(text: string): string {
   return encodeURIComponent(String(text).toWellFormed()).replaceAll('(', '%28').replaceAll(')', '%29');
 }

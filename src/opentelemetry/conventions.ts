@@ -1,6 +1,7 @@
 /**
- * The names of the semantic conventions for messaging, version 1.45. They aren't stable yet: when a name changes there, it is changed
- * here and in the changelog. What the conventions have no name for begins with `messaging.mikro_orm_jobs` or `mikro_orm_jobs`.
+ * Attribute names from the semantic conventions for messaging, version 1.45. Those aren't stable yet: follow a rename
+ * here and note it in the changelog. Names that the conventions lack start with `messaging.mikro_orm_jobs` or
+ * `mikro_orm_jobs`.
  */
 export const attributes = {
   system: 'messaging.system',
@@ -37,7 +38,9 @@ export const metricNames = {
   problems: 'mikro_orm_jobs.problems',
 } as const;
 
-/** In seconds: those of the conventions, and longer ones, as jobs may take or wait for an hour. */
+/**
+ * Histogram boundaries in seconds: those of the conventions, plus longer ones, as a job may run or wait for an hour.
+ */
 export const durationBuckets = [
   0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10, 30, 60, 300, 1800, 3600,
 ];

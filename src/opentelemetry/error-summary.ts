@@ -2,20 +2,20 @@ import { DriverException, ValidationError } from '@mikro-orm/core';
 
 const maxLength = 200;
 
-/** The class of an error, as an attribute of few values. */
+/** The error's class name, as a low-cardinality attribute. */
 export function classOf(error: unknown): string {
   try {
     const { name } = error as Error;
     return typeof name === 'string' && name !== '' ? name.slice(0, maxLength) : typeof error;
   } catch {
-    // It is null or undefined, or has a getter that throws.
+    // The error is null or undefined, or has a getter that throws.
     return 'Error';
   }
 }
 
 /**
- * An error in a line: its class and the first line of its message. MikroORM and databases write values of rows into their messages, so
- * of their errors it has the class and the code.
+ * Summarizes an error as its class and the first line of its message. MikroORM and database errors get their class and
+ * code instead, because their messages contain row values.
  */
 export function summaryOf(error: unknown): string {
   const name = classOf(error);
@@ -32,12 +32,12 @@ export function summaryOf(error: unknown): string {
   }
 }
 
-/** That of an error whose text is all that is known: its class. */
+/** Extracts the class name from an error that is only available as a string. */
 export function classIn(errorText: string | null): string | undefined {
   return /^[\w$.]{1,200}(?=:)/.exec(errorText ?? '')?.[0];
 }
 
-/** Drivers' own errors have an SQLSTATE or the name of SQLite's result. */
+/** Native driver errors have a SQLSTATE or a SQLite result code. */
 function isOfDatabase(error: unknown, code: unknown): boolean {
   return (
     error instanceof DriverException ||

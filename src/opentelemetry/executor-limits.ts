@@ -1,7 +1,7 @@
-/** How many handlers the executors of a `Jobs` may run at once. */
+/** Tracks the concurrency limits of the executors of one `Jobs`. */
 export class ExecutorLimits {
   readonly #byExecutor = new Map<string, number>();
-  /** Executors that have registered again, under an id that nobody has told of. */
+  /** The old ids of executors that lost their lease and registered again. No event announces their new id. */
   readonly #renamed: string[] = [];
 
   get count(): number {

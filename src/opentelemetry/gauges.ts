@@ -1,29 +1,29 @@
 import type { Meter } from '@opentelemetry/api';
 import { attributes, metricNames } from './conventions.ts';
 
-/** What the queues of one database have, by queue. */
+/** The backlog of each queue and the outbox lag, for one database. */
 export interface Load {
   readonly backlog: ReadonlyMap<string, { readonly due: number; readonly lagS: number }>;
   readonly messageLagS: number;
 }
 
-/** A `Jobs` that has executors, consumers or a relay. */
+/** A source of gauge values: a `Jobs` that has executors, consumers or a relay. */
 export interface Gauged {
   readonly isAtWork: boolean;
-  /** Handlers that run now. */
+  /** The number of running handlers. */
   readonly running: number;
-  /** How many may run at once. */
+  /** The total concurrency limit. */
   readonly limit: number;
-  /** Null: it isn't known. Of one that isn't at work any more, nothing waits. */
+  /** Null if the load is unknown. A stopped instance reports no backlog. */
   load(): Promise<Load | null>;
   /** By code: 1 while `health()` reports it, then 0. */
   problems(): Promise<ReadonlyMap<string, number>>;
 }
 
-/** All of this process: they share the metrics, whose values would replace each other. */
+/** All sources in this process. They are aggregated, because they share the gauges and would overwrite each other. */
 const gauged = new Set<Gauged>();
 
-/** It is looked at with each collection, until it is no longer at work. */
+/** Registers a source. It is observed at every collection until it stops. */
 export function addGauged(one: Gauged): void {
   gauged.add(one);
 }
@@ -46,7 +46,7 @@ export function observeGauges(meter: Meter): void {
       if (known.length === 0) {
         return;
       }
-      // Those that have stopped say so once: SDKs go on reporting the last value.
+      // Observe a stopped source one last time, to reset its values: SDKs keep reporting the last value.
       known.filter(one => !one.isAtWork).forEach(one => gauged.delete(one));
       result.observe(running, sumOf(known.map(one => one.running)));
       result.observe(limit, sumOf(known.map(one => one.limit)));

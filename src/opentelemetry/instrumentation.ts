@@ -124,7 +124,7 @@ export class Instrumentation implements JobsTelemetry, Gauged {
     return this.#attempts.handle(job, next);
   };
 
-  /** The transport isn't traced: a broker's instrumentation would send its own context in the place of that of each message. */
+  /** Suppresses tracing in the transport: a broker's instrumentation would overwrite each message's trace context. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T> {
     return measureSending(
       {
@@ -141,7 +141,7 @@ export class Instrumentation implements JobsTelemetry, Gauged {
     );
   }
 
-  /** Where a broker's instrumentation has begun a span for the delivery, this one belongs to it. */
+  /** If a broker's instrumentation has started a span for the delivery, this span becomes its child. */
   async receive<T extends { readonly outcome: string }>(
     { message, consumer, trace, baggage }: ReceivedMessage,
     next: () => Promise<T>,
@@ -178,7 +178,7 @@ export class Instrumentation implements JobsTelemetry, Gauged {
 
   detached<T>(work: () => T): T {
     addGauged(this);
-    // Where there are no jobs yet, gauges say so.
+    // Create the instruments now, so that the gauges report before the first job.
     quietly(instruments);
 
     return context.with(untraced, work);

@@ -12,7 +12,9 @@ export interface Instruments {
 
 const known = new WeakMap<MeterProvider, Instruments>();
 
-/** Those of the SDK that is registered now: a meter that was asked for before that would measure nothing, forever. */
+/**
+ * The instruments of the currently registered provider. A meter obtained before the SDK is registered stays a no-op.
+ */
 export function instruments(): Instruments {
   const provider = metrics.getMeterProvider();
   const made = known.get(provider) ?? makeInstruments(provider.getMeter('mikro-orm-jobs'));

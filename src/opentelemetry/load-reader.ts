@@ -3,12 +3,12 @@ import type { MeasuredJobs } from '../index.ts';
 import type { Load } from './gauges.ts';
 import { untraced } from './trace-context.ts';
 
-/** However often metrics are collected, the database is asked no more often. */
+/** The minimum interval between database queries, however often metrics are collected. */
 export const readEveryMs = 30_000;
-/** A collection doesn't wait longer for a database that is busy. */
+/** The maximum time that a collection waits for a busy database. */
 const patienceMs = 5000;
 
-/** Reads what waits in the queues of a `Jobs`, for gauges. */
+/** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
 export class LoadReader {
   readonly #jobs: MeasuredJobs;
   #readAt = -Infinity;
@@ -19,7 +19,7 @@ export class LoadReader {
     this.#jobs = jobs;
   }
 
-  /** Null: the database doesn't answer, which `health()` tells. */
+  /** Returns null if the query fails or times out. `health()` reports an unavailable database. */
   async read(): Promise<Load | null> {
     const now = performance.now();
     if (now - this.#readAt >= readEveryMs) {
@@ -34,7 +34,9 @@ export class LoadReader {
     return Promise.race([this.#load, late]).finally(() => clearTimeout(timer));
   }
 
-  /** For when this process no longer looks after the queues: it must not report for ever what it has read last. */
+  /**
+   * Returns a zero load once this process stops serving the queues, so that its last values aren't reported forever.
+   */
   forget(): Load {
     this.#readAt = -Infinity;
 
@@ -45,7 +47,7 @@ export class LoadReader {
     return this.#loadOf(await this.#jobs.backlog(), await this.#jobs.messageLagMs());
   }
 
-  /** A queue that is empty now says so once, or its last value would stand for it. */
+  /** A queue that has become empty reports zero once. Otherwise its last value would persist. */
   #loadOf(queues: Awaited<ReturnType<MeasuredJobs['backlog']>>, messageLagMs: number): Load {
     const backlog = new Map(this.#hadJobs.map(queue => [queue, { due: 0, lagS: 0 }]));
     queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));

@@ -15,10 +15,10 @@ export interface Processing {
   readonly startTime?: number;
 }
 
-/** How an attempt or a delivery has ended. */
+/** The result of an attempt or a delivery. */
 export interface Ending {
   readonly outcome: string;
-  /** Null: nothing went wrong. */
+  /** Null if there was no error. */
   readonly problem: Problem | null;
   readonly durationMs: number;
   readonly attributes?: Attributes;
@@ -31,7 +31,7 @@ export function beginProcessing({ trace, ...about }: Processing, parent: Context
   );
 }
 
-/** Ends the span, if there is one, and counts. */
+/** Ends the span, if there is one, and records the duration metric. */
 export function endProcessing(span: Span | null, destination: string, ending: Ending): void {
   const { outcome, problem, durationMs, attributes: more } = ending;
   if (span !== null) {

@@ -1,6 +1,9 @@
 import { diag } from '@opentelemetry/api';
 
-/** Runs what may throw in an SDK, or in a sampler or processor of the host: that costs no job, and is told to OpenTelemetry's own log. */
+/**
+ * Catches errors from the SDK or from the application's samplers and processors, so that they can't fail a job. They go
+ * to OpenTelemetry's diagnostic logger.
+ */
 export function quietly<T>(work: () => T): T | undefined {
   try {
     return work();

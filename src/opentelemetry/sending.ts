@@ -8,19 +8,19 @@ import { beginSpan, endSpan, within, type Problem } from './spans.ts';
 export interface Sending {
   readonly name: 'stage' | 'submit' | 'send';
   readonly kind: SpanKind;
-  /** Where each job or message goes. */
+  /** The destination of each job or message. */
   readonly destinations: readonly string[];
-  /** What a span has that is about one of them. */
+  /** Span attributes that are set only if there is exactly one job or message. */
   readonly ofOne: Attributes;
   readonly links?: Link[];
   readonly parent: Context;
-  /** What `next` runs in, beside the span. */
+  /** The context in which `next` runs, with the new span added. */
   readonly surroundings: Context;
-  /** For each message, why the result of `next` refuses it; null if it was sent. @default all were sent */
+  /** Extracts each message's rejection from the result of `next`; null if it was sent. @default all were sent */
   readonly refusalsIn?: (result: unknown) => ReadonlyArray<Problem | null>;
 }
 
-/** One span for all that is sent together, and the metrics of sending. */
+/** Records one span and the send metrics for a whole batch. */
 export async function measureSending<T>(sending: Sending, next: () => Promise<T>): Promise<T> {
   const { name, kind, destinations, ofOne, links = [], parent, surroundings } = sending;
   const more = destinations.length === 1 ? ofOne : { [attributes.messageCount]: destinations.length };
@@ -46,7 +46,7 @@ export async function measureSending<T>(sending: Sending, next: () => Promise<T>
   }
 }
 
-/** A transport refuses a message by answering with an error, not by rejecting. */
+/** A transport rejects a single message by returning an error in its position, not by throwing. */
 export function refusalsIn(answers: unknown): ReadonlyArray<Problem | null> {
   return (Array.isArray(answers) ? (answers as unknown[]) : []).map(answer => {
     return answer === undefined || typeof answer === 'string' ? null : problemOf(answer);

@@ -11,22 +11,22 @@ import {
 import { attributes, system } from './conventions.ts';
 import { quietly } from './quietly.ts';
 
-/** What a span is about: its name, and what samplers may ask for. */
+/** The name and initial attributes of a span, which samplers can inspect. */
 export interface Operation extends Pick<SpanOptions, 'kind' | 'links' | 'startTime'> {
   readonly name: string;
   readonly type: 'send' | 'process';
-  /** Undefined: there are several. */
+  /** Undefined if there are several destinations. */
   readonly destination: string | undefined;
   readonly attributes: Attributes;
 }
 
-/** What went wrong: a word of few, and a line. */
+/** An error: a low-cardinality type and a one-line summary. */
 export interface Problem {
   readonly type: string;
   readonly summary: string | undefined;
 }
 
-/** Where it fails, the span records nothing. */
+/** Starts a span. If the SDK throws, returns a non-recording span. */
 export function beginSpan({ name, type, destination, attributes: more, ...options }: Operation, parent: Context): Span {
   const all = {
     [attributes.system]: system,
@@ -43,7 +43,7 @@ export function beginSpan({ name, type, destination, attributes: more, ...option
   );
 }
 
-/** @param more what is only known now */
+/** @param more attributes that weren't known when the span started */
 export function endSpan(span: Span, problem: Problem | null, more: Attributes = {}): void {
   quietly(() => {
     span.setAttributes(more);
@@ -55,7 +55,7 @@ export function endSpan(span: Span, problem: Problem | null, more: Attributes = 
   });
 }
 
-/** Runs `work` where this span is the active one. */
+/** Runs `work` with `span` as the active span. */
 export function within<T>(span: Span, surroundings: Context, work: () => T): T {
   return context.with(trace.setSpan(surroundings, span), work);
 }

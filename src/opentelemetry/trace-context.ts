@@ -10,13 +10,13 @@ import {
 } from '@opentelemetry/api';
 import type { TraceContext } from '../index.ts';
 
-/** By this key, SDKs and instrumentations know what they aren't to trace. */
+/** The context key that tells SDKs and instrumentations to suppress tracing. */
 const suppressed = createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING');
 
-/** In it, nothing is traced, such as the statements of a driver. */
+/** A context in which nothing is traced, including a driver's queries. */
 export const untraced = ROOT_CONTEXT.setValue(suppressed, true);
 
-/** That of the active span, as it is stored; undefined if there is none. */
+/** The active span's trace context in its stored (W3C) format, or undefined if there is none. */
 export function currentTrace(): TraceContext | undefined {
   const current = trace.getSpanContext(context.active());
   if (current === undefined || !isSpanContextValid(current)) {
@@ -28,7 +28,7 @@ export function currentTrace(): TraceContext | undefined {
   return traceState === undefined ? { traceParent } : { traceParent, traceState: traceState.serialize() };
 }
 
-/** Null: it is none. */
+/** Parses a stored trace context. Returns null if it is missing or invalid. */
 export function spanContextOf({ traceParent, traceState }: StoredTrace): SpanContext | null {
   const [, traceId = '', spanId = '', flags = ''] = traceParent?.split('-') ?? [];
   const found: SpanContext = {
@@ -42,7 +42,7 @@ export function spanContextOf({ traceParent, traceState }: StoredTrace): SpanCon
   return isSpanContextValid(found) ? found : null;
 }
 
-/** A link to each of these contexts, but one for all that were stored by the same span. */
+/** Creates a span link for each stored context, deduplicated by span. */
 export function linksTo(stored: ReadonlyArray<StoredTrace | null>): Link[] {
   const distinct = new Map(stored.map(one => [one?.traceParent, one]));
 
