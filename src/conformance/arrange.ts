@@ -25,7 +25,7 @@ import type { Handle } from './harness.ts';
 
 type On = Pick<Handle, 'store'>;
 
-/** For jobs that the claims of a fact must not meet: those of `aClaim()` ask for another definition. */
+/** A definition for jobs that a test must not claim: by default, `aClaim()` requests another one. */
 export const background = defineJob<unknown>()({ name: 'conformance.background' });
 
 export async function submitted({ store }: On, given: SubmissionGiven = {}): Promise<Submission> {
@@ -35,12 +35,12 @@ export async function submitted({ store }: On, given: SubmissionGiven = {}): Pro
   return submission;
 }
 
-/** A job of its own that runs, as the attempt that owns it. */
+/** Submits and starts a new job, and returns its attempt. */
 export async function started(on: On, given: SubmissionGiven = {}, executorId = theExecutor): Promise<Attempt> {
   return startOf(on, await submitted(on, given), executorId);
 }
 
-/** Starts a job that can be started. */
+/** Starts an existing job, and asserts that it could be started. */
 export async function startOf({ store }: On, key: JobKey, executorId = theExecutor): Promise<Attempt> {
   const attempt = await store.tryStart(keyOf(key), executorId);
   assert.ok(attempt, `job "${key.id}" is queued, due and has starts left, but tryStart() answered null`);
@@ -52,7 +52,7 @@ export async function settled({ store }: On, settlement: Settlement): Promise<Se
   return only(await store.settle([settlement]));
 }
 
-/** A job of its own that has come to a state by the calls of the contract. */
+/** Creates a job and brings it to `state`, using only calls of the store contract. */
 export async function aJobIn(on: On, state: JobState, given: SubmissionGiven = {}): Promise<JobKey> {
   switch (state) {
     case 'queued':
@@ -78,7 +78,7 @@ export async function aJobIn(on: On, state: JobState, given: SubmissionGiven = {
   }
 }
 
-/** A parent that runs, and the job that waits for it. */
+/** Creates a running parent job and a child that awaits it. */
 export async function aFamily(on: On): Promise<readonly [parent: Attempt, child: JobKey]> {
   const parent = await started(on);
   return [parent, keyOf(await submitted(on, { after: [keyOf(parent)] }))];
@@ -95,7 +95,7 @@ export async function storedRecurring(
   return job;
 }
 
-/** A settlement of every outcome; those that queue the job again make it due at once. */
+/** A settlement builder for each outcome. Those that requeue the job make it due immediately. */
 export const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attempt) => Settlement>> = {
   succeeded: attempt => succeeded(attempt),
   failed: attempt => failed(attempt),
@@ -105,7 +105,7 @@ export const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attem
 };
 export const outcomes = Object.keys(settlements) as Array<Settlement['outcome']>;
 
-/** The job, which must be there. */
+/** Reads a job, and asserts that it exists. */
 export async function jobOf({ store }: On, key: JobKey): Promise<JobSnapshot> {
   const job = await store.get(keyOf(key));
   assert.ok(job, `there is no job "${key.id}" in scope "${key.scope}"`);
@@ -121,7 +121,7 @@ export function statesOf(on: On, keys: readonly JobKey[]): Promise<JobState[]> {
   return Promise.all(keys.map(key => stateOf(on, key)));
 }
 
-/** Which attempt of the job it was. */
+/** Reads an attempt, and asserts that it exists. */
 export async function attemptOf({ store }: On, ref: AttemptRef): Promise<AttemptSnapshot> {
   const attempt = (await store.attempts(keyOf(ref))).find(({ attempt }) => attempt === ref.attempt);
   assert.ok(attempt, `job "${ref.id}" has no attempt ${ref.attempt}`);
@@ -133,7 +133,7 @@ export async function attemptStatesOf({ store }: On, key: JobKey): Promise<strin
   return (await store.attempts(keyOf(key))).map(({ state }) => state);
 }
 
-/** The one element of a list. */
+/** Asserts that a list has exactly one element, and returns it. */
 export function only<T>(list: readonly T[]): T {
   assert.equal(list.length, 1, `expected one answer for one question, got ${list.length}`);
   return list[0]!;
@@ -143,7 +143,7 @@ export function idsOf(keys: ReadonlyArray<{ readonly id: string }>): string[] {
   return keys.map(({ id }) => id);
 }
 
-/** These fields have these values; the others may have any. */
+/** Asserts the values of the fields in `expected`, and ignores all other fields. */
 export function assertHas<T extends object>(actual: T | null | undefined, expected: Partial<T>): void {
   assert.ok(actual, 'there is nothing to compare');
   const named = Object.keys(expected).map(field => [field, actual[field as keyof T]]);
@@ -151,7 +151,7 @@ export function assertHas<T extends object>(actual: T | null | undefined, expect
   assert.deepEqual(Object.fromEntries(named), expected);
 }
 
-/** The call leaves everything that can be read of the job as it was. */
+/** Asserts that the call changes neither the job nor its attempts. */
 export async function assertUnchanged<T>(on: On, key: JobKey, call: () => Promise<T>): Promise<T> {
   const before = await everythingOf(on, key);
   const answer = await call();
@@ -160,7 +160,7 @@ export async function assertUnchanged<T>(on: On, key: JobKey, call: () => Promis
   return answer;
 }
 
-/** Rejects with an error of this library, known by its code. */
+/** Asserts that the call rejects with an error that has this `code`, and returns the error. */
 export async function assertRejects(call: () => Promise<unknown>, code: string): Promise<Record<string, unknown>> {
   let thrown: unknown;
   await assert.rejects(

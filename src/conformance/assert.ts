@@ -10,8 +10,8 @@ interface Assertions {
 }
 
 /**
- * Strict assertions of Node, but for lists and objects that were made in another realm, as native database drivers make
- * them under Jest: these are compared by what they hold.
+ * Node's strict assertions, except that `deepEqual` compares arrays and objects from another realm by content. Native
+ * database drivers create such values under Jest.
  */
 export const assert: Assertions = {
   ok: strict.ok,

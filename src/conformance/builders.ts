@@ -6,7 +6,7 @@ import type { ClaimRequest, ExecutorRegistration, ProgressReport } from '../core
 import type { OnInterrupt, Submission, SubmissionOptions } from '../core/job/submission.ts';
 import type { Micros } from '../core/basics/time.ts';
 
-// Defaults for what facts hand to a store, so that a fact states only what matters to it.
+// Builders with defaults for a store's inputs, so that a conformance test specifies only the fields that matter.
 
 /** The job definition that most facts use. */
 export const sendMail = defineJob<unknown>()({ name: 'mail.send' });
@@ -127,7 +127,7 @@ export function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef {
   return { scope, id, attempt, token };
 }
 
-/** A started attempt as a recovery sees it. */
+/** Converts a started attempt to the `RunningAttempt` that recovery works with. */
 export function runningOf(attempt: Attempt, executorId: string, onInterrupt: OnInterrupt): RunningAttempt {
   const { name, version, queue } = attempt;
   return { ...refOf(attempt), name, version, queue, executorId, onInterrupt };
@@ -145,7 +145,10 @@ function templateOf(submission: Submission): RecurringUpsert['template'] {
 
 let count = 1;
 
-/** Counted, so that a message is readable; and not in the order of their texts, so that no store sorts by id and seems right. */
+/**
+ * A counter keeps failure messages readable. Its digits are reversed so that ids don't sort in creation order, which
+ * would let a store that sorts by id pass by accident.
+ */
 function freshId(kind: string): string {
   count += 1;
   return `${kind}-${[...String(count)].reverse().join('')}-${count}`;

@@ -4,7 +4,7 @@ import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { Handle } from './harness.ts';
 import type { ManualClock } from './manual-clock.ts';
 
-// What facts about keys of idempotent work ask for, and are answered. Claims and results hold for a minute.
+// Calls and expected results for the idempotency key tests. Claims and results expire after a minute.
 
 export const claimed: ClaimKeyAnswer = { answer: 'claimed' };
 export const inProgress: ClaimKeyAnswer = { answer: 'in_progress' };
@@ -26,7 +26,7 @@ export function claim(
   return idempotency.claimKey(attempt, key, expiresAt);
 }
 
-/** The key `charge`. */
+/** Completes the key `charge`. */
 export function complete(
   { idempotency, clock }: On,
   attempt: AttemptRef,
@@ -36,7 +36,7 @@ export function complete(
   return idempotency.completeKey(attempt, 'charge', value, expiresAt);
 }
 
-/** One after the other. */
+/** Maps the items sequentially. */
 export async function inTurn<T, R>(items: readonly T[], call: (item: T, index: number) => Promise<R>): Promise<R[]> {
   const answers: R[] = [];
   for (const [index, item] of items.entries()) {

@@ -104,7 +104,7 @@ async function resultOf(title: string, run: () => Promise<void>): Promise<FactRe
   }
 }
 
-/** The timer is what keeps a process alive that waits for nothing but an answer which never comes. */
+/** The timer also keeps the process alive while it is waiting only for a promise that never resolves. */
 async function inTime(fact: Fact, harness: Harness, limitMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const isOver = new Promise<never>((_, reject) => {
@@ -128,12 +128,12 @@ function indented(why: unknown): string {
   return textOf(why).replaceAll(/^(?=.)/gm, '          ');
 }
 
-/** What an assertion says, and of anything else that was thrown also where. */
+/** Formats an assertion error as its message, and any other error with its stack trace. */
 function textOf(why: unknown): string {
   return isAssertionError(why) ? textOfAssertion(why) : inspect(why);
 }
 
-/** Which of two plain values was expected is said here; the message of older versions of Node has neither, if it is ours. */
+/** Adds the expected and actual values, which older Node versions omit when an assertion has a custom message. */
 function textOfAssertion({ message, generatedMessage, operator, actual, expected }: AssertionError): string {
   const isComparison = operator === 'strictEqual' || operator === 'deepStrictEqual';
   const isPlain = !isObject(actual) && !isObject(expected);

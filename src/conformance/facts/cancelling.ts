@@ -15,7 +15,7 @@ import {
 import { aClaim, keyOf, rescheduled, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-/** Jobs that wait for something, and whose cancel is the end of it. */
+/** The kinds of waiting jobs, for which a cancel takes effect immediately. */
 const waiting: ReadonlyArray<
   readonly [what: string, make: (on: FactContext) => Promise<{ scope: string; id: string }>]
 > = [

@@ -143,7 +143,7 @@ export const cascades = group('Cascades of cancels', [
   }),
 ]);
 
-/** Jobs each of which waits for the one before. */
+/** Builds a chain of jobs, each depending on the previous one. */
 function aChain(length: number): Submission[] {
   const chain: Submission[] = [];
   for (let level = 0; level < length; level++) {

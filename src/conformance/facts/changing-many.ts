@@ -13,7 +13,7 @@ const how = { actor: 'ann' };
 const cancel = { ...how, reason: 'too many' };
 const nobody: JobKey = { scope: '', id: 'nobody' };
 
-/** What a store does to one job, and to many if it has a call for that; without it, there is nothing to examine. */
+/** Each single-job call with its optional bulk variant. If a store lacks the bulk call, there is nothing to test. */
 const calls = {
   cancel: {
     one: (store: Store, key: JobKey) => store.cancel(key, cancel),
@@ -92,7 +92,10 @@ export const changingMany = group('Changing many at once', [
   }),
 ]);
 
-/** One in each state; one that is cancelled while it runs, one without a start left, one whose parent has failed, and one that isn't there. */
+/**
+ * Creates a job in each state, plus a running job with a cancel request, a job without attempts left, a job whose
+ * parent has failed, and the key of a nonexistent job.
+ */
 async function oneOfEachKind(on: FactContext): Promise<JobKey[]> {
   const keys = await eachOf(jobStates, state => aJobIn(on, state));
   const running = await started(on);
@@ -107,7 +110,7 @@ function backOrNull(answer: BackAnswer): 'queued' | 'awaiting' | null {
   return answer === 'queued' || answer === 'awaiting' ? answer : null;
 }
 
-/** All that can be read of those that are there, but for what tells one from another. */
+/** The snapshots and attempts of the existing jobs, without the fields that differ between any two jobs. */
 async function tracesOf(on: FactContext, keys: readonly JobKey[]): Promise<unknown[]> {
   return eachOf(keys.slice(0, -1), async key => {
     const attempts = await on.store.attempts(key);

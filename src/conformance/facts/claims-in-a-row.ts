@@ -4,7 +4,7 @@ import { idsOf, only, submitted } from '../arrange.ts';
 import { aClaim, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-/** A store may remember where a claim found as much as was asked for; what has changed since counts all the same. */
+/** A store may cache where a claim found a full batch, but later claims must still respect changes made since. */
 export const claimsInARow = group('Claims in a row', [
   fact('a pause holds for an executor whose last claim came back full', async on => {
     await fullClaim(on);
@@ -96,7 +96,7 @@ export const claimsInARow = group('Claims in a row', [
   }),
 ]);
 
-/** Takes one of three jobs of the queue `mails`, as many as it asks for. */
+/** Submits three jobs to the queue `mails` and claims one, so that the claim returns a full batch. */
 async function fullClaim({ store }: FactContext): Promise<void> {
   await store.submit(someSubmissions(3, { queue: 'mails' }));
   only((await store.claim(aClaim({ definitions: [sendMail], limit: 1 }))).attempts);

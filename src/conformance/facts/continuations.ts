@@ -23,7 +23,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const always = { requeue: 'always', reason: 'shutdown' } as const;
 
-/** What becomes of a job whose parent is there already: [state of the parent, state of the child]. */
+/** The initial state of a job whose parent already exists: [parent state, child state]. */
 const inserts: ReadonlyArray<readonly [JobState, JobState]> = [
   ['queued', 'awaiting'],
   ['running', 'awaiting'],

@@ -89,7 +89,7 @@ export const counting = group('Counts', [
   }),
 ]);
 
-/** In an order for comparing; the contract promises none. */
+/** Sorts the counts for comparison, because the contract guarantees no order. */
 async function counted({ store }: FactContext, filter: JobFilter) {
   return [...(await store.counts(filter))].sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
 }

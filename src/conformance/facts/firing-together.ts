@@ -73,7 +73,7 @@ export const firingTogether = group('Firing several at once', [
   }),
 ]);
 
-/** In one call, where the store has it. */
+/** Uses the optional `fireAll()` if the store has it, otherwise one `fire()` call per firing. */
 async function firedAtOnce({ recurring }: FactContext, firings: readonly Firing[]): Promise<FireAnswer[]> {
   if (recurring.fireAll !== undefined) {
     return recurring.fireAll(firings);

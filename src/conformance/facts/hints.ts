@@ -7,7 +7,10 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 type Move = readonly [what: string, kind: StoreHint['kind'], act: (on: FactContext) => Promise<() => Promise<unknown>>];
 
-/** What an executor wants to know at once: what is prepared before the listener comes, and the call that it hears of. */
+/**
+ * Transitions that must notify executors. Each does its setup before the listener subscribes, and returns the call that
+ * triggers the notification.
+ */
 const moves: readonly Move[] = [
   ['new jobs', 'due', async on => () => submitted(on)],
   ['a retry', 'due', async on => heardAfter(await aJobIn(on, 'failed'), key => on.store.retry(key, {}))],
@@ -160,7 +163,7 @@ async function hintsOf({ store }: FactContext, act: () => Promise<unknown>): Pro
   return heard;
 }
 
-/** Hints of this process come in no time; 20 turns of the event loop are more than that. */
+/** In-process notifications arrive almost immediately, so 20 event loop iterations are enough. */
 async function aWhile(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) {
     await new Promise(resolve => setImmediate(resolve));

@@ -18,7 +18,7 @@ import { fact, group } from '../fact.ts';
 
 const notBefore = new Date('2030-03-01T00:00:00Z');
 
-/** One field each, by which a request is another one. */
+/** Pairs of submissions that differ in one field, which makes them different requests. */
 const differences: ReadonlyArray<readonly [field: string, first: SubmissionGiven, second: SubmissionGiven]> = [
   ['name', {}, { definition: buildReport }],
   [

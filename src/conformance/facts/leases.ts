@@ -292,7 +292,7 @@ async function recoverLapsed(
   return { lapsed, recovered: recovered.length };
 }
 
-/** A job that the executor `leased` runs, whose lease ends in a minute. */
+/** Starts a job on the executor `leased`, whose lease expires in a minute. */
 async function startedWithLease(on: FactContext, given: SubmissionGiven = {}): Promise<Attempt> {
   await on.store.register(anExecutor({ id: 'leased', leaseUntil: on.clock.now() + minuteInMicros }));
   return started(on, given, 'leased');

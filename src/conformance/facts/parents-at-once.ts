@@ -52,7 +52,10 @@ export const parentsAtOnce = group('Parents and children at once', [
   }),
 ]);
 
-/** At most one look at the parents later, as an executor has them looked at again and again, no child awaits an end that came. */
+/**
+ * Races child submissions against the parent's settlement. After at most one `resolve()`, which executors call
+ * periodically, no child may still await a finished parent.
+ */
 async function raceWithParent(
   on: FactContext,
   end: typeof succeeded | typeof failed,

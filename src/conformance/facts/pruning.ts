@@ -21,7 +21,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const never = { succeeded: null, failed: null, cancelled: null, interrupted: null } as const;
 const unfinished = ['awaiting', 'queued', 'running'] as const;
-/** Later than anything that a fact makes. */
+/** Advancing the clock by this much moves it past every timestamp that a test has created. */
 const minuteInMs = 60_000;
 
 export const pruning = group('Pruning', [
@@ -69,7 +69,7 @@ export const pruning = group('Pruning', [
       on.clock.advance(1000);
       attempts.push(await started(on));
     }
-    // By when they ended they are the fourth, the last, the third, the first and the second.
+    // Finish the jobs out of creation order: the fourth, the fifth, the third, the first, the second.
     for (const index of [3, 4, 2, 0, 1]) {
       on.clock.advance(1000);
       await settled(on, succeeded(attempts[index]!));
@@ -271,7 +271,7 @@ export const pruning = group('Pruning', [
   }),
 ]);
 
-/** Whatever has ended by now. */
+/** Retention cutoffs that cover every job that has finished by now. */
 function all({ clock }: Pick<FactContext, 'clock'>): PrunePolicy['finishedBefore'] {
   const now = clock.now();
   return { succeeded: now, failed: now, cancelled: now, interrupted: now };

@@ -26,7 +26,7 @@ import {
 } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-/** One write of each kind, on a job that it applies to. */
+/** One write of each kind, each on a job that it applies to. */
 const writes: ReadonlyArray<
   readonly [what: string, write: (on: FactContext) => Promise<readonly [JobKey, number, number]>]
 > = [

@@ -19,7 +19,7 @@ type Requeue = 'declared' | 'always' | 'never';
 
 const always = { requeue: 'always', reason: 'shutdown' } as const;
 
-/** What a recovery makes of a job: [asked, declared, starts left, state]. */
+/** The state after recovery: [`requeue` option, the job's `onInterrupt`, has attempts left, expected state]. */
 const decisions: ReadonlyArray<readonly [Requeue, OnInterrupt, boolean, 'queued' | 'interrupted']> = [
   ['declared', 'requeue', true, 'queued'],
   ['declared', 'requeue', false, 'interrupted'],

@@ -96,7 +96,7 @@ export const resolving = group('Looking at parents again', [
   }),
 ]);
 
-/** A job whose parent is gone, and one that waits for that job. */
+/** Creates a job whose parent was deleted, and a child of that job. */
 async function anOrphan(on: FactContext): Promise<[orphan: JobKey, grandchild: JobKey]> {
   const parent = await submitted(on);
   const orphan = await submitted(on, { after: [parent] });

@@ -142,7 +142,7 @@ export const returningFamilies = group('Bringing jobs back with their children',
   }),
 ]);
 
-/** Each waits for the one before; the first has failed, so the others were cancelled. */
+/** Creates a chain of three dependent jobs. The first has failed, so the others are cancelled. */
 async function aFailedChain(on: FactContext): Promise<JobKey[]> {
   const first = await started(on);
   const second = await submitted(on, { after: [keyOf(first)] });
@@ -152,7 +152,7 @@ async function aFailedChain(on: FactContext): Promise<JobKey[]> {
   return [first, second, third].map(keyOf);
 }
 
-/** Undefined: the store has no call for it, so there is nothing to examine. */
+/** Returns undefined if the store lacks the optional `returnFamily()`, in which case there is nothing to test. */
 async function returned({ store }: FactContext, key: JobKey, how: FamilyReturn) {
   return store.returnFamily?.(keyOf(key), how);
 }

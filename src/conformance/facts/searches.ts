@@ -64,7 +64,7 @@ export const searches = group('Searches, where a store has them', [
   }),
 ]);
 
-/** The ids of all pages, with one job on each. Undefined: the store has no search. */
+/** Collects the ids from all pages, with one job per page. Returns undefined if the store has no `search()`. */
 async function searched({ store }: FactContext, filter: JobFilter, order: JobOrder): Promise<string[] | undefined> {
   const ids: string[] = [];
 

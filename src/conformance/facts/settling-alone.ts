@@ -20,7 +20,7 @@ const givens: readonly Given[] = [
   { progress: { value: 90, message: 'page 9' }, error: null },
 ];
 
-/** A store may write one settlement in another way than several. */
+/** A store may use different code paths for a single settlement and for a batch. */
 export const settlingAlone = group('Settling alone and in a group', [
   outcomes.map(outcome =>
     fact(`a settlement as ${outcome} does alone what it does in a group`, async on => {
@@ -41,7 +41,7 @@ export const settlingAlone = group('Settling alone and in a group', [
   ),
 ]);
 
-/** Of a job that failed once and has made some progress since; its unique key is its id. */
+/** Starts the second attempt of a job that failed once, and reports progress. The job's unique key is its id. */
 async function aLaterAttempt(on: FactContext): Promise<Attempt> {
   const { id } = aSubmission();
   const first = await started(on, { id, uniqueKey: id, maxAttempts: 5 });
@@ -52,7 +52,7 @@ async function aLaterAttempt(on: FactContext): Promise<Attempt> {
   return attempt;
 }
 
-/** All that a settlement leaves, but for what tells one job from another. */
+/** Everything that a settlement writes, without the fields that differ between any two jobs. */
 async function tracesOf(on: FactContext, attempt: Attempt): Promise<unknown> {
   const job = await jobOf(on, attempt);
   const attempts = await on.store.attempts(keyOf(attempt));

@@ -17,7 +17,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const shutdown = { requeue: 'always', reason: 'shutdown' } as const;
 
-/** How an attempt loses its job. */
+/** The ways in which an attempt loses ownership of its job. */
 const losses: ReadonlyArray<readonly [title: string, lose: (on: FactContext, attempt: Attempt) => Promise<unknown>]> = [
   ['an attempt that was recovered', (on, attempt) => on.store.recover([attempt], shutdown)],
   ['an attempt that was released', (on, attempt) => on.store.release([attempt])],
@@ -146,7 +146,7 @@ export const tokens = group('Tokens: one owner', [
   }),
 ]);
 
-/** Whatever is asked in the name of the attempt, nothing is changed and the answer says so. */
+/** Asserts that every call with the stale attempt's fencing token changes nothing and reports the loss. */
 async function assertFenced(on: FactContext, stale: AttemptRef): Promise<void> {
   await assertUnchanged(on, stale, async () => {
     assert.deepEqual(await settled(on, succeeded(stale)), { answer: 'lost' }, 'settle');
@@ -160,7 +160,7 @@ async function assertFenced(on: FactContext, stale: AttemptRef): Promise<void> {
 interface Pair {
   readonly stale: Attempt;
   readonly owner: Attempt;
-  /** The stale one and the owner in the order in which they stand in the group, and back again. */
+  /** Reorders `[stale, owner]` into batch order. Applying it again restores the original order. */
   readonly inOrder: <T>(pair: T[]) => T[];
 }
 

@@ -4,13 +4,13 @@ import { idsOf, startOf, submitted } from '../arrange.ts';
 import { aClaim, aSubmission, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-/** Three jobs, of the queue `mails`, priority 0 and definition `mail.send`, unless something else is said. */
+/** Builds a due lane (queue + name + version + priority). By default: three `mail.send` jobs in `mails`, priority 0. */
 function aLane(given: Partial<DueLane> = {}): DueLane {
   const { name, version } = sendMail;
   return { queue: 'mails', name, version, priority: 0, count: 3, ...given };
 }
 
-/** A hint may be late, or tell of what is gone: it says where to look, never what to start. */
+/** A notification may be late or refer to jobs that are gone. It tells a claim where to look, never what to start. */
 export const toldClaims = group('Claims that are told where jobs are', [
   fact('a claim gives what is due where it was told, the most urgent first', async ({ store }) => {
     const [low, high, report] = [

@@ -252,7 +252,7 @@ export const uniqueKeys = group('Unique keys', [
   }),
 ]);
 
-/** Who has the key, as a submission that meets it is told. */
+/** The id of the job that holds the unique key, as reported to a duplicate submission. */
 async function holderOf({ store }: FactContext, uniqueKey: string): Promise<string> {
   const probe = aSubmission({ uniqueKey });
   const { job, created } = only(await store.submit([probe]));
