@@ -2,19 +2,20 @@ import type { EntityManager } from '@mikro-orm/core';
 
 type Listener = () => Promise<void>;
 
-/** What both majors' drivers have. */
+/** The driver methods that MikroORM 6 and 7 have in common. */
 interface Driver {
   close(force?: boolean): Promise<void>;
-  /** Closes, and connects at once. */
+  /** Calls `close()`, then connects again. */
   reconnect(...given: unknown[]): Promise<unknown>;
 }
 
 const listenersOf = new WeakMap<object, Set<Listener>>();
 
 /**
- * Has the ORM wait for the listener before it closes its connections, for which MikroORM has no event. A reconnect is no end.
+ * Makes the ORM await `listener` before it closes its connections. Patches the driver, because MikroORM has no event
+ * for this. A reconnect doesn't call the listener.
  *
- * @returns takes it back
+ * @returns a function that removes the listener
  */
 export function beforeClose(em: EntityManager, listener: Listener): () => void {
   const driver = em.getDriver() as unknown as Driver;

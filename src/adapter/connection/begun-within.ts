@@ -1,18 +1,18 @@
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 
-/** How long a call of ours waits for a connection, and what it is called when it gives up. */
+/** The timeout for acquiring a connection, and the operation that the timeout error names. */
 export interface ConnectionLimit {
   readonly ms: number;
   readonly operation: string;
-  /** Calls `ring` after so many ms, unless what it answers is called before. @default a timer of Node */
+  /** Schedules `ring` after `ms` and returns a function that cancels it. @default a Node timer */
   readonly ringAfter?: (ms: number, ring: () => void) => () => void;
 }
 
 /**
- * Limits the wait for a connection, not the work on it: waiting for a lock isn't limited. Without the limit, a call
- * would wait forever while a bare `begin()` holds the only connection, which only that fork can see. `start` calls
- * `begun` as soon as it has its connection. After the limit, `begun` throws, so that nothing is sent that nobody waits
- * for.
+ * Applies a timeout to acquiring a connection, but not to the work on it, such as a lock wait. Without it, a call would
+ * wait forever while a bare `begin()`, which only its own fork can see, holds the only connection. `start` calls
+ * `begun` as soon as it has its connection. After the timeout `begun` throws, so that no statement is sent for a call
+ * that has already been rejected.
  *
  * @throws ConnectionTimeoutError
  */

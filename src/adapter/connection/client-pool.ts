@@ -1,29 +1,29 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
 
-/** What we use of a client of `pg`. */
+/** The part of a `pg` client that the library uses. */
 export interface PostgresqlClient {
-  /** A text, or a function that answers one; null: none. */
+  /** A string, a function that returns one, or null for no password. */
   password: unknown;
   connect(): Promise<void>;
   query(sql: string): Promise<unknown>;
   end(): Promise<void>;
   on(event: 'notification', listener: (message: { readonly channel: string; readonly payload?: string }) => void): void;
   on(event: 'error' | 'end', listener: (error?: unknown) => void): void;
-  /** The socket, which alone can be given up where the server doesn't answer. */
+  /** The socket. Destroying it is the only way to disconnect from an unresponsive server. */
   readonly connection: { readonly stream: { destroy(): void } };
 }
 
-/** A pool of such clients. */
+/** A pool of `pg` clients. */
 export interface ClientPool {
   readonly max: number;
   readonly Client: new (settings: object) => PostgresqlClient;
-  /** What its clients are made with; asked for each, as a password may change. */
+  /** Returns the client settings. Called for each new client, because the password may change. */
   readonly settings: () => Promise<ClientSettings>;
 }
 
 export interface ClientSettings {
-  /** May be a property that isn't enumerable. */
+  /** May be non-enumerable, so a spread doesn't copy it. */
   readonly password?: unknown;
   readonly ssl?: unknown;
 }
@@ -31,10 +31,10 @@ export interface ClientSettings {
 interface Connection6 {
   getKnex(): {
     readonly client: {
-      /** None when it is closed. */
+      /** Undefined after the ORM is closed. */
       readonly pool?: { readonly max: number };
       readonly driver: Pick<ClientPool, 'Client'>;
-      /** A function where the password is one. */
+      /** A function if the password is a function. */
       readonly config: { readonly connection: ClientSettings | ClientPool['settings'] };
     };
   };
@@ -44,7 +44,7 @@ interface Pool7 extends Pick<ClientPool, 'Client'> {
   readonly options: ClientSettings & { readonly max: number };
 }
 
-/** The database itself, in this process and with one connection. */
+/** An in-process database with a single connection and no pool. */
 interface PGlite {
   readonly Client?: undefined;
 }
@@ -54,7 +54,7 @@ interface Connection7 {
   getNativeClient?(): Promise<Pool7 | PGlite>;
 }
 
-/** The pool beneath an ORM on PostgreSQL; null where the driver gives none (a Kysely that the host made itself). */
+/** The PostgreSQL pool of an ORM. Null if the driver exposes none, as with an application-supplied Kysely. */
 export async function clientPoolOf(em: EntityManager): Promise<ClientPool | null> {
   const connection = em.getConnection('write') as unknown as Partial<Connection6>;
   if (connection.getKnex === undefined) {
@@ -67,7 +67,7 @@ export async function clientPoolOf(em: EntityManager): Promise<ClientPool | null
   return pool === undefined ? null : { max: pool.max, Client: driver.Client, settings };
 }
 
-/** Another one, as MikroORM makes it by the ORM's options, for hosts whose Kysely is their own. Nothing is connected. */
+/** Builds a second pool from the ORM's options, for applications that supply their own Kysely. Opens no connection. */
 export async function unusedPoolOf(em: EntityManager): Promise<ClientPool | null> {
   const { constructor: Connection } = em.getConnection('write') as unknown as Connection7;
   const unused = new Connection(em.config, { driverOptions: {} }, 'read');

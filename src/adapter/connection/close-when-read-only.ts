@@ -1,15 +1,15 @@
 import { isReadOnly } from '../sql/database-errors.ts';
 
-/** What we use of a client of `pg` that a pool has lent. */
+/** The part of a checked-out `pg` client that the library uses. */
 export interface LentClient {
-  /** Tells of every error that the server answers. `pg-native` has none. */
+  /** Emits every error that the server sends. Missing in `pg-native`. */
   readonly connection?: { on(event: 'errorMessage', listener: (error: Refusal) => void): void };
   release?: (this: void, destroy: boolean) => void;
-  /** Why knex, beneath MikroORM 6, replaces it; it logs this. */
+  /** If set, knex (MikroORM 6) discards the connection and logs this value as the reason. */
   __knex__disposed?: unknown;
 }
 
-/** MikroORM copies what it finds on an error to its own. */
+/** A driver error. MikroORM copies its properties to the exception that wraps it. */
 interface Refusal {
   mayBeOldServer?: boolean;
 }
@@ -17,8 +17,8 @@ interface Refusal {
 const timesLent = new WeakMap<LentClient, number>();
 
 /**
- * After a failover, the old server may go on with its connections open, but read-only. A pool that is in use never lets go of them. So
- * a connection on which a write was refused for that is closed when it is given back, and the pool connects anew.
+ * Discards a connection on release if the server rejected a write on it as read-only, so that the pool reconnects.
+ * After a failover, the old primary may keep its connections open as read-only, and a busy pool never closes them.
  */
 export function closeWhenReadOnly(client: LentClient): void {
   const times = timesLent.get(client) ?? 0;
@@ -37,7 +37,7 @@ export function closeWhenReadOnly(client: LentClient): void {
   });
 }
 
-/** Whether a write was refused as read-only on a connection that had been used before: a new one may lead to another server. */
+/** Whether a write failed as read-only on a reused connection. A new connection may reach the new primary. */
 export function mayBeOldServer(error: unknown): boolean {
   return (error as Refusal | null)?.mayBeOldServer === true;
 }

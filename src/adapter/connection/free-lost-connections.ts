@@ -14,11 +14,11 @@ interface Client extends LentClient {
 
 interface Pool {
   readonly ending?: boolean;
-  /** The connections that a pool of `pg` has, idle or in use. */
+  /** All connections of a `pg` pool, idle or in use. */
   readonly _clients?: readonly Client[];
   on(event: 'error', listener: (error: Error) => void): void;
   on(event: 'acquire' | 'connect', listener: (client: Client) => void): void;
-  /** That of MikroORM 6. */
+  /** The acquire event of MikroORM 6's pool. */
   on(event: 'acquireSuccess', listener: (eventId: number, client: LentClient) => void): void;
 }
 
@@ -29,7 +29,7 @@ interface Connection {
   getClient?(): Kysely;
 }
 
-/** What we use of better-sqlite3. */
+/** The part of better-sqlite3 that the library uses. */
 interface SqliteDatabase {
   readonly open: boolean;
   readonly inTransaction: boolean;
@@ -40,19 +40,20 @@ interface SqliteDatabase {
 const watched = new WeakSet<object>();
 
 /**
- * MikroORM 7 (seen from 7.0.0 to 7.2.1) never gives back the connection of a transaction whose rollback fails. When the whole
- * pool is lost like this, every query waits forever. This frees such connections; MikroORM 6 does it itself.
+ * Releases connections that would otherwise leak. MikroORM 7 (seen from 7.0.0 to 7.2.1) never releases the connection
+ * of a transaction whose rollback fails. Once the whole pool has leaked, every query waits forever. MikroORM 6 releases
+ * such connections itself.
  *
- * - PostgreSQL: the rollback fails when the connection was cut. It is given back when it ends.
- * - SQLite: the rollback fails when the database has ended the transaction itself, for example because the disk is
- *   full. There is only one connection to lose.
+ * - PostgreSQL: the rollback fails if the connection was lost. The connection is released on its `end` event.
+ * - SQLite: the rollback fails if the database has aborted the transaction itself, for example because the disk is
+ *   full. That leaks the only connection.
  *
- * Kysely (seen with 0.29.6) fails to take a connection that is made while the pool is being closed, and doesn't give it back
- * either, so the pool is never closed.
+ * Kysely (seen with 0.29.6) also leaks a connection that is established while the pool is closing, so the pool never
+ * finishes closing.
  *
- * With both majors, it also frees the pool of connections to a server that has become read-only.
+ * On MikroORM 6 and 7, this also evicts connections to a server that has become read-only.
  *
- * @param transaction one that is open and calls this
+ * @param transaction the caller's open transaction, if any
  */
 export async function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> {
   const connection = em.getConnection('write') as unknown as Connection;
@@ -84,7 +85,7 @@ async function watchHostSqlite(
   connection: Connection,
   transaction: Kysely | undefined,
 ): Promise<void> {
-  // MikroORM 6 has none, and is closed.
+  // MikroORM 6 has no `getClient`, and gets here only if the ORM is closed.
   const client = connection.getClient?.();
 
   if (client !== undefined && !watched.has(client) && sqlDialectOf(em).hasOneWriter) {
@@ -106,17 +107,17 @@ function giveBackAtEnd(): (client: Client) => void {
 
 function giveBack(client: Client): void {
   const { release } = client;
-  // Whoever waits for an answer will release it again, and should get the error of the statement, not one of that.
+  // A pending query will release the client again. It should fail with its own error, not a double-release error.
   client.release = () => {};
 
   try {
     release?.(true);
   } catch {
-    // Given back already, by whoever noticed first.
+    // Already released by the code that noticed the failure first.
   }
 }
 
-/** MikroORM 7.0 and early releases of 7.1 don't listen, so a connection that breaks would end the process. */
+/** MikroORM 7.0 and early 7.1 releases add no `error` listener, so a broken connection would crash the process. */
 function listenForErrors(em: EntityManager, pool: Pool): void {
   const log = (error: Error) => em.config.getLogger().warn('info', `A PostgreSQL connection broke: ${error.message}`);
   const listen = (client: Client) => client.on('error', log);
@@ -126,7 +127,7 @@ function listenForErrors(em: EntityManager, pool: Pool): void {
   pool._clients?.forEach(listen);
 }
 
-/** In SQLite, a rollback without a transaction is an error. */
+/** SQLite rejects a rollback outside a transaction, so begin one first. */
 function letRollbacksSucceed(database: SqliteDatabase): void {
   const prepare = database.prepare.bind(database);
 

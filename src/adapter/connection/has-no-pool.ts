@@ -5,8 +5,8 @@ interface KnexConnection {
 }
 
 /**
- * Whether the ORM is closed or closing, which with MikroORM 6 means that knex has no pool any more. A call that was on
- * its way then is never answered, and one that comes while the pool is being emptied waits for a minute.
+ * Whether a MikroORM 6 ORM is closed or closing, that is, its knex pool is destroyed or gone. A call in flight at that
+ * moment never settles, and a call made while the pool is draining waits for a minute.
  */
 export function hasNoPool(em: EntityManager): boolean {
   const connection = em.getConnection('write') as unknown as KnexConnection;

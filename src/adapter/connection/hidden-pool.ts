@@ -8,9 +8,9 @@ interface Connection {
   ensureConnection(): Promise<void>;
   getClient(): Kysely;
   createKyselyDialect(poolOptions: object): { createDriver(): { init(): Promise<void>; destroy(): Promise<void> } };
-  /** Only the connection that uses `pg` has it. */
+  /** Present only on the connection class that uses `pg`. */
   mapOptions?: unknown;
-  /** From 7.2 on. */
+  /** Present from MikroORM 7.2 on. */
   getNativeClient?: unknown;
 }
 
@@ -18,12 +18,12 @@ interface Pool {
   connect: (this: Pool, ...args: unknown[]) => unknown;
 }
 
-/** By Kysely client: an ORM that was closed and opened again has another pool. */
+/** Keyed by Kysely client, because a reopened ORM has a new pool. */
 const pools = new WeakMap<Kysely, Promise<Pool | undefined>>();
-/** The searches patch one prototype, so they run one after the other. */
+/** Serializes pool lookups, because they all patch the same prototype. */
 let lastSearch: Promise<unknown> = Promise.resolve();
 
-/** Whether this is MikroORM 7.0 or 7.1 with a pool of `pg` that it has made itself. */
+/** Whether this is MikroORM 7.0 or 7.1 with a `pg` pool that the ORM created itself. */
 export function hasHiddenPool(em: EntityManager): boolean {
   const connection = em.getConnection('write') as unknown as Partial<Connection>;
   if (connection.getNativeClient || !connection.createKyselyDialect || !connection.mapOptions) {
@@ -34,7 +34,10 @@ export function hasHiddenPool(em: EntityManager): boolean {
   return typeof given === 'object' && !('createDriver' in given) && !('getExecutor' in given);
 }
 
-/** The pool that MikroORM 7.0 and 7.1 keep in a private field of Kysely. Uses no connection, so it works with a full pool. */
+/**
+ * Finds the pool that MikroORM 7.0 and 7.1 keep in a private field of Kysely. Uses no connection, so it also works when
+ * the pool is exhausted.
+ */
 export async function hiddenPoolOf(em: EntityManager): Promise<object | undefined> {
   const connection = em.getConnection('write') as unknown as Connection;
   await connection.ensureConnection();
@@ -49,7 +52,10 @@ export async function hiddenPoolOf(em: EntityManager): Promise<object | undefine
   return pools.get(client);
 }
 
-/** The driver may have its own copy of `pg`. A second pool, which never connects, calls its `log` option as a method when it ends. */
+/**
+ * Finds the `Pool` prototype of the driver's `pg`, which may be a separate copy. Creates a second pool that never
+ * connects: when it ends, it calls its `log` option with itself as `this`.
+ */
 async function poolPrototypeOf(connection: Connection): Promise<Pool> {
   const seen: Pool[] = [];
   const log = function (this: Pool) {

@@ -6,25 +6,25 @@ import type { Run } from '../sql/session.ts';
 type Work<T> = (run: Run) => Promise<T>;
 
 interface Entry {
-  /** Ends the limit of its wait; throws when nobody waits for it any more. */
+  /** Cancels the acquire timeout. Throws if the call has already timed out. */
   readonly begun: () => void;
   readonly work: Work<unknown>;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
   /**
-   * Sends it with what goes along: what begins and ends the transaction is seen by the host's hooks as of this call.
+   * Sends the group that this entry leads. Bound to this call's async context, so the application's hooks see the begin
+   * and the commit in that context.
    */
   readonly send: () => Promise<void>;
 }
 
-/** How many share a commit. Nobody else has the connection meanwhile. */
+/** The maximum number of transactions per commit. The group holds the only connection while it runs. */
 const maxTogether = 10;
 
 /**
- * Lets transactions that are asked for at the same moment share a commit, for databases with a single writer. On a
- * disk, a commit takes longer than a settlement or a claim. They run one after the other, in the order of their calls.
- * If one fails, all are rolled back, and each runs again by itself. If the database is busy, all are refused, and their
- * callers repeat them.
+ * Group commit for single-writer databases: concurrent transactions share one commit, because on disk a commit takes
+ * longer than a settlement or a claim. They run sequentially, in call order. If one fails, all are rolled back and each
+ * is rerun alone. If the database is busy, all are rejected and their callers retry.
  */
 export class JointTransactions {
   readonly #transaction: <T>(work: Work<T>) => Promise<T>;
@@ -37,7 +37,7 @@ export class JointTransactions {
 
   run<T>(work: Work<T>, begun: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
-      // The host's hooks on statements see the request that they are sent for.
+      // Bind the async context, so that the application's query hooks see the request that a statement belongs to.
       const send = AsyncResource.bind(() => this.#sendTogether());
       this.#waiting.push({ begun, work: AsyncResource.bind(work), resolve, reject, send });
       this.#sending ??= this.#sendAll();
@@ -60,7 +60,7 @@ export class JointTransactions {
     try {
       const results = await this.#transaction(async run => {
         step = 'work';
-        // What came while the connection was another's goes along.
+        // Include the entries that arrived during the wait for the connection.
         group.push(...this.#waiting.splice(0, maxTogether).filter(hasBegun));
         const results: unknown[] = [];
         for (const { work } of group) {
@@ -73,12 +73,13 @@ export class JointTransactions {
       group.forEach(({ resolve }, index) => resolve(results[index] as never));
     } catch (error) {
       if (step === 'begin') {
-        // One of each would wait as long again. What came since has not waited that long.
+        // Reject all that were waiting, because separate retries would each wait as long again. Entries that arrived
+        // later stay queued.
         rejectAll(this.#waiting.splice(0, asked), error);
       } else if (step === 'work' && group.length > 1 && !isTransient(error)) {
         await this.#runEach(group);
       } else {
-        // Nobody knows whether a commit that failed was one.
+        // A failed commit has an unknown outcome, so the work must not be rerun here.
         rejectAll(group, error);
       }
     }

@@ -2,8 +2,8 @@ import type { EntityManager } from '@mikro-orm/core';
 import { hasHiddenPool, hiddenPoolOf } from './hidden-pool.ts';
 
 /**
- * The driver's own client beneath MikroORM 7: a pool of `pg`, or from 7.2 on a database of better-sqlite3. Undefined where the
- * driver gives none (MikroORM 6, a Kysely that the host made itself), or none now.
+ * The native client under MikroORM 7: a `pg` pool or, from 7.2 on, a better-sqlite3 database. Undefined if the driver
+ * exposes none (MikroORM 6, an application-supplied Kysely) or can't provide it at the moment.
  */
 export async function nativeClientOf(em: EntityManager): Promise<object | undefined> {
   const connection = em.getConnection('write') as unknown as { getNativeClient?(): Promise<object> };

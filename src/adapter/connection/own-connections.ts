@@ -9,23 +9,23 @@ import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
 import type { Statement } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 
-/** The ORM's connections, as both majors have them; without an EntityManager's events, as nothing is flushed. */
+/** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
 interface Connections {
   transactional<T>(work: (transaction: unknown) => Promise<T>, options: object): Promise<T>;
-  /** What is beneath: another one when the ORM was closed and opened again. */
+  /** The underlying client. A reopened ORM has a new one. */
   getClient?(): object;
   getKnex?(): object;
 }
 
-/** What the library's own sessions have in common: how their statements and transactions reach the database. */
+/** Sends statements and transactions to the database. Shared by all of the library's own sessions. */
 export class OwnConnections {
   readonly em: EntityManager;
   readonly dialect: SqlDialect;
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
-  /** Where there is one writer; by its client, as what waits for a closed one may wait forever. */
+  /** Group commit on single-writer databases. Keyed by client, because a call on a closed client may hang forever. */
   readonly #joint = new WeakMap<object, JointTransactions>();
-  /** By client, too: another one may have another `search_path`. */
+  /** Schema-qualified table names. Keyed by client, because a new client may have a different `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
   #setup: DatabaseSetup | undefined;
 
@@ -36,16 +36,16 @@ export class OwnConnections {
     this.logger = logger;
   }
 
-  /** Asks until it is answered, then keeps the answer; not the question, as that may wait for a closed client forever. */
+  /** Reads the database setup. Caches the result, not the promise, which may hang forever on a closed client. */
   async setup(): Promise<DatabaseSetup> {
-    // Each time: an ORM that was closed and opened again has another client.
+    // Runs on every call, because a reopened ORM has a new client.
     await freeLostConnections(this.em);
     this.#setup ??= await this.dialect.setup(statement => this.run(statement));
 
     return this.#setup;
   }
 
-  /** Asks until they are all there, then keeps the answer. */
+  /** Resolves schema-qualified table names. Caches the result once all tables exist. */
   async locate(tables: Tables, run: Run): Promise<Tables> {
     const known = this.#located.get(this.#client) ?? new Map<Tables, Tables>();
     this.#located.set(this.#client, known);
@@ -58,7 +58,7 @@ export class OwnConnections {
     return located;
   }
 
-  /** @param begun called when there is a connection */
+  /** @param begun called once a connection is acquired */
   run(statement: Statement, begun?: () => void): Promise<Row[]> {
     const run =
       begun === undefined ? runOn(this.em, undefined, this.prepared) : runOnceBegun(this.em, begun, this.prepared);

@@ -14,8 +14,8 @@ import { takeWriteLock } from './take-write-lock.ts';
 import { TransactionSession } from './transaction-session.ts';
 
 /**
- * Writes on connections of the library's own, beside whatever the host's code does. Each transaction is READ COMMITTED
- * whatever the host's default, and is repeated when the database gave it up.
+ * A session on the library's own connections, independent of the application's transactions. Each transaction is READ
+ * COMMITTED regardless of the application's default, and is retried after a transient error.
  */
 export class OwnSession implements Session {
   readonly isTransaction = false;
@@ -24,7 +24,7 @@ export class OwnSession implements Session {
   readonly #random: () => number;
   readonly #limit: ConnectionLimit | undefined;
 
-  /** @param tables undefined: those of the ORM itself, as they are when they are asked for */
+  /** @param tables defaults to the ORM's own tables, resolved on each access */
   constructor(connections: OwnConnections, random: () => number, limit?: ConnectionLimit, tables?: Tables) {
     this.#tables = tables;
     this.#connections = connections;
@@ -37,30 +37,31 @@ export class OwnSession implements Session {
   }
 
   /**
-   * Its tables by names that mean the same in transactions of the host's, where it may have set another `search_path`.
+   * The session's tables with schema-qualified names, for use in application transactions, which may set a different
+   * `search_path`.
    *
-   * @param run asks the database, once
+   * @param run sends the lookup query; the result is cached
    */
   locatedTables(run = this.read): Promise<Tables> {
     return this.#connections.locate(this.tables, run);
   }
 
   /**
-   * The same session with a limit for getting a connection. With MikroORM 6, single statements have the pool's own
-   * limit.
+   * A copy of this session with a connection acquire timeout. On MikroORM 6, single statements use the pool's own
+   * timeout instead.
    */
   within(limit: ConnectionLimit): OwnSession {
     return new OwnSession(this.#connections, this.#random, limit, this.#tables);
   }
 
-  /** The same session for the tables of another schema. */
+  /** A copy of this session for the tables of another schema. */
   on(tables: Tables): OwnSession {
     return new OwnSession(this.#connections, this.#random, this.#limit, tables);
   }
 
   readonly read: Run = statement => {
-    // With several writers a read needs no set-up. It mustn't have one: nobody waits for a notification, and the host's
-    // `close()` could come between its two statements.
+    // On a multi-writer database a read needs no setup query, and must not send one: notifications aren't awaited, so
+    // the application's `close()` could run between the two statements.
     return this.#connections.dialect.hasOneWriter
       ? this.#send(statement, ({ hasWaitingRead }) => hasWaitingRead)
       : this.#inTurns(begun => this.#connections.run(statement, begun));

@@ -17,16 +17,22 @@ import {
 import type { Row } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 
-/** Plans are made anew, soon at first and then so often: one that was right for an empty table reads a grown one whole. */
+/**
+ * Cached plans are discarded at an interval that doubles from `firstPlansLast` up to `plansLast`, because a plan made
+ * for an empty table scans the whole table after it has grown.
+ */
 const firstPlansLast: Micros = 100_000;
 const plansLast: Micros = 5_000_000;
 
-/** Each costs every connection's process some 50 KB, and a host that stages in many schemas has a text for each of them. */
+/**
+ * Each prepared statement costs about 50 KB in every backend process, and an application that stages jobs in many
+ * schemas has different SQL for each schema.
+ */
 const maxStatements = 100;
 
 const backendPid = sql`select pg_backend_pid() as pid`;
 
-/** The pool of `pg`: the connections in it, which process of the server each was told that it speaks to, and what they take. */
+/** The part of a `pg` pool used here: its clients, the backend PID reported to each, and the `Query` class. */
 interface Pool {
   readonly _clients?: ReadonlyArray<{ readonly processID?: number | null }>;
   readonly Client?: { readonly Query?: QueryClass };
@@ -36,7 +42,7 @@ type QueryClass = new (query: NamedQuery & { values: Statement['params']; callba
 
 type Answered = (error: Error | null, result: { readonly rows: Row[] }) => void;
 
-/** What a connection planned: when, and for how long. */
+/** When a connection's cached plans were last reset, and how long they are kept. */
 interface Plans {
   readonly madeAt: Micros;
   readonly last: Micros;
@@ -48,8 +54,9 @@ interface NamedQuery {
 }
 
 /**
- * Named prepared statements of `pg`, on MikroORM 7.2 and later: a claim of ten jobs takes longer to parse and plan than to execute.
- * Where they can't be had, through a pooler, or when one is refused (a connection that forgot it), all is sent as text.
+ * Uses named `pg` prepared statements on MikroORM 7.2 and later, because a claim of ten jobs takes longer to parse and
+ * plan than to execute. Falls back to plain SQL if they are unavailable, behind a pooler, or after the server has
+ * rejected one (a connection no longer knew it).
  */
 export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;
@@ -58,10 +65,10 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #isTrusted: boolean;
   readonly #queries = new Map<string, NamedQuery>();
   readonly #plans = new WeakMap<RawConnection, Plans>();
-  /** Null where nothing can be prepared; undefined until that is known. */
+  /** Null if statements can't be prepared; undefined until that has been checked. */
   #Query: QueryClass | null | undefined;
 
-  /** @param isTrusted whether a pooler, if there is one, knows prepared statements */
+  /** @param isTrusted skips pooler detection: any pooler is assumed to support prepared statements */
   constructor(em: EntityManager, clock: Clock, isTrusted = false) {
     this.#em = em;
     this.#connection = kyselyConnectionOf(em);
@@ -85,7 +92,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
         this.#execute(connection, Query, query, statement.params),
       );
     } catch (error) {
-      // Nothing was executed, and what comes again is sent as text.
+      // The statement wasn't executed. Its retry and all later statements are sent as plain SQL.
       if (isPreparedRefused(error)) {
         this.#Query = null;
       }
@@ -109,14 +116,18 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     }
 
     return new Promise((resolve, reject) => {
-      // Given here, not left to `pg`: it would put a function on the query later, and V8 keeps what is assigned so, and the rows
-      // with it, until the next collection of the whole heap. `executeQuery` resolves when the query was sent, with nothing.
+      // Pass the callback to the constructor. Otherwise `pg` assigns one to the query later, and V8 retains a function
+      // assigned that way, along with the rows, until the next full garbage collection. `executeQuery` resolves without
+      // rows once the query is sent.
       const callback: Answered = (error, result) => (error ? reject(error) : resolve(result.rows));
       connection.executeQuery({ sql: new Query({ ...query, values, callback }), parameters: [] }).catch(reject);
     });
   }
 
-  /** The text says all: another one is another statement, whoever else prepares on the same connection. Null: there are too many. */
+  /**
+   * Names a statement by the hash of its SQL, so the name can't clash with a different statement that other code
+   * prepares on the same connection. Returns null if the cache is full.
+   */
   #queryFor(statement: string): NamedQuery | null {
     let query = this.#queries.get(statement);
     if (query === undefined) {
@@ -133,7 +144,10 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     return query;
   }
 
-  /** A pooler tells of a process of its own making, and hands the next statement to any connection: the statement's plan is elsewhere. */
+  /**
+   * Returns `pg`'s `Query` class, or null behind a pooler, which may route the next statement to a backend that hasn't
+   * prepared it. A pooler is detected by its made-up backend PID, which differs from `pg_backend_pid()`.
+   */
   async #queryClass(on: Kysely | undefined): Promise<QueryClass | null> {
     const pool = (await nativeClientOf(this.#em)) as Pool | undefined;
     const Query = pool?.Client?.Query ?? null;

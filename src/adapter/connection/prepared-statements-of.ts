@@ -5,7 +5,7 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
 
-/** Null: all is sent as text. */
+/** Returns null if prepared statements are disabled, so that everything is sent as plain SQL. */
 export function preparedStatementsOf(
   em: EntityManager,
   dialect: SqlDialect,

@@ -2,36 +2,36 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Row } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
 
-/** Sends statements whose plan the database keeps. */
+/** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {
   send(statement: Statement, sending: Sending): Promise<Row[]>;
 }
 
 export interface Sending {
-  /** A transaction; else any connection. */
+  /** The transaction to use. Defaults to any connection. */
   readonly on?: Kysely | undefined;
-  /** Called when it has its connection, on which nothing is sent if that throws. */
+  /** Called once the connection is acquired. If it throws, nothing is sent. */
   readonly begun?: () => void;
-  /** How it is sent where it can't be prepared. */
+  /** The fallback that sends the statement as plain SQL if it can't be prepared. */
   readonly asText: () => Promise<Row[]>;
 }
 
-/** MikroORM 7's connection, beneath its `execute`, which writes the values into the text. */
+/** MikroORM 7's connection, used below its `execute`, which inlines parameter values into the SQL. */
 export interface KyselyConnection {
   ensureConnection(): Promise<void>;
   getClient(): Kysely;
-  /** The driver's own client. Rejects when the host made the Kysely itself; before 7.2 there is none. */
+  /** The driver's native client. Rejects for an application-supplied Kysely. Missing before 7.2. */
   getNativeClient?(): Promise<unknown>;
-  /** Logs what the callback does as the ORM logs its own statements. */
+  /** Runs `work` and logs it like one of the ORM's own queries. */
   executeQuery<T>(query: string, work: () => Promise<T>, context: object): Promise<T>;
 }
 
-/** What its transactions are. */
+/** A Kysely instance or a MikroORM 7 transaction. */
 export interface Kysely {
   getExecutor(): { provideConnection<T>(work: (connection: RawConnection) => Promise<T>): Promise<T> };
 }
 
-/** One connection of the driver's, the same object for as long as it lives. */
+/** A driver connection. The object stays the same for the connection's lifetime. */
 export interface RawConnection {
   executeQuery(
     query: { readonly sql: unknown; readonly parameters: readonly unknown[] },
@@ -39,19 +39,19 @@ export interface RawConnection {
   ): Promise<{ readonly rows: Row[] }>;
 }
 
-/** Null where the connection is another's than MikroORM 7's own. */
+/** Null unless the connection has `getNativeClient` (MikroORM 7.2 and later). */
 export function kyselyConnectionOf(em: EntityManager): KyselyConnection | null {
   const connection = em.getConnection('write') as unknown as Partial<KyselyConnection>;
   return typeof connection.getNativeClient === 'function' ? (connection as KyselyConnection) : null;
 }
 
-/** Whether the host's `onQuery` hook leaves the text as it is: what it adds may differ with every call. */
+/** Whether the application's `onQuery` hook leaves the SQL unchanged. Text that it adds may differ per call. */
 export function isLeftAlone(em: EntityManager, { sql, params }: Statement): boolean {
   const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
   return onQuery(sql, params) === sql;
 }
 
-/** Runs the work on a connection, logged and with its errors as the ORM has them. */
+/** Runs `work` on a connection, with the ORM's query logging and exception conversion. */
 export async function onConnection<T>(
   em: EntityManager,
   connection: KyselyConnection,
@@ -66,7 +66,7 @@ export async function onConnection<T>(
 
   try {
     return await executor.provideConnection(raw => {
-      // Before it is logged: what nobody waits for is neither sent nor said to be.
+      // Check the timeout first, so that a timed-out statement is neither sent nor logged.
       begun();
       return connection.executeQuery(query, () => work(raw), { query: sql, params });
     });

@@ -3,11 +3,16 @@ import { hasNoPool } from './has-no-pool.ts';
 
 interface Connection {
   readonly connected?: boolean;
-  /** Emptied when it is closed: before the first use it isn't connected either, but has them. */
+  /** Emptied on close. Tells a closed ORM from an unused one, which isn't connected either. */
   readonly options: object;
 }
 
-/** MikroORM 7 would open it again for any statement, and have the process wait for its connections. @throws Error */
+/**
+ * Throws if the ORM is closed. MikroORM 7 would reconnect for any statement, and the new connections would keep the
+ * process alive.
+ *
+ * @throws Error
+ */
 export function refuseClosed(em: EntityManager): void {
   if (isClosed(em)) {
     throw new Error('The ORM is closed: make this call, and await it, before `orm.close()`.');

@@ -7,11 +7,15 @@ const shortestMs = 5;
 const longestMs = 200;
 
 /**
- * Runs one of the library's own transactions, and repeats it for up to about six seconds if the database has given it
- * up for another one (deadlock, serialization failure, a SQLite file that another process writes to), refused a
- * prepared statement, which is sent as text from then on, or is no longer the one to write to. Never used for transactions of the host's.
+ * Runs one of the library's own transactions, and retries it with backoff for up to about six seconds after:
  *
- * @param random a number from 0 to 1, so that two rivals don't meet again and again
+ * - a deadlock, a serialization failure, or a SQLite file that another process is writing to
+ * - a rejected prepared statement, which is sent as plain SQL from then on
+ * - a write to a server that is no longer the primary
+ *
+ * Never used for the application's transactions.
+ *
+ * @param random returns a number from 0 to 1, as jitter that keeps competing transactions from colliding again
  */
 export async function retryTransient<T>(work: () => Promise<T>, random: () => number): Promise<T> {
   for (let attempt = 1; ; attempt++) {

@@ -5,7 +5,7 @@ import { isSchemaMissing } from '../sql/database-errors.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
 
-/** MikroORM 7's connections: a Kysely, which lends out one of its own without a transaction. */
+/** MikroORM 7's connection. Its Kysely client can check out a single connection without a transaction. */
 interface Connections {
   ensureConnection(): Promise<void>;
   getClient?(): { connection(): { execute<T>(work: (connection: unknown) => Promise<T>): Promise<T> } };
@@ -20,7 +20,7 @@ export function runOn(em: EntityManager, transaction: unknown, prepared: Prepare
     });
 }
 
-/** Sends statements on any connection, and calls `begun` when it has it; with MikroORM 6 at once. */
+/** Sends statements on any connection, and calls `begun` once it is acquired (immediately on MikroORM 6). */
 export function runOnceBegun(em: EntityManager, begun: () => void, prepared: PreparedStatements | null): Run {
   return statement =>
     send(statement, prepared, {
@@ -55,13 +55,17 @@ async function onLentConnection<T>(
   });
 }
 
-/** What both majors' SQL drivers have, beneath the EntityManager: no flush, no subscribers, no context, no replica. */
+/**
+ * The SQL driver API common to MikroORM 6 and 7. It bypasses the EntityManager: no flush, subscribers, context
+ * resolution or replicas.
+ */
 interface SqlDriver {
   execute(sql: string, params: readonly unknown[], method: 'all', transaction: unknown): Promise<Row[]>;
 }
 
 /**
- * Sends a statement about tables of ours in the given transaction or on the given connection; undefined: on any.
+ * Sends a statement on the library's tables in the given transaction or connection, or on any connection if that is
+ * undefined.
  *
  * @throws SchemaMissingError
  */
@@ -71,7 +75,7 @@ function runSql(em: EntityManager, transaction: unknown, sql: string, params: re
   return inOurTerms(() => driver.execute(sql, params, 'all', transaction));
 }
 
-/** @throws SchemaMissingError where the statement missed a table or a column */
+/** @throws SchemaMissingError if a table or column doesn't exist */
 async function inOurTerms(send: () => Promise<Row[]>): Promise<Row[]> {
   try {
     return withNumbers(await send());
@@ -80,9 +84,12 @@ async function inOurTerms(send: () => Promise<Row[]>): Promise<Row[]> {
   }
 }
 
-/** A host may have its driver give BigInts. Ours fit a number, and go into JSON again, which has no BigInt. */
+/**
+ * Converts BigInts, which the application may have enabled in its driver, to numbers. The library's values fit a number
+ * and are serialized to JSON, which has no BigInt.
+ */
 function withNumbers(rows: Row[]): Row[] {
-  // MikroORM 6 answers a statement without rows with something else.
+  // MikroORM 6 doesn't return an array for a statement without a result set.
   for (const row of Array.isArray(rows) ? (rows as Array<Record<string, unknown>>) : []) {
     for (const column in row) {
       if (typeof row[column] === 'bigint') {

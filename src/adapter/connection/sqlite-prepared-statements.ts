@@ -11,7 +11,7 @@ import {
 import type { Row } from '../sql/session.ts';
 import type { Statement, Value } from '../sql/statement.ts';
 
-/** What we use of better-sqlite3, and of libsql, which is made like it. */
+/** The part of better-sqlite3 that the library uses. libsql has the same API. */
 interface Database {
   prepare(sql: string): CompiledStatement;
 }
@@ -22,14 +22,17 @@ interface CompiledStatement {
   run(values: readonly unknown[]): unknown;
 }
 
-/** A claim of many lanes has a text of its own for each number of them. */
+/** Bounds the cache: a multi-lane claim has different SQL for each number of lanes. */
 const maxStatements = 100;
 
-/** Keeps statements compiled, with better-sqlite3 on MikroORM 7.2 and later: SQLite compiles for longer than it executes. */
+/**
+ * Caches compiled better-sqlite3 statements on MikroORM 7.2 and later, because SQLite takes longer to compile them than
+ * to execute them.
+ */
 export class SqlitePreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;
   readonly #connection: KyselyConnection | null;
-  /** By the database that they were compiled for: a closed ORM may connect again. */
+  /** Keyed by database object, because a closed ORM may reconnect with a new one. */
   readonly #compiled = new WeakMap<Database, Map<string, CompiledStatement>>();
 
   constructor(em: EntityManager) {
@@ -77,7 +80,7 @@ function isDatabase(client: Partial<Database> | undefined): client is Database {
   return typeof client?.prepare === 'function';
 }
 
-/** It binds no booleans. */
+/** better-sqlite3 can't bind booleans. */
 function bound(value: Value): unknown {
   return typeof value === 'boolean' ? Number(value) : value;
 }

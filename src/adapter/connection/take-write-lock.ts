@@ -7,16 +7,18 @@ import type { Session } from '../sql/session.ts';
 import { withShortBusyTimeout } from '../sql/sqlite/with-short-busy-timeout.ts';
 import { sql } from '../sql/statement.ts';
 
-/** Each waits 10 ms for the lock. */
+/** Each try waits 10 ms for the lock. */
 const maxTries = 2000;
 const pauseMs = 5;
-/** About 5 s. The transaction holds the only connection meanwhile, so no other statement can fail and report the lock. */
+/**
+ * About 5 s. The transaction holds the only connection meanwhile, so no other statement can fail and report the lock.
+ */
 const warnAtTry = 333;
 
 /**
- * Takes SQLite's write lock, as the first statement of a transaction; MikroORM has no `begin immediate`. A transaction that
- * reads first fails at its first write if another process is writing, or has written since. Waits for about 30 s, in short
- * tries that leave the event loop free, and then throws the driver's `SQLITE_BUSY`.
+ * Takes SQLite's write lock as the first statement of a transaction, because MikroORM has no `begin immediate`. A
+ * transaction that reads first fails at its first write if another process is writing, or has written since. Waits for
+ * about 30 s, in short tries that leave the event loop free, and then throws the driver's `SQLITE_BUSY`.
  */
 export async function takeWriteLock(
   { write, tables }: Session,

@@ -4,10 +4,10 @@ import { sessionWithin, type Session } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 
 /**
- * The same session, but the server ends each read after three seconds. The limit ends with the transaction that it was set in, so the
- * host's next statement on the connection has none of it, also behind a pooler.
+ * Wraps a session so that each read has a server-side `statement_timeout` of three seconds. The setting is
+ * transaction-local, so it doesn't affect the application's next statement on the connection, even behind a pooler.
  *
- * @param operation named by the error
+ * @param operation the name used in the timeout error
  */
 export function timeLimited(session: Session, operation: string): Session {
   const together = async <T>(work: (within: Session) => Promise<T>): Promise<T> => {
@@ -34,7 +34,7 @@ export function timeLimited(session: Session, operation: string): Session {
   };
 }
 
-/** A shorter limit of the host's own stays. */
+/** Keeps the application's own timeout if that is shorter. */
 const limitTime = sql`
   select set_config('statement_timeout', '3s', true)
   where current_setting('statement_timeout')::interval not between interval '1 ms' and interval '3 s'

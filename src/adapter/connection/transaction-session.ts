@@ -7,7 +7,9 @@ import { isOpen, type DriverTransaction } from '../transactions/open-transaction
 import type { Run, Session } from '../sql/session.ts';
 import { tablesOf, type Tables } from '../sql/tables.ts';
 
-/** Writes in the open transaction of an EntityManager, and nowhere else. Nothing is repeated: the transaction is its owner's. */
+/**
+ * A session bound to an EntityManager's open transaction. It never retries, because the caller owns the transaction.
+ */
 export class TransactionSession implements Session {
   readonly tables: Tables;
   readonly isTransaction = true;

@@ -7,15 +7,16 @@ interface Connection {
 const ends = /^\s*(commit|end|rollback)\s*;?\s*$/i;
 
 /**
- * Whether SQLite is in a transaction, where its driver doesn't say, as beneath a dialect that the host gave. Known by what is sent, and
- * after an error, which may have ended it, by trying. A rollback without a transaction succeeds from now on.
+ * Tracks whether SQLite is in a transaction when the driver doesn't expose that, as with an application-supplied
+ * dialect. It watches the statements sent and, after an error, which may have aborted the transaction, probes with
+ * `begin`. It also turns a rollback outside a transaction into a no-op.
  */
 export class WatchedTransactions {
   inTransaction = false;
   readonly #connection: Connection;
   readonly #client: Kysely;
 
-  /** @param transaction one that was begun: it has the only connection */
+  /** @param transaction the open transaction, if any, because it holds the only connection */
   static async of(connection: Connection, transaction: Kysely | undefined): Promise<WatchedTransactions> {
     const watched = new WatchedTransactions(connection);
     await (transaction ?? watched.#client).getExecutor().provideConnection(async sqlite => {
@@ -31,7 +32,7 @@ export class WatchedTransactions {
     this.#client = connection.getClient();
   }
 
-  /** An ORM that was closed and opened again has another client. */
+  /** False once the ORM has been reopened, which replaces its client. */
   get open(): boolean {
     return this.#connection.getClient() === this.#client;
   }
@@ -58,7 +59,7 @@ export class WatchedTransactions {
   }
 }
 
-/** Only outside of a transaction. */
+/** Probes with `begin`, which succeeds only outside a transaction. */
 async function canBegin(sqlite: RawConnection): Promise<boolean> {
   try {
     await sqlite.executeQuery({ sql: 'begin', parameters: [] });

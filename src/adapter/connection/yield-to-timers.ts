@@ -3,10 +3,10 @@ import { uptime } from '../../core/basics/clock.ts';
 import { msBetween, type Micros } from '../../core/basics/time.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 
-/** How long statements may follow each other before timers get a turn. */
+/** How long statements may run back to back before yielding to the event loop. */
 const longestRunMs = 50;
 
-/** What both majors' SQL connections have. */
+/** The SQL connection methods that MikroORM 6 and 7 have in common. */
 interface Connection {
   execute(...args: [query: unknown, params?: unknown, method?: unknown, transaction?: unknown]): Promise<unknown>;
   begin(options?: { readonly ctx?: unknown }): Promise<unknown>;
