@@ -4,7 +4,7 @@ import { errorText } from '../../core/basics/error-text.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
 
-/** How long a statement of an abandoned handler may run: enough for one that cleans up, and for a rollback. */
+/** How long a statement of an abandoned handler may run: enough for a cleanup statement or a rollback. */
 const allowedMs = 1000;
 const cancelTimeoutMs = 10_000;
 
@@ -28,8 +28,8 @@ const watched = new WeakSet<Pool>();
 const borrowers = new WeakMap<Client, AbandonableStatements>();
 
 /**
- * Cancels the slow statements of an abandoned handler on PostgreSQL. Its slot goes to the next job, so handlers that wait for a row
- * lock would otherwise take all connections of the pool, also those for lease renewals.
+ * Cancels the slow statements of an abandoned handler on PostgreSQL. Its slot goes to the next job, so handlers that
+ * wait for a row lock would otherwise exhaust the pool and block lease renewals.
  */
 export class AbandonableStatements {
   readonly #em: EntityManager;
@@ -44,7 +44,7 @@ export class AbandonableStatements {
     abandoned.addEventListener('abort', () => this.#cancelIn(0));
   }
 
-  /** Makes the ORM's pool tell which handler borrows a connection. Does nothing if the driver exposes no pool. */
+  /** Patches the ORM's pool to track which handler holds each connection. Does nothing if no pool is exposed. */
   static async watchPool(em: EntityManager): Promise<void> {
     const connection = em.getConnection('write') as { getKnex?(): { client: { pool?: object } } };
     const pool = (connection.getKnex?.().client.pool ?? (await nativeClientOf(em))) as Pool | undefined;
@@ -56,7 +56,7 @@ export class AbandonableStatements {
     const note = (client: Promise<Client> | undefined) => {
       const borrower = current.getStore();
       if (borrower !== undefined && !borrower.#hasHandlerEnded) {
-        // Whoever asked for the connection gets the error.
+        // The code that requested the connection handles the error.
         client?.then(lent => borrower.#borrow(lent)).catch(() => {});
       }
       return client;
@@ -82,12 +82,15 @@ export class AbandonableStatements {
     }
   }
 
-  /** Connections that `work` borrows are the handler's. */
+  /** Runs `work` and attributes the connections that it acquires to the handler. */
   run<T>(work: () => T): T {
     return current.run(this, work);
   }
 
-  /** Timers and queues of the application can inherit the handler's async context. What they send from now on is their own. */
+  /**
+   * Stops attributing new connections to the handler, because the application's timers and queues can inherit its async
+   * context.
+   */
   handlerEnded(): void {
     this.#hasHandlerEnded = true;
   }
@@ -125,8 +128,9 @@ export class AbandonableStatements {
 }
 
 /**
- * Uses a connection outside the pool, which may be full. The server checks each statement's age, because the client may have gone
- * on to a rollback or to another borrower. A commit that waits for a replica would report success if it were cancelled.
+ * Cancels through a connection outside the pool, which may be exhausted. The server checks each statement's age,
+ * because the client may have moved on to a rollback or another borrower. A commit that waits for a replica is skipped,
+ * because it would report success if it were cancelled.
  */
 async function cancelSlowStatements(em: EntityManager, clients: () => readonly Client[]): Promise<void> {
   const pool = await clientPoolOf(em);
@@ -137,7 +141,7 @@ async function cancelSlowStatements(em: EntityManager, clients: () => readonly C
   const settings = await pool.settings();
   const control = new pool.Client({ ...settings, password: settings.password });
   const giveUp = setTimeout(() => control.connection.stream.destroy(), cancelTimeoutMs);
-  // Without a listener, a broken connection would end the process. The pending call rejects, too.
+  // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
   control.on('error', () => {});
 
   try {

@@ -29,12 +29,13 @@ interface KnexConnection {
 }
 
 /**
- * Rolls back the open transactions of a handler when it is abandoned, and refuses new ones. MikroORM ends a transaction only when
- * its callback does, so a hung handler would keep its locks and its connection, which on SQLite is the only one.
+ * Rolls back the open transactions of a handler when it is abandoned, and rejects new ones. MikroORM ends a transaction
+ * only when its callback does, so a hung handler would keep its locks and its connection, which on SQLite is the only
+ * one.
  */
 export class AbandonableTransactions implements EventSubscriber {
   readonly #abandoned: AbortSignal;
-  /** Each with the ORM's connection that it was opened on. */
+  /** Maps each open transaction to the ORM connection that it was opened on. */
   readonly #open = new Map<DriverTransaction, object>();
 
   constructor(abandoned: AbortSignal) {
@@ -74,7 +75,7 @@ export class AbandonableTransactions implements EventSubscriber {
         transaction.isCompleted === undefined
           ? rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason)
           : rollBackKnex(transaction as KnexTransaction, connection as KnexConnection);
-      // A rollback fails if the transaction has just ended or its connection is broken. Either way nothing is held any more.
+      // A rollback fails if the transaction has just ended or its connection is broken. Neither case holds locks.
       rolledBack.catch(() => {});
     }
     this.#open.clear();
@@ -86,14 +87,15 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
   disconnect(transaction, reason);
 
   if (transaction.savepointName === undefined) {
-    // Kysely sends a rollback past the statements that wait for the connection, which would then run outside the transaction.
+    // Queue the rollback behind pending statements. Kysely would send it ahead of them, and they would then run outside
+    // the transaction.
     await transaction.getExecutor().provideConnection(async () => rollback().execute());
   }
 }
 
 /**
- * A savepoint of Kysely doesn't know that its transaction has ended. If the handler resumed, it would send statements on a
- * connection that somebody else uses by then.
+ * Makes a transaction or savepoint reject further statements. A Kysely savepoint doesn't know that its transaction has
+ * ended, so a handler that resumes would use a connection that the pool has since given to other code.
  */
 function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   const refuse = () => {
@@ -104,11 +106,14 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   Object.assign(transaction.getExecutor(), { executeQuery: refuse, stream: refuse, withPlugin: refuse });
   Object.assign(transaction, { savepoint: refuse, releaseSavepoint: refuse, commit: refuse });
   Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
-  // MikroORM reports success for the commit of a transaction that says it was rolled back.
+  // MikroORM reports a successful commit if the transaction has `isRolledBack` set.
   Object.defineProperty(transaction, 'isRolledBack', { value: false });
 }
 
-/** knex waits only five seconds for a rollback, and then returns the connection to the pool even if a statement still runs on it. */
+/**
+ * Cancels a running statement before the rollback. knex waits only five seconds for a rollback, and then returns the
+ * connection to the pool even if a statement is still running on it.
+ */
 async function rollBackKnex(transaction: KnexTransaction, orm: KnexConnection): Promise<void> {
   const connection = await transaction.client.acquireConnection();
   if (transaction.client.dialect === 'postgresql' && connection.readyForQuery === false) {

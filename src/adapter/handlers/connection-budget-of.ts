@@ -7,7 +7,7 @@ import { isInHandlerOf } from './forks-on-demand.ts';
 
 const budgets = new WeakMap<object, ConnectionBudget>();
 
-/** One budget for each ORM: several `Jobs` on it use the same pool. */
+/** Returns one budget per ORM, because all `Jobs` instances on an ORM share its pool. */
 export function connectionBudgetOf(em: EntityManager, { hasOneWriter }: SqlDialect): ConnectionBudget {
   const size = async () => {
     // Asking for the pool would reopen a closed ORM.

@@ -8,7 +8,7 @@ import {
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import { hasReplicas, OrmOverrides } from './orm-overrides.ts';
 
-/** A context of MikroORM's, which both majors keep in an AsyncLocalStorage, and which has no call to leave it. */
+/** A MikroORM context class. Versions 6 and 7 keep the context in an AsyncLocalStorage and have no API to exit it. */
 interface Context {
   readonly storage: { getStore(): unknown; run<T>(store: unknown, work: () => T): T };
 }
@@ -17,16 +17,16 @@ interface Context {
 const overridesOf = new WeakMap<Configuration, OrmOverrides>();
 
 /**
- * What a `RequestContext` looks for EntityManagers in: it has one for each ORM. It makes it for whoever asks first: the handler, or a
- * repository that was injected into what the handler calls.
+ * The EntityManager map of a `RequestContext`, with one fork per ORM. Each fork is created lazily on first access, by
+ * the handler or by a repository injected into code that the handler calls.
  */
 export class ForksOnDemand extends Map<string, EntityManager> {
   readonly #origins: readonly EntityManager[];
   readonly #subscriber: EventSubscriber | undefined;
 
   /**
-   * @param origins the ORMs' own EntityManagers
-   * @param subscriber gets the events of these forks and their descendants only
+   * @param origins the global EntityManagers of the ORMs
+   * @param subscriber receives events only from these forks and their descendants
    */
   constructor(origins: readonly EntityManager[], subscriber?: EventSubscriber) {
     super();
@@ -38,7 +38,7 @@ export class ForksOnDemand extends Map<string, EntityManager> {
     return super.get(name) ?? this.#make(this.#origins.find(origin => origin.name === name));
   }
 
-  /** Runs `work` in a request context of its own, in which the ORMs read from their primaries. */
+  /** Runs `work` in a new request context, in which the ORMs read from their primaries. */
   run<T>(work: () => T): T {
     const overridden = this.#origins.reduce((inner, origin) => () => this.#override(origin, inner), work);
 
@@ -46,8 +46,9 @@ export class ForksOnDemand extends Map<string, EntityManager> {
   }
 
   /**
-   * An application's `context` option replaces `RequestContext`. What it answers now belongs to the code that started the
-   * executor, so the fork replaces it. A context that `work` enters itself takes precedence over the fork.
+   * Overrides the application's `context` option, which replaces `RequestContext`. The EntityManager that it returns
+   * now is inherited from the code that started the executor, so the fork replaces it. A context that `work` enters
+   * itself takes precedence over the fork.
    */
   #override<T>({ config, name }: EntityManager, work: () => T): T {
     const known = overridesOf.get(config);
@@ -63,8 +64,9 @@ export class ForksOnDemand extends Map<string, EntityManager> {
   }
 
   /**
-   * In nobody else's context: the library may have been loaded in a request, which an executor then runs in forever. Nor in this one, or
-   * `fork()` would ask it for the EntityManager that is being made; nor in a transaction, whose flush mode it would set.
+   * Creates the fork outside all contexts. An inherited one may belong to the request that loaded the library, which an
+   * executor then runs in forever. In this one, `fork()` would look up the EntityManager that is being created. In a
+   * transaction context, it would set that transaction's flush mode.
    */
   #make(origin: EntityManager | undefined): EntityManager | undefined {
     if (origin === undefined) {
@@ -86,14 +88,14 @@ export class ForksOnDemand extends Map<string, EntityManager> {
   }
 }
 
-/** The forks of one handler, outside of all transactions. */
+/** The forks of one handler, outside any transaction context. */
 export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implements LazyEm<Em> {
   handlerEnded?: () => void;
-  /** Code that the handler has set off keeps its context after the handler's slot is free. */
+  /** False once the handler has ended. Async work that it started keeps the context after the slot is freed. */
   isRunning = true;
   readonly origin: Em;
 
-  /** @param context further ORMs that the handler may use */
+  /** @param context additional ORMs that the handler may use */
   constructor(origin: Em, context: readonly EntityManager[], subscriber?: EventSubscriber) {
     super([origin, ...context], subscriber);
     this.origin = origin;
@@ -112,7 +114,10 @@ export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implem
   }
 }
 
-/** Whether the calling code is part of a running handler of this ORM. False in a request context that the handler has entered. */
+/**
+ * Whether the calling code is part of a running handler of this ORM. False inside a request context that the handler
+ * created.
+ */
 export function isInHandlerOf(em: EntityManager): boolean {
   const forks = RequestContext.currentRequestContext()?.map;
 
@@ -121,7 +126,10 @@ export function isInHandlerOf(em: EntityManager): boolean {
   );
 }
 
-/** Calls a `context` option in an empty `RequestContext`, to see whether it looks there and what it finds elsewhere. */
+/**
+ * Calls a `context` option inside an empty `RequestContext`, to detect whether it reads that context and which
+ * EntityManager it finds elsewhere.
+ */
 function probe(context: (name: string) => EntityManager | undefined, name: string) {
   let usesRequestContext = false;
   const empty = { get: () => void (usesRequestContext = true) } as unknown as Map<string, EntityManager>;
@@ -134,7 +142,7 @@ function storageOf(context: object): Context['storage'] {
   return (context as Context).storage;
 }
 
-/** Runs `work` as if nobody had entered the context. */
+/** Runs `work` outside the given context. */
 function without<T>(context: object, work: () => T): T {
   const storage = storageOf(context);
 

@@ -18,7 +18,7 @@ import type { Tables } from '../sql/tables.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore;
 
-/** What an executor's handlers run in: forks and transactions of the host's ORM. */
+/** Provides an executor's handlers with forks and transactions of the application's ORM. */
 export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em> {
   readonly #em: Em;
   readonly #session: OwnSession;
@@ -28,8 +28,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   readonly #context: readonly EntityManager[];
 
   /**
-   * @param storeIn makes a store for these tables, whatever schema the transaction's EntityManager writes to
-   * @param context further ORMs that handlers may use
+   * @param storeIn creates a store for the given tables, regardless of the schema of the transaction's EntityManager
+   * @param context additional ORMs that handlers may use
    */
   constructor(
     em: Em,
@@ -122,7 +122,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
       return await work(forks);
     } finally {
       forks.isRunning = false;
-      // A handler that leaves its begin() open would keep the connection forever: SQLite's only one.
+      // Roll back a `begin()` that the handler left open. It would hold its connection forever, and SQLite has only
+      // one.
       for (const em of forks.values()) {
         if (em.isInTransaction() && !abandoned?.aborted) {
           await em.rollback();

@@ -1,8 +1,8 @@
 import { helper, Reference, ReferenceKind, Utils, type EntityManager, type EntityProperty } from '@mikro-orm/core';
 
 /**
- * Whether a flush would write something. It only compares: `computeChangeSets()` would also run the application's `onCreate`
- * and `onUpdate` hooks and change its entities.
+ * Whether a flush would write anything. It only compares snapshots: `computeChangeSets()` would also run the
+ * application's `onCreate` and `onUpdate` hooks and change its entities.
  */
 export function hasUnflushed(em: EntityManager): boolean {
   const unitOfWork = em.getUnitOfWork(false);
@@ -38,7 +38,10 @@ function hasChangedRelation(entity: object): boolean {
   });
 }
 
-/** A changed foreign key shows in the columns of its owner. A new target and the rows of a pivot table don't. */
+/**
+ * Detects new related entities and pivot table changes. Unlike a changed foreign key, they don't show up in the owner's
+ * columns.
+ */
 function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
   if (!Utils.isCollection<object>(value)) {
     return Utils.isEntity(value, true) && isNew(Reference.unwrapReference(value as object));
@@ -63,13 +66,14 @@ function hasChangedColumn(em: EntityManager, entity: object): boolean {
   }
 
   const comparator = em.getComparator();
-  // The snapshot of a reference that was never loaded may lack these.
+  // The snapshot of an unloaded reference may lack its primary key and discriminator.
   const identity: Array<string | undefined> = [...meta.primaryKeys, meta.root.discriminatorColumn];
   try {
     const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
     return Object.keys(changes).some(name => !identity.includes(name));
   } catch {
-    // A custom type refuses the value, so it isn't the one that was loaded. A warning must not fail the job.
+    // A custom type rejected the value, so it differs from the loaded one. This check only feeds a warning and must not
+    // fail the job.
     return true;
   }
 }

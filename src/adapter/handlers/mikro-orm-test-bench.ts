@@ -18,9 +18,9 @@ import type { Tables } from '../sql/tables.ts';
 import { TransactionEnvironment } from './transaction-environment.ts';
 
 interface TestBenchParts {
-  /** The ORM's own EntityManager. */
+  /** The ORM's global EntityManager. */
   readonly em: EntityManager;
-  /** Further ORMs that handlers may use. */
+  /** Additional ORMs that handlers may use. */
   readonly context: readonly EntityManager[];
   readonly environment: ExecutorEnvironment<unknown>;
   readonly parts: StoreParts;
@@ -30,7 +30,7 @@ interface TestBenchParts {
   readonly logger: Logger;
 }
 
-/** Lets the testing kit work on a database: on connections of the library's own, or in a transaction of the test's. */
+/** The database backend of the testing kit. Runs on the library's own connections or in the test's transaction. */
 export class MikroOrmTestBench implements TestBench<EntityManager> {
   readonly clock: SettableClock;
   readonly logger: Logger;

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 
 type Resolve = (name: string) => EntityManager | undefined;
 
-/** Decides which EntityManager is current, given the answer of the application's `context` option. */
+/** Chooses the current EntityManager, given the result of the application's `context` option. */
 type Choose = (configured: EntityManager | undefined) => EntityManager | undefined;
 
 /**

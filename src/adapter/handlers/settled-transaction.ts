@@ -7,8 +7,8 @@ import { surviveLostCancels } from './survive-lost-cancels.ts';
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
 /**
- * The transaction options with which a signal cancels the running statement on PostgreSQL. MikroORM 6 ignores them, and
- * SQLite's statements can't be interrupted: there the statement runs to its end.
+ * Transaction options that make the `cut` signal cancel the running statement on PostgreSQL. MikroORM 6 ignores them
+ * and SQLite statements can't be interrupted, so there the statement runs to completion.
  */
 export function cutBy(cut: AbortSignal, em: EntityManager): object {
   return sqlDialectOf(em).name === 'postgresql' ? { signal: cut, inflightQueryAbortStrategy: 'cancel query' } : {};
@@ -26,7 +26,7 @@ export function settledTransaction<Em extends EntityManager, T>(
     await surviveLostCancels(transaction);
     const result = await new OwnTransaction(transaction).work(async () => {
       const returned = await work(transaction as Em);
-      // What work left unflushed belongs before the settlement: an error of it must not find the attempt ended.
+      // Flush before settling, so that a flush error occurs while the attempt is still running.
       await transaction.flush();
 
       return returned;

@@ -20,15 +20,18 @@ interface CancellableConnection extends RawConnection {
 
 const guarded = new WeakSet<RawConnection>();
 
-/** MikroORM 7.1.0 sends the rollback while the aborted statement still runs, and Kysely then drops the cancel as outdated. */
+/**
+ * Delays the rollback until the connection is idle. MikroORM 7.1.0 sends it while the aborted statement is still
+ * running, and Kysely then drops the cancel request as stale.
+ */
 const waitBeforeRollback: EventSubscriber = {
   beforeTransactionRollback: ({ transaction }) =>
     (transaction as Kysely).getExecutor().provideConnection(async () => {}),
 };
 
 /**
- * To cancel a statement, Kysely (seen with 0.29.6) connects a client of its own and doesn't listen for its errors: a server that goes
- * away just then would end the process. This gives that client a listener, for the connection of a transaction.
+ * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (seen with 0.29.6) opens a
+ * separate client for that without a listener, so losing the server at that moment would crash the process.
  */
 export async function surviveLostCancels(transaction: EntityManager): Promise<void> {
   const pool = (await nativeClientOf(transaction)) as Pool | undefined;
@@ -52,13 +55,16 @@ export async function surviveLostCancels(transaction: EntityManager): Promise<vo
   });
 }
 
-/** Kysely shows the client to nobody, but connects it before its first `await`: no client of the host's can come between. */
+/**
+ * Patches `connect` for the duration of `cancel()`. Kysely doesn't expose the client, but connects it before its first
+ * `await`, so the patch can't affect an application client.
+ */
 function withListener<T>(clients: Client, password: unknown, cancel: () => T): T {
   const { connect } = clients;
   clients.connect = function (...args) {
-    // Whoever waits for its answer gets the error, too.
+    // The pending call rejects with the same error.
     this.on('error', () => {});
-    // Kysely 0.29.2, beneath MikroORM 7.1.0, loses the pool's password, which isn't enumerable.
+    // Kysely 0.29.2 (MikroORM 7.1.0) drops the pool's password, which isn't enumerable.
     this.password ||= password ?? null;
     return connect.apply(this, args);
   };

@@ -19,10 +19,10 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore;
   readonly #context: readonly EntityManager[];
-  /** The handlers' EntityManagers whose attempt was settled in their savepoint. */
+  /** The handler EntityManagers whose attempt was settled inside their savepoint. */
   readonly #settled = new WeakSet<EntityManager>();
 
-  /** @param context further ORMs that handlers may use */
+  /** @param context additional ORMs that handlers may use */
   constructor(em: Em, storeIn: (em: EntityManager) => JobStore, context: readonly EntityManager[] = []) {
     this.#em = em;
     this.#storeIn = storeIn;
@@ -90,7 +90,8 @@ async function inSavepoint<T>(
     abandoned?.throwIfAborted();
   }
 
-  // Also if the handler caught the error: the savepoint can't be released then, and MikroORM 6 doesn't roll it back.
+  // Check even if the handler caught the error: after a failed statement the savepoint can't be released, and MikroORM
+  // 6 doesn't roll it back.
   const { read, write } = new TransactionSession(em, null);
   const refusal = await refusalIn(read);
   if (refusal !== null && settled.has(em)) {
@@ -102,7 +103,7 @@ async function inSavepoint<T>(
   return ended;
 }
 
-/** PostgreSQL's error for every statement after a failed one; null if none has failed. */
+/** Returns PostgreSQL's "transaction is aborted" error if an earlier statement has failed, otherwise null. */
 async function refusalIn(run: Run): Promise<Error | null> {
   return run(sql`select 1 as one`).then(
     () => null,

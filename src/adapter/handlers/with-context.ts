@@ -1,7 +1,7 @@
 import { RequestContext, type EntityManager } from '@mikro-orm/core';
 import { ForksOnDemand } from './forks-on-demand.ts';
 
-/** Runs `work` in the request context that it is in, with those of these ORMs that are missing there. */
+/** Runs `work` in the current request context, extended with forks of those ORMs that the context lacks. */
 export function withContext<T>(context: readonly EntityManager[], work: () => T): T {
   const missing = context.filter(({ config, name }) => config.get('context')(name)?.global ?? true);
   if (missing.length === 0) {
