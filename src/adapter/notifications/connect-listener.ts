@@ -1,14 +1,15 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } from '../connection/client-pool.ts';
 
-/** Firewalls and load balancers forget a silent connection after some minutes, and tell nobody. */
+/** The TCP keepalive delay. Firewalls and load balancers silently drop a connection after some idle minutes. */
 const keepAliveMs = 60_000;
 
 /**
- * A connected client of our own beside the host's pool, with the pool's options. Null where the driver gives none.
+ * Connects a dedicated client outside the application's pool, with the pool's options. Returns null if the driver
+ * exposes no pool.
  *
- * @param connectionString where to connect instead, where the pool's options lead to a pooler that knows no LISTEN
- * @param stopped gives the connecting up: a server that doesn't answer is waited for by nobody
+ * @param connectionString an alternative address, for when the pool connects to a pooler that doesn't support LISTEN
+ * @param stopped aborts connecting, so that an unresponsive server doesn't block shutdown
  */
 export async function connectListener(
   em: EntityManager,
@@ -20,7 +21,10 @@ export async function connectListener(
   return pool === null ? null : connected(await clientOf(pool, connectionString), stopped);
 }
 
-/** What the string doesn't say is the pool's: it can't hold a password that changes, or a certificate authority. */
+/**
+ * Settings missing from the connection string come from the pool, because a string can't hold a rotating password or a
+ * certificate authority.
+ */
 async function clientOf({ Client, settings }: ClientPool, connectionString: string | null): Promise<PostgresqlClient> {
   const given = await settings();
   const { password, ssl } = given;
@@ -29,7 +33,7 @@ async function clientOf({ Client, settings }: ClientPool, connectionString: stri
     return new Client(own);
   }
 
-  // `pg` takes these modes for a full check of the certificate, which the pool's own `ssl` may do without.
+  // `pg` treats these modes as full certificate verification, which the pool's `ssl` option may have turned off.
   const there = ssl ? connectionString.replace(/\bsslmode=(prefer|require)\b/, '') : connectionString;
   const client = new Client({ ...own, connectionString: there });
   client.password = client.password || password || null;
@@ -40,7 +44,7 @@ async function clientOf({ Client, settings }: ClientPool, connectionString: stri
 async function connected(client: PostgresqlClient, stopped: AbortSignal): Promise<PostgresqlClient> {
   stopped.throwIfAborted();
   const giveUp = () => client.connection.stream.destroy();
-  // Without a listener an error would end the process, also one that comes while it connects.
+  // Without a listener, an error would crash the process, even while connecting.
   client.on('error', () => {});
   stopped.addEventListener('abort', giveUp, { once: true });
 
@@ -55,7 +59,7 @@ async function connected(client: PostgresqlClient, stopped: AbortSignal): Promis
 
 const farewellMs = 1000;
 
-/** Ends the connection. A server that is gone never answers that, so it is soon given up. Never rejects. */
+/** Closes the connection, and destroys the socket if the server doesn't respond in time. Never rejects. */
 export async function disconnect(client: PostgresqlClient): Promise<void> {
   const timer = setTimeout(() => client.connection.stream.destroy(), farewellMs);
   await client.end().catch(() => {});

@@ -8,9 +8,10 @@ import { isConnected, onPool } from './on-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 
 /**
- * The hints of an ORM: among all `Jobs` on it, and between processes where there are notifications.
+ * Creates the channel for an ORM's wake-up hints. They reach all `Jobs` instances on the ORM and, with LISTEN/NOTIFY,
+ * other processes.
  *
- * @param notifications false: there are none, or the host wants none
+ * @param notifications false if LISTEN/NOTIFY is unsupported or disabled
  */
 export function connectedHints(
   em: EntityManager,

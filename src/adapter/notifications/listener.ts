@@ -9,30 +9,31 @@ import { disconnect } from './connect-listener.ts';
 
 interface ListenerParts {
   readonly channel: () => Promise<string>;
-  /** Null: the driver provides no connection for it. */
+  /** Returns null if the driver can't provide a connection to listen on. */
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
-  /** Notifies a channel on another connection; rejects where it can't. */
+  /** Sends a NOTIFY to the channel from another connection. Rejects if it can't be sent. */
   readonly call: (channel: string) => Promise<void>;
   readonly onNotification: (payload: string | undefined) => void;
-  /** It listens from now on: what came before was missed. */
+  /** Called when listening starts. Earlier notifications were missed. */
   readonly onListening: () => void;
   readonly logger: Logger;
-  /** @default every three minutes */
+  /** The heartbeat interval. @default three minutes */
   readonly callEveryMs?: number;
 }
 
 const firstRetryMs = 1000;
 const longestRetryMs = 30_000;
-/** How long its own call may be on its way. */
+/** How long to wait for the heartbeat notification to arrive. */
 const patienceMs = 3000;
 
 /**
- * Listens on a connection of its own, which it replaces when that is lost. A connection may look alive and be deaf: lent by a pooler,
- * forgotten by a firewall, or left on a server that is no longer in charge. So it calls itself from time to time.
+ * Runs LISTEN on a dedicated connection and reconnects when it is lost. A connection may look alive but receive
+ * nothing: behind a pooler, dropped by a firewall, or left on a former primary. So the listener periodically sends
+ * itself a heartbeat notification.
  */
 export class Listener {
   readonly #parts: ListenerParts;
-  /** Nobody else is called by it. */
+  /** A private channel for heartbeats. */
   readonly #ownChannel = `durable_job_${randomUUID().replaceAll('-', '')}`;
   readonly #backOff = new BackOff(firstRetryMs, longestRetryMs);
   #isTroubled = false;
@@ -43,7 +44,7 @@ export class Listener {
     this.#parts = parts;
   }
 
-  /** Begins to listen, in the background: a connection that can't be had is tried again and again. */
+  /** Starts listening in the background. Failed connections are retried indefinitely. */
   start(): void {
     if (this.#stopping === null) {
       this.#stopping = new AbortController();
@@ -79,9 +80,9 @@ export class Listener {
   }
 
   /**
-   * Listens until the connection ends or is deaf, or `stopped` is aborted.
+   * Listens until the connection ends, a heartbeat is missed, or `stopped` is aborted.
    *
-   * @throws when it could not even begin to listen
+   * @throws if listening couldn't start
    */
   async #hold(client: PostgresqlClient, stopped: AbortSignal): Promise<void> {
     const ended = new AbortController();
@@ -110,7 +111,7 @@ export class Listener {
   }
 
   async #begin(client: PostgresqlClient): Promise<void> {
-    // Some servers end idle sessions; before PostgreSQL 14 none has this setting.
+    // Disable `idle_session_timeout`, which some servers set. The setting doesn't exist before PostgreSQL 14.
     await client.query(
       `select set_config(name, '0', false) from pg_settings where name = 'idle_session_timeout'; listen ${this.#ownChannel}`,
     );
@@ -118,7 +119,7 @@ export class Listener {
     this.#parts.onListening();
   }
 
-  /** Whether its call doesn't come back. Where none can be sent nothing is known. */
+  /** Sends a heartbeat and returns whether it failed to arrive. Returns false if it couldn't be sent. */
   async #isDeaf(heard: WakeUp, over: AbortSignal): Promise<boolean> {
     let isSent = false;
     heard.clear();
@@ -129,7 +130,7 @@ export class Listener {
 
     if (isSent) {
       await heard.wait(patienceMs, over);
-      // What came to a busy process is read before its next turn.
+      // In a busy process the notification may still be unread on the socket, so let the event loop poll once.
       await nextTurn();
     }
     if (heard.isPending) {
@@ -139,7 +140,7 @@ export class Listener {
     return isSent && !heard.isPending;
   }
 
-  /** Said once, until it hears again. */
+  /** Logs only the first failure until the listener recovers. */
   #failed(event: keyof typeof troubles, error: unknown, stopped: AbortSignal): void {
     if (!this.#isTroubled && !stopped.aborted) {
       this.#isTroubled = true;

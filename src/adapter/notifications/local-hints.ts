@@ -2,10 +2,10 @@ import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import type { HintListener } from '../../core/contracts/hint-channel.ts';
 
-/** What all `Jobs` on one ORM share, so that one's executor hears of what was committed through another. */
+/** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
 export interface LocalHints {
   readonly listeners: Set<HintListener>;
-  /** Who tells other processes: what it tells was heard here already. */
+  /** The sender id in NOTIFY payloads. Notifications with this id were already delivered in process. */
   readonly sender: string;
 }
 

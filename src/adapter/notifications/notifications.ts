@@ -7,7 +7,7 @@ import type { Run } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 import { Listener } from './listener.ts';
 
-/** What one notification says; who sent it needn't hear it. */
+/** The NOTIFY payload. `from` lets the sender ignore its own notifications. */
 interface Notification {
   readonly from: string;
   readonly due?: true;
@@ -18,14 +18,14 @@ interface Notification {
 }
 
 interface NotificationsParts {
-  /** Sends a statement on a connection of the library's own; null while the ORM is closed. */
+  /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
   readonly run: () => Run | null;
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
-  /** Unique among all that tell and don't hear each other otherwise. */
+  /** The sender id. Shared only by senders that already reach each other in process. */
   readonly sender: string;
-  /** Hands on what other processes said. */
+  /** Receives the hints from other processes. */
   readonly onHint: (hint: Hint) => void;
-  /** The job table with its schema, as SQL writes it: whoever shares it shares the channel. May have to ask the database. */
+  /** Returns the schema-qualified job table name, which determines the channel name. May query the database. */
   readonly table: (run: Run) => Promise<string>;
   readonly logger: Logger;
 }
@@ -35,9 +35,9 @@ const coalesceMs = 10;
 const maxPayloadBytes = 7900;
 
 /**
- * Tells the executors of other processes what was committed, by LISTEN and NOTIFY. Only hints: whatever is lost is found by
- * polling. Sent after the commit, never in the host's transaction, where NOTIFY takes one lock for the commits of the whole server
- * (measured: 15,000 to 5,000 commits a second); at most one in 10 ms.
+ * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
+ * any that are lost. They are sent after the commit, never in the application's transaction, where NOTIFY takes a
+ * server-wide commit lock (measured: from 15,000 down to 5,000 commits per second). At most one is sent per 10 ms.
  */
 export class Notifications {
   readonly #parts: NotificationsParts;
@@ -74,7 +74,7 @@ export class Notifications {
     }
   }
 
-  /** Begins to listen, in the background. */
+  /** Starts listening in the background. */
   listen(): void {
     this.#listener.start();
   }
@@ -101,7 +101,7 @@ export class Notifications {
   }
 
   async #notify(run: Run, notification: Notification): Promise<void> {
-    // A cancel that doesn't fit is seen with the next renewal.
+    // Cancel requests that don't fit the payload are dropped. The next lease renewal picks them up.
     const whole = JSON.stringify(notification);
     const payload =
       Buffer.byteLength(whole) <= maxPayloadBytes ? whole : JSON.stringify({ ...notification, cancel: [] });
@@ -122,7 +122,7 @@ export class Notifications {
 
   async #call(channel: string): Promise<void> {
     await this.#run()(notify(channel, ''));
-    // What a close overtook was given up in silence.
+    // Throws if the ORM was closed meanwhile, because the statement may then have been dropped silently.
     this.#run();
   }
 
@@ -162,12 +162,15 @@ export class Notifications {
   }
 }
 
-/** A hint needn't survive a crash: with a flush of its own it would stand in the way of those of the commits it tells of. */
+/**
+ * Turns `synchronous_commit` off: a hint needn't survive a crash, and its WAL flush would delay those of the commits
+ * that it announces.
+ */
 function notify(channel: string, payload: string): Statement {
   return sql`select pg_notify(${channel}, ${payload}), set_config('synchronous_commit', 'off', true)`;
 }
 
-/** Whoever may connect may notify: what can't be read says nothing. */
+/** Ignores malformed payloads, because any database user can send a NOTIFY. */
 function parsed(payload: string | undefined): Partial<Notification> {
   try {
     const { from, due, recurring, room, message, cancel } = JSON.parse(payload ?? '{}') as Partial<Notification>;

@@ -4,16 +4,17 @@ import { nativeClientOf } from '../connection/native-client.ts';
 import type { Row, Run } from '../sql/session.ts';
 
 interface Pool {
-  /** Whether it was told to end. */
+  /** Whether `end()` has been called. */
   readonly ending: boolean;
   query(sql: string): Promise<{ readonly rows: Row[] }>;
 }
 
 /**
- * Sends statements that nobody waits for on the host's pool itself. Kysely never gives a connection back that was still connecting when
- * `orm.close()` came (seen with 0.29.6), and the close would wait for it forever. What a close overtook is given up in silence.
+ * Sends fire-and-forget statements directly on the application's `pg` pool. Kysely (seen with 0.29.6) never releases a
+ * connection that was still connecting when `orm.close()` was called, so the close would hang. A statement that fails
+ * because the pool is closing is dropped silently.
  *
- * @param otherwise where the driver gives no pool (MikroORM 6, a Kysely that the host made itself)
+ * @param otherwise the fallback if the driver exposes no pool (MikroORM 6, an application-supplied Kysely)
  */
 export function onPool(em: EntityManager, otherwise: Run): Run {
   const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };
@@ -36,7 +37,7 @@ export function onPool(em: EntityManager, otherwise: Run): Run {
   };
 }
 
-/** Whether the ORM is open: a statement after its end would make MikroORM 7 connect again. */
+/** Whether the ORM is open. A statement after `close()` would make MikroORM 7 reconnect. */
 export function isConnected(em: EntityManager): boolean {
   const connection = em.getConnection('write') as unknown as { readonly connected?: boolean };
   return connection.connected !== false && !hasNoPool(em);
