@@ -7,7 +7,7 @@ import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { CallerParts } from './caller-transaction.ts';
 
-/** Adds an outgoing message in the caller's transaction. Relays of this process hear of it after the real commit. */
+/** Adds an outgoing message in the caller's transaction. Local relays are notified after the outermost commit. */
 export async function addMessage(
   { em: own, parts, commits }: CallerParts,
   given: EntityManager,
@@ -21,7 +21,7 @@ export async function addMessage(
     otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
 
-  // All of it in its turn, which begins at once: a commit waits for that.
+  // Queue the work synchronously, so that commit() waits for an add() that wasn't awaited.
   return inTurn(em.getTransactionContext<DriverTransaction>()!, async () => {
     await freeLostConnections(own);
     const createdAt = parts.creationClock.next();

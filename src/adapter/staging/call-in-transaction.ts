@@ -4,7 +4,10 @@ import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { transactionAround } from '../transactions/staging-transaction.ts';
 import { heard } from '../transactions/unheard-refusals.ts';
 
-/** Makes a call of the host's part of the transaction that is open around it, also one that is refused before any SQL. */
+/**
+ * Ties an application call to the enclosing transaction, so that an unhandled rejection prevents the commit, even if
+ * the call fails before any SQL.
+ */
 export function callInTransaction<T>(
   { em: own, commits }: CallerParts,
   given: EntityManager,

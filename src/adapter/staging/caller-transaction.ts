@@ -5,9 +5,9 @@ import type { StoreParts } from '../store/store-parts.ts';
 import type { Tables } from '../sql/tables.ts';
 import type { CommitWatch } from './commit-watch.ts';
 
-/** What works in transactions of the caller's is made of. */
+/** Dependencies of calls in the caller's transaction. */
 export interface CallerParts {
-  /** The ORM's own EntityManager, to tell another ORM's from it. */
+  /** The ORM's global EntityManager, used to detect an EntityManager of another ORM. */
   readonly em: EntityManager;
   readonly parts: StoreParts;
   readonly commits: CommitWatch;
@@ -15,10 +15,10 @@ export interface CallerParts {
 }
 
 /**
- * A store in the open transaction of an EntityManager. The children of jobs that end there are resolved after the
- * commit.
+ * Creates a store in the open transaction of an EntityManager. The children of jobs that finish in it are resolved
+ * after the commit.
  *
- * @param tables undefined: those that the EntityManager writes to
+ * @param tables defaults to the tables in the EntityManager's schema
  */
 export function storeInTransaction(
   parts: StoreParts,
@@ -35,8 +35,8 @@ export function storeInTransaction(
 }
 
 /**
- * The parts of a store that works in an open transaction. Its hints and events wait for the commit: before that, nobody
- * else can see what they are about.
+ * The dependencies of a store in an open transaction. Notifications and events are deferred until the commit, because
+ * other connections can't see the changes before then.
  */
 export function transactionParts(
   parts: StoreParts,

@@ -14,22 +14,20 @@ import {
 import type { Staged } from '../store/staged.ts';
 import type { Tables } from '../sql/tables.ts';
 
-/** Called with the tables that the transaction wrote to: a fork may have a schema of its own. */
+/** Receives the tables that the transaction wrote to, because a fork may use a different schema. */
 type OnCommit = (staged: Staged, tables: Tables) => Promise<void>;
 
 /**
- * Calls back after the real commit of a transaction: not after a flush, the release of a savepoint or a rollback.
+ * Runs callbacks after the outermost commit of a transaction, and not after a flush, a savepoint release or a rollback.
  *
- * It has to see a transaction begin. So it subscribes to the ORM's event manager, which forks share and transactions
- * copy, and adds itself to the ORM's configuration, where forks with an event manager of their own find it.
+ * It must see a transaction begin. So it subscribes to the ORM's event manager, which forks share and transactions
+ * copy, and adds itself to the ORM's `subscribers` option for forks that get a fresh event manager.
  */
 export class CommitWatch implements EventSubscriber {
   readonly #onCommit: OnCommit;
-  /** What each root transaction leaves to be looked at after its commit. */
+  /** The post-commit work of each root transaction. */
   readonly #marked = new WeakMap<DriverTransaction, Map<Tables, Staged>>();
-  /**
-   * What to tell after the commit of a root transaction, each with the transaction or savepoint that it was done in.
-   */
+  /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
   readonly #untold = new WeakMap<DriverTransaction, Untold[]>();
   /** The transaction in which an EntityManager is opening a savepoint. */
   readonly #parents = new WeakMap<EntityManager, DriverTransaction>();
@@ -40,12 +38,12 @@ export class CommitWatch implements EventSubscriber {
     em.config.set('subscribers', [...em.config.get('subscribers'), this]);
   }
 
-  /** Makes sure that it sees the transaction of this EntityManager end: one whose event manager was made earlier doesn't have it. */
+  /** Subscribes to this EntityManager's event manager, which may have been created before this subscriber. */
   watch(em: EntityManager): void {
     em.getEventManager().registerSubscriber(this);
   }
 
-  /** Calls back when the transaction of this EntityManager has committed, with everything that it was marked with. */
+  /** Records post-commit work for this EntityManager's transaction. `onCommit` receives all of it, merged. */
   mark(em: EntityManager, tables: Tables, what: Partial<Staged>): void {
     const staged = { awaiting: [], ended: [], lanes: [], ...what };
     this.watch(em);
@@ -54,7 +52,10 @@ export class CommitWatch implements EventSubscriber {
     this.#marked.set(root, marked.set(tables, together(marked.get(tables), staged)));
   }
 
-  /** Calls `tell` before that, unless the savepoint that is open now is rolled back. It must not throw. */
+  /**
+   * Calls `tell` after the commit and before `onCommit`, unless the current savepoint is rolled back. `tell` must not
+   * throw.
+   */
   tell(em: EntityManager, tell: () => void): void {
     this.watch(em);
     const transaction = em.getTransactionContext() as DriverTransaction;
@@ -93,15 +94,15 @@ export class CommitWatch implements EventSubscriber {
     }
   }
 
-  /** Whoever doesn't wait for a stage would have half of it committed. */
+  /** Waits for pending calls. Otherwise a `stage()` that wasn't awaited could be half committed. */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
     await turnsOf(transaction as DriverTransaction);
     await refuseUnheard(transaction as DriverTransaction);
   }
 
   /**
-   * What is sent behind a rollback would be committed by itself, or in another's transaction. So nothing more is sent, and what is under
-   * way goes first.
+   * Blocks further statements and waits for pending ones. A statement sent after the rollback would autocommit or run
+   * in an unrelated transaction.
    */
   async beforeTransactionRollback({ transaction }: TransactionEventArgs): Promise<void> {
     noteEnd(transaction as DriverTransaction);
@@ -133,7 +134,7 @@ function together(before: Staged | undefined, staged: Staged): Staged {
   };
 }
 
-/** MikroORM 7 sends events for savepoints, too. */
+/** MikroORM 7 emits transaction events for savepoints, too. */
 function isSavepoint(transaction: unknown): transaction is DriverTransaction {
   return (transaction as DriverTransaction).savepointName !== undefined;
 }

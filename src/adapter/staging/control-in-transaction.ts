@@ -8,7 +8,7 @@ import { inTurn } from '../transactions/in-turn.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
-/** Controls jobs in the caller's open transaction. Executors and listeners hear of it after the real commit. */
+/** Controls jobs in the caller's open transaction. Executors and listeners are notified after the outermost commit. */
 export function controlInTransaction(callers: CallerParts, given: EntityManager, scope: string): JobControl {
   const { em: own, parts, commits, events } = callers;
   const withStores: Parameters<typeof jobControlOf>[1] = async (operation, work) => {

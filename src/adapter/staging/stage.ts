@@ -11,8 +11,8 @@ import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
 /**
- * Stages in the caller's transaction: sends its statements there and nothing else. Executors of this process hear of it after
- * the real commit.
+ * Enqueues jobs in the caller's transaction, and sends only its own statements there. Local executors are notified
+ * after the outermost commit.
  */
 export async function stage(
   { em: own, parts, commits, events }: CallerParts,
@@ -23,7 +23,7 @@ export async function stage(
   const em = stagingTransaction(given, own);
   const { tables, write } = session.inTransaction(em);
 
-  // All of it in its turn, which begins at once: a commit waits for that.
+  // Queue the work synchronously, so that commit() waits for a stage() that wasn't awaited.
   const transaction = em.getTransactionContext<DriverTransaction>()!;
   return inTurn(transaction, async () => {
     await freeLostConnections(own, transaction);
