@@ -3,8 +3,8 @@ import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import { isWithinOpenTransaction } from './open-transaction.ts';
 
 /**
- * Whether the code that runs now stands in a transaction of this ORM: in `transactional()`, or after `begin()` on the
- * EntityManager that its context resolves to. A bare `fork.begin()` can't be seen by anyone but that fork.
+ * Whether the calling code is inside a transaction of this ORM: in `transactional()`, or after `begin()` on the
+ * EntityManager that its context resolves to. A bare `fork.begin()` is visible only to that fork.
  */
 export function isInAmbientTransaction(em: EntityManager): boolean {
   const current = em.getContext(false);

@@ -1,11 +1,11 @@
 import { rootOf, type DriverTransaction } from './open-transaction.ts';
 
-/** By root transaction: what is in its savepoints goes to the same connection. */
+/** The last queued call, keyed by root transaction because savepoints share its connection. */
 const lastOf = new WeakMap<DriverTransaction, Promise<unknown>>();
 
 /**
- * Runs the calls on one transaction one after the other. A stage may take several statements, and a second stage
- * between them could be answered with a job that the first one then takes back.
+ * Serializes the calls on one transaction. A `stage()` may take several statements, and a second one in between could
+ * return a job that the first then deletes again.
  */
 export function inTurn<T>(transaction: DriverTransaction, work: () => Promise<T>): Promise<T> {
   const root = rootOf(transaction);
@@ -16,7 +16,7 @@ export function inTurn<T>(transaction: DriverTransaction, work: () => Promise<T>
   return mine;
 }
 
-/** Resolves when all that was asked for on a transaction has ended, whichever way. */
+/** Resolves when all calls queued on the transaction have settled. */
 export async function turnsOf(transaction: DriverTransaction): Promise<void> {
   await lastOf.get(rootOf(transaction))?.catch(() => {});
 }

@@ -5,16 +5,16 @@ export interface DriverTransaction {
   /** Set by Kysely, but only on transactions, never on savepoints. */
   readonly isCommitted?: boolean;
   readonly isRolledBack?: boolean;
-  /** knex has this on both. */
+  /** Present in knex, on both transactions and savepoints. */
   isCompleted?(): boolean;
   readonly savepointName?: string;
-  /** MikroORM 6 calls this to roll a savepoint back, and sends no event. */
+  /** MikroORM 6 calls this to roll back a savepoint, and emits no event. */
   rollback?(error?: unknown): unknown;
-  /** What a savepoint was opened in. Set by knex only. */
+  /** The parent of a savepoint. Set by knex only. */
   readonly parentTransaction?: DriverTransaction;
 }
 
-/** What Kysely's savepoints don't know of themselves, noted from MikroORM's events. */
+/** State that Kysely's savepoints don't track themselves, recorded from MikroORM's events. */
 const parents = new WeakMap<DriverTransaction, DriverTransaction>();
 const ended = new WeakSet<DriverTransaction>();
 const rolledBack = new WeakSet<DriverTransaction>();
@@ -28,7 +28,7 @@ export function noteEnd(transaction: DriverTransaction): void {
   ended.add(transaction);
 }
 
-/** Its rollback was refused. */
+/** Marks a transaction as open again after its rollback was rejected. */
 export function noteOpen(transaction: DriverTransaction): void {
   ended.delete(transaction);
 }
@@ -38,7 +38,7 @@ export function noteRollback(savepoint: DriverTransaction): void {
   rolledBack.add(savepoint);
 }
 
-/** Makes knex's savepoints note their rollback, this one and those around it, as there is no event for it. */
+/** Patches a knex savepoint and its ancestors to record their rollback, because MikroORM 6 emits no event for it. */
 export function watchRollbacks(transaction: DriverTransaction): void {
   const parent = parentOf(transaction);
   if (parent === undefined || watched.has(transaction)) {
@@ -56,9 +56,7 @@ export function watchRollbacks(transaction: DriverTransaction): void {
   watchRollbacks(parent);
 }
 
-/**
- * Whether this savepoint, or one around it, was rolled back: what was written in it is gone even if the root commits.
- */
+/** Whether this savepoint or an ancestor was rolled back, so that its writes are lost even if the root commits. */
 export function isRolledBack(transaction: DriverTransaction): boolean {
   const parent = parentOf(transaction);
   return rolledBack.has(transaction) || (parent !== undefined && isRolledBack(parent));
@@ -70,16 +68,16 @@ export function rootOf(transaction: DriverTransaction): DriverTransaction {
 }
 
 /**
- * Whether this EntityManager writes in an open transaction. `isInTransaction()` doesn't say: the EntityManager that
- * `transactional()` has made keeps its transaction after the end, and so does code that was started inside and runs on.
- * What Kysely is sent on an ended savepoint goes to a connection that somebody else may be using by then.
+ * Whether this EntityManager has an open transaction. `isInTransaction()` is unreliable: the EntityManager created by
+ * `transactional()` keeps its transaction context after the end, as does async code that outlives the callback. Kysely
+ * sends statements on an ended savepoint to a connection that other code may be using by then.
  */
 export function hasOpenTransaction(em: EntityManager): boolean {
   const transaction = em.getTransactionContext() as DriverTransaction | undefined;
   return transaction !== undefined && isOpen(transaction);
 }
 
-/** Whether a transaction is open around this EntityManager, even if its own savepoint has ended. */
+/** Whether this EntityManager's root transaction is open, even if its own savepoint has ended. */
 export function isWithinOpenTransaction(em: EntityManager): boolean {
   const transaction = em.getTransactionContext() as DriverTransaction | undefined;
   return transaction !== undefined && isOpen(rootOf(transaction));

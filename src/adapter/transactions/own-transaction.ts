@@ -3,8 +3,8 @@ import { TransactionControlError, TransactionRequiredError } from '../../core/ba
 import { noteOpen, type DriverTransaction } from './open-transaction.ts';
 
 /**
- * Watches a transaction that the library opened for the host's work: it ends with the library's own last statement, or not at
- * all. A work that commits or rolls back itself would otherwise have its settlement sent outside of it.
+ * Guards a transaction that the library opened for application code: only the library may end it. If that code
+ * committed or rolled back itself, the job's settlement would be sent outside the transaction.
  */
 export class OwnTransaction implements EventSubscriber {
   readonly #em: EntityManager;
@@ -19,7 +19,7 @@ export class OwnTransaction implements EventSubscriber {
 
     this.#em = em;
     this.#transaction = em.getTransactionContext();
-    // A transaction's EntityManager has an event manager of its own, so this is gone with it.
+    // No need to unsubscribe: a transaction's EntityManager has its own event manager, which is discarded with it.
     em.getEventManager().registerSubscriber(this);
   }
 

@@ -1,9 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 
-/** What better-sqlite3 says about its one connection. */
+/** The state that better-sqlite3 exposes for its single connection. */
 interface SqliteDatabase {
-  /** False after `orm.close()`. An ORM that is opened again has another database object. */
+  /** False after `orm.close()`. A reopened ORM has a new database object. */
   readonly open: boolean;
   readonly inTransaction: boolean;
 }
@@ -15,9 +15,9 @@ export function noteDatabase(em: EntityManager, database: SqliteDatabase): void 
 }
 
 /**
- * SQLite may end a transaction by itself, for example when the disk is full. Every later statement would then be
- * committed on its own. This can be seen with MikroORM 7.2 and later. PostgreSQL refuses all statements after an error,
- * so it needs no check. Synchronous, so that the transaction can't end between the check and the statement.
+ * Throws if SQLite has aborted the transaction itself, for example because the disk is full. Every later statement
+ * would then autocommit. Detectable with MikroORM 7.2 and later. PostgreSQL rejects all statements after an error, so
+ * it needs no check. Synchronous, so that the transaction can't end between the check and the statement.
  *
  * @throws TransactionEndedError
  */

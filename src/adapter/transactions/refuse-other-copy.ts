@@ -2,10 +2,10 @@ import { EntityManager } from '@mikro-orm/core';
 import { EntityManagerMismatchError } from '../../core/basics/errors.ts';
 
 /**
- * A second copy of MikroORM has request contexts and transactions of its own: there, handlers would have no context, and
- * calls inside a transaction wouldn't be noticed.
+ * Rejects an ORM from a second copy of MikroORM. That copy has separate request and transaction contexts, so handlers
+ * would have no context and calls inside a transaction would go undetected.
  *
- * @throws EntityManagerMismatchError when this library loads another copy than the host
+ * @throws EntityManagerMismatchError if the library and the application load different copies
  */
 export function refuseOtherCopy(em: EntityManager): void {
   if (!(em instanceof EntityManager)) {

@@ -2,12 +2,12 @@ import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { EntityManagerMismatchError, InvalidOptionError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { hasOpenTransaction, isWithinOpenTransaction } from './open-transaction.ts';
 
-/** What the transaction is for, in the words of an error. */
+/** Describes the calling operation for error messages. */
 export interface TransactionUse {
   readonly operation: string;
-  /** How it is given an EntityManager. */
+  /** A sample call that shows how to pass the EntityManager. */
   readonly call: string;
-  /** What to do without one. */
+  /** Advice for callers that have no transaction. */
   readonly otherwise: string;
 }
 
@@ -66,7 +66,10 @@ export function stagingTransaction(
   return em;
 }
 
-/** The EntityManager whose open transaction a call belongs to, whether or not it may use that; undefined where none is open. */
+/**
+ * The EntityManager of the open transaction that encloses a call, even if the call isn't allowed to use it. Undefined
+ * if none is open.
+ */
 export function transactionAround(given: unknown, own: EntityManager): EntityManager | undefined {
   const em = (given as EntityManager | undefined)?.getContext?.(false);
 

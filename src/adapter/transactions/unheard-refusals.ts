@@ -8,24 +8,24 @@ interface Refusal {
 }
 
 interface Calls {
-  /** Resolves when those made so far have ended. */
+  /** Resolves when all calls made so far have settled. */
   ended: Promise<unknown>;
-  /** What they were refused with. */
+  /** The rejections of those calls. */
   readonly refusals: Refusal[];
-  /** From then on a refusal can't stop it any more. */
+  /** Once set, a rejection can no longer prevent the commit. */
   isCommitting: boolean;
 }
 
-/** By root transaction. */
+/** Keyed by root transaction. */
 const callsOf = new WeakMap<DriverTransaction, Calls>();
 
 /**
- * Makes a call of the host's part of a transaction. Whoever awaits or catches the answer decides what a refusal means. One that nobody
- * hears, because an `await` was forgotten, would end the process, and the rest of the transaction would be committed: `refuseUnheard`
- * throws it instead.
+ * Ties an application call to a transaction. Code that awaits or catches the returned promise handles a rejection
+ * itself. An unhandled rejection (a forgotten `await`) would crash the process while the rest of the transaction
+ * commits, so `refuseUnheard` throws it before the commit instead.
  */
 export function heard<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
-  // Without an event for it, a savepoint has to note its own rollback.
+  // MikroORM 6 emits no event for a savepoint rollback, so the savepoint must record it.
   watchRollbacks(transaction);
   const answer = new Answer<T>(resolve => resolve(call));
   const calls = callsOf.get(rootOf(transaction)) ?? { ended: Promise.resolve(), refusals: [], isCommitting: false };
@@ -36,7 +36,11 @@ export function heard<T>(transaction: DriverTransaction, call: Promise<T>): Prom
   return answer;
 }
 
-/** To be called before a transaction or savepoint commits. @throws what a call in it was refused with, if nobody heard that */
+/**
+ * Call this before a transaction or savepoint commits.
+ *
+ * @throws the first unhandled rejection of a call made in it
+ */
 export async function refuseUnheard(transaction: DriverTransaction): Promise<void> {
   const calls = callsOf.get(rootOf(transaction));
   if (calls === undefined) {
@@ -45,7 +49,7 @@ export async function refuseUnheard(transaction: DriverTransaction): Promise<voi
 
   await calls.ended;
   if (calls.refusals.length > 0) {
-    // An answer may be passed on, by `then` or `finally`.
+    // Let the rejection propagate through chained `then` and `finally` calls.
     await nextTurn();
   }
 
@@ -59,7 +63,7 @@ export async function refuseUnheard(transaction: DriverTransaction): Promise<voi
   calls.isCommitting = isRoot;
 }
 
-/** Knows whether anybody asked for it. As `await` does that through `then` only where a promise is of a class of its own, it is. */
+/** A promise that records whether a handler was attached. Subclasses Promise so that `await` calls `then`. */
 class Answer<T> extends Promise<T> {
   #isHeard = false;
   #keepRefusalOf: (next: Answer<unknown>) => void = () => {};
@@ -79,12 +83,12 @@ class Answer<T> extends Promise<T> {
     return next;
   }
 
-  /** Resolves when it has ended. */
+  /** Records a rejection of this promise, or of one chained to it, in `calls`. Resolves when this one settles. */
   keepRefusal(transaction: DriverTransaction, calls: Calls): Promise<unknown> {
     this.#keepRefusalOf = next => void next.keepRefusal(transaction, calls);
 
     return super.then(null, error => {
-      // Left to Node where no commit can tell it any more.
+      // Too late to prevent the commit, so let Node report the unhandled rejection.
       if (calls.isCommitting && !this.#isHeard) {
         throw error;
       }
