@@ -23,7 +23,7 @@ import { whyNotCancelled, whyNotDue, whyNotRepaired, writeOrTell } from './write
 
 type CancellingBy = Cancelling & DoneBy & Conditional;
 
-/** Jobs that have not ended: cancels or repairs them, or makes them due. */
+/** Operations on unfinished jobs: cancel, repair and run now. */
 export class ActiveJobs {
   readonly #session: Session;
   readonly #audit: AuditTrail;
@@ -60,7 +60,7 @@ export class ActiveJobs {
     return answerOf(row);
   }
 
-  /** One statement for all that nobody else holds; the others are waited for by themselves. */
+  /** Cancels all unlocked jobs in one statement, then the rest one by one, waiting for their locks. */
   async cancelAll(keys: readonly JobKey[], how: CancellingBy): Promise<CancelAnswer[]> {
     if (keys.length === 0) {
       return [];
@@ -103,7 +103,7 @@ export class ActiveJobs {
       return answer;
     }
 
-    // In its new queue, others may run it.
+    // The job may have moved to a queue that other executors serve.
     this.#hints.send({ kind: 'due' });
     return 'repaired';
   }
@@ -134,7 +134,7 @@ export class ActiveJobs {
   }
 }
 
-/** What was running goes on until its executor has heard of it. */
+/** A running job only gets a cancel request, and keeps running until its executor sees that. */
 function answerOf({ state }: CancelledRow): CancelAnswer {
   return state === 'cancelled' ? 'cancelled' : 'requested';
 }

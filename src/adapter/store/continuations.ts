@@ -13,20 +13,20 @@ import type { Candidates, EndedRow, MovedRow, RowKey, SqlDialect } from '../sql/
 import { stagedOf, type Staged } from './staged.ts';
 import type { MovingParts } from './store-parts.ts';
 
-/** The ends that decide about children; an interrupted parent keeps them waiting. */
+/** The parent states that resolve children. An interrupted parent keeps them waiting. */
 const endsForChildren: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
-/** A job that has ended. Without `is_parent` it isn't known whether it has children. */
+/** A job that has just changed state. If `is_parent` is missing, it may have children. */
 type EndedJobRow = MovedRow & Partial<Pick<EndedRow, 'is_parent'>>;
 
-/** Half of what `touchParents` waits. */
+/** Half the lock timeout of `touchParents`. */
 const longWait: Micros = 1_000_000;
 
-/** How many children one statement moves. On SQLite nothing else happens in the process meanwhile. */
+/** Children updated per statement. On SQLite a statement blocks the event loop. */
 const pageSize = 10_000;
-/** The most job keys in one statement. */
+/** The maximum number of job keys per statement. */
 const maxKeys = 5000;
 
-/** Moves the jobs whose parents have ended, in statements of their own that go by the parents' states. */
+/** Resolves job dependencies: queues or cancels awaiting jobs, in separate statements that read the parents' states. */
 export class Continuations {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -53,14 +53,16 @@ export class Continuations {
   }
 
   /**
-   * What a settlement said that began then. If it waited for long, as it may in a transaction that is open already, any of its jobs may
-   * have a child that it didn't see: whoever added that gave up telling the parents (`touchParents`).
+   * Marks all settled jobs as possible parents if the settlement was slow, as it can be in an already open transaction.
+   * `touchParents` may then have timed out for a child that the settlement didn't see.
+   *
+   * @param began when the settlement started
    */
   afterWait(ended: readonly EndedRow[], began: Micros): readonly EndedRow[] {
     return this.#clock.now() - began < longWait ? ended : ended.map(row => ({ ...row, is_parent: true }));
   }
 
-  /** Has to be a later statement than the one that ended the parents, which doesn't see their new states. */
+  /** Resolves children. Must run after the statement that finished the parents, which can't see their new states. */
   async afterEnding(ended: readonly EndedJobRow[]): Promise<void> {
     const keys = ended.filter(isAwaited).map(row => [row.scope_hash, row.id] as const);
     if (this.#keepUntilCommit === undefined) {
@@ -72,16 +74,16 @@ export class Continuations {
     this.#wake(ended.some(({ state }) => state === 'queued'));
   }
 
-  /** To be called after the commit. Tells of the new jobs first, because executors may start them at once. */
+  /** Call this after the commit. Emits the staged events first, because executors may start the jobs immediately. */
   async afterSubmit(created: readonly JobSnapshot[]): Promise<void> {
     this.#tellStaged?.(created);
     await this.afterCommit(stagedOf(created));
   }
 
   /**
-   * Does what a transaction has left to be done: tells executors what is due, and resolves what waits, also in a
-   * process without an executor. Never rejects, because what was committed can't fail any more. The caller's commit
-   * waits for it: the host may close the ORM next, and no statement must be on its way then.
+   * Runs a transaction's post-commit work: notifies executors of due jobs and resolves dependencies, even in a process
+   * without an executor. Never rejects, because the commit has already succeeded. The caller's commit awaits it,
+   * because the application may close the ORM next and no statement may be in flight then.
    */
   async afterCommit({ awaiting, ended, lanes }: Staged): Promise<void> {
     if (lanes === 'anywhere' || lanes.length > 0) {
@@ -104,13 +106,13 @@ export class Continuations {
     await this.afterEnding(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
 
-  /** To be called when retries or resurrections have left jobs waiting for their parents. */
+  /** Resolves jobs that a retry or resurrection has put back into `awaiting`. */
   async afterReturn(keys: readonly JobKey[]): Promise<ResolveAnswer> {
     this.#keepUntilCommit?.({ awaiting: keys.map(hashedKey) });
     return this.resolve(keys, keys.length);
   }
 
-  /** A parent that ended while these jobs were being committed hasn't seen them, nor they its end. */
+  /** Covers the race in which a parent finishes while its children are being committed, so neither sees the other. */
   async #resolveBesideParents(awaiting: readonly RowKey[]): Promise<void> {
     for (const keys of slicesOf(awaiting, maxKeys)) {
       await this.#dialect.touchParents(this.#session, keys);
@@ -118,7 +120,7 @@ export class Continuations {
     }
   }
 
-  /** @param parents jobs whose ends are committed */
+  /** @param parents jobs whose final state is committed */
   async #resolveChildren(parents: readonly RowKey[]): Promise<ResolveAnswer> {
     const answer = { queued: 0, cancelled: 0 };
 
@@ -127,7 +129,7 @@ export class Continuations {
         const { queued, cancelled } = await this.#resolve({ of: 'children', keys, limit: pageSize });
         answer.queued += queued;
         answer.cancelled += cancelled;
-        // A full page gives less where others have moved some of it meanwhile.
+        // A full page can update fewer rows if other callers have resolved some of them concurrently.
         if (queued + cancelled < pageSize / 2) {
           break;
         }
@@ -152,7 +154,11 @@ export class Continuations {
     return { queued, cancelled: cancelled.length + (await this.#cancelBelow(cancelled)) };
   }
 
-  /** Cancels children that were committed while the cascade ran and weren't seen by it. @returns how many there were */
+  /**
+   * Cancels children that were committed during the cascade and that it therefore missed.
+   *
+   * @returns the number of cancelled jobs
+   */
   async #cancelBelow(cancelled: readonly MovedRow[]): Promise<number> {
     const keys = cancelled.map(row => [row.scope_hash, row.id] as const);
     return (await this.#resolveChildren(keys)).cancelled;

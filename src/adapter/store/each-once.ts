@@ -1,8 +1,9 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 
 /**
- * Answers a batch of attempts by position, and calls `judge` with each attempt only once; repetitions get a later call
- * of their own. A statement that met an attempt twice might write one outcome to the job and the other to the attempt.
+ * Calls `judge` with batches that contain each attempt only once, and returns the results in input order. Duplicates go
+ * into a later call, because a statement that saw an attempt twice might write one outcome to the job row and the other
+ * to the attempt row.
  */
 export async function eachOnce<A extends AttemptRef, R>(
   asked: readonly A[],

@@ -46,7 +46,7 @@ export class ExecutorRegistry {
     await this.#session.write(stopUnleasedExecutors(this.#session.tables, alive));
   }
 
-  /** @returns how many were deleted */
+  /** @returns the number of deleted executors */
   async prune(before: Micros, limit: number): Promise<number> {
     return (await this.#session.write(deleteExecutors(this.#session.tables, before, limit))).length;
   }
@@ -69,7 +69,8 @@ export class ExecutorRegistry {
   }
 
   /**
-   * Declares executors dead whose lease is over, each for one caller, and finds what dead or stopped ones left running.
+   * Marks executors with an expired lease as dead, reporting each to exactly one caller, and finds the attempts that
+   * dead or stopped executors left running.
    */
   async lapse(
     limit: number,

@@ -10,8 +10,8 @@ import { sql } from '../sql/statement.ts';
 const maxRefusals = 100;
 
 /**
- * Deletes jobs whose retention has ended. A foreign key or a trigger of the application may refuse the deletion of a row. That row
- * would be in every batch and stop all pruning, so the others are then deleted by key, one page per call.
+ * Deletes jobs whose retention has ended. An application's foreign key or trigger may reject the deletion of a row.
+ * That row would be in every batch and block all pruning, so the others are then deleted by key, one page per call.
  */
 export class ExpiredJobs {
   readonly #session: Session;
@@ -25,8 +25,8 @@ export class ExpiredJobs {
   }
 
   /**
-   * @returns how many were deleted
-   * @throws the refusal of a row, after deleting other rows, so that it is reported for as long as it lasts
+   * @returns the number of deleted jobs
+   * @throws the error of a rejected row, after deleting other rows, so that it is reported as long as it persists
    */
   async prune({ finishedBefore, limit }: PrunePolicy): Promise<number> {
     const refusals: unknown[] = [];
@@ -57,7 +57,7 @@ export class ExpiredJobs {
     return deleted;
   }
 
-  /** The size of a statement doubles after a success and halves after a refusal. A row that is refused alone is skipped. */
+  /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
   async #deleteByKey(page: ExpiredPage): Promise<void> {
     const { read, tables } = this.#session;
     const rows = (await read(expiredKeys(tables, page, this.#positions.get(page.state)))) as ExpiredRow[];

@@ -28,10 +28,10 @@ import { getMatching, type GetMatching } from './matching-job.ts';
 import type { StoreParts } from './store-parts.ts';
 import { whyNotMarked, whyNotResurrected, whyNotRetried, writeOrTell } from './write-or-tell.ts';
 
-/** How many keys one statement takes. */
+/** The maximum number of keys per statement. */
 const returnedAtOnce = 1000;
 
-/** Jobs that have ended: brings them back, lets them have succeeded, or deletes them. */
+/** Operations on finished jobs: requeue (retry or resurrect), mark as succeeded, and delete. */
 export class FinishedJobs {
   readonly #session: Session;
   readonly #audit: AuditTrail;
@@ -93,7 +93,7 @@ export class FinishedJobs {
     const write = async (update: Statement) => {
       const { rows, below } = await this.#session.atomically(async run => {
         const rows = await run(update);
-        // A repair or a condition is about this job: if the job isn't written, its children stay as they are.
+        // A repair or condition applies to this job: if the job isn't updated, its children stay unchanged.
         const isMeant = rows.length > 0 || !('repair' in how || how.onlyIf !== undefined);
         const below = isMeant ? await this.#returnBelow(run, hashedKey(key), how) : [];
         await this.#noteFamily(run, key, how, [
@@ -136,12 +136,12 @@ export class FinishedJobs {
     return 'marked';
   }
 
-  /** @returns how many were deleted */
+  /** @returns the number of deleted jobs */
   prune(policy: PrunePolicy): Promise<number> {
     return this.#expired.prune(policy);
   }
 
-  /** @returns how many were deleted */
+  /** @returns the number of deleted jobs */
   async purge(
     keys: readonly JobKey[],
     states: readonly FinishedState[],
@@ -188,7 +188,7 @@ export class FinishedJobs {
     return typeof answer === 'string' ? answer : this.#broughtBack(key, answer);
   }
 
-  /** Round by round, as a job comes back when its parent has: of a workflow, all may be among them. */
+  /** Requeues in rounds, because a child can be requeued only after its parent, and the keys may include both. */
   async #bringAllBack(
     keys: readonly JobKey[],
     budget: Budget,
@@ -215,7 +215,7 @@ export class FinishedJobs {
       this.#hints.send({ kind: 'due' });
     }
 
-    // What somebody else holds is waited for by itself.
+    // Requeue jobs that were skipped as locked one by one, waiting for each lock.
     const rest = [...left.values()].map(hashedKey);
     const held =
       rest.length === 0 ? [] : ((await read(returnableJobs(tables, rest, budget, condition))) as JobKeyRow[]);
@@ -256,7 +256,7 @@ export class FinishedJobs {
     );
   }
 
-  /** Level by level: a child comes back when its last parent has. */
+  /** Requeues descendants level by level. A child is requeued once its last parent has been. */
   async #returnBelow(run: Run, parent: RowKey, { budget, actor }: FamilyReturn): Promise<MovedRow[]> {
     const { lock } = this.#dialect;
     const how = { budget, actor: actor ?? null, now: this.#clock.now() };
@@ -274,7 +274,7 @@ export class FinishedJobs {
     return returned;
   }
 
-  /** A parent of theirs may have ended meanwhile. */
+  /** Resolves the requeued descendants, whose parents may have finished meanwhile, and notifies executors. */
   async #broughtBackBelow({ scope }: JobKey, rows: readonly MovedRow[]): Promise<FamilyAnswer['children']> {
     const children = rows.map(({ id, state }) => ({ scope, id, state: state as 'queued' | 'awaiting' }));
     const awaiting = children.filter(({ state }) => state === 'awaiting');

@@ -7,16 +7,16 @@ import type { Row } from '../sql/session.ts';
 export interface HeldAttempt {
   readonly attempt: Attempt;
   readonly executorId: string;
-  /** Where its job is stored, as the start said. */
+  /** The row id of the job, as returned when the attempt started. */
   readonly place: string;
   readonly keep: Keep;
-  /** Whether its queue has a cap: when it ends, there is room for another. */
+  /** Whether the queue has a concurrency limit, so that ending the attempt frees capacity. */
   readonly isBelowCap: boolean;
-  /** Whether a settlement of it has ended with an error, and may have been committed all the same. */
+  /** Whether a settlement failed with an error and may have been committed anyway. */
   readonly isInDoubt?: true;
 }
 
-/** What the starts of this process said of their attempts, until these have ended. */
+/** An in-memory record of the attempts that this process has started, kept until they end. */
 export class HeldAttempts {
   readonly #byToken = new Map<string, HeldAttempt>();
 
@@ -24,12 +24,12 @@ export class HeldAttempts {
     return this.#byToken.size;
   }
 
-  /** To be called after the commit of the start. */
+  /** Call this after the attempt's start is committed. */
   add(held: HeldAttempt): void {
     this.#byToken.set(held.attempt.token, held);
   }
 
-  /** @returns whether a cap has room now */
+  /** @returns whether this freed capacity in a queue with a concurrency limit */
   remove(attempts: readonly AttemptRef[]): boolean {
     let hasRoom = false;
     for (const { token } of attempts) {
@@ -51,22 +51,22 @@ export class HeldAttempts {
     return this.#byToken.get(token)?.isInDoubt ?? false;
   }
 
-  /** Those of an executor, which are lost or have ended. */
+  /** Drops all attempts of an executor, once they are lost or have ended. */
   forget(executorId: string): void {
     for (const [token, held] of this.#byToken) {
       if (held.executorId === executorId) this.#byToken.delete(token);
     }
   }
 
-  /** What is to remain of the job if this attempt has succeeded, and has no result. */
+  /** Which of the job's rows to keep if this attempt succeeds without a result. */
   remainsOf({ token }: AttemptRef): Keep {
     const held = this.#byToken.get(token);
     return held === undefined ? 'everything' : remainsOf(held);
   }
 
   /**
-   * The plain successes among settlements, by what is to remain of their jobs. None if one attempt is settled twice: which comes first counts
-   * then.
+   * Selects the successes without result or progress, grouped by which rows to keep. Returns none if an attempt is
+   * settled twice, because the first settlement must win.
    */
   plainSuccesses(settlements: readonly Settlement[]): PlacedAttempts[] {
     const groups = new Map<Keep, { places: string[]; tokens: string[]; remains: Keep }>();
@@ -90,7 +90,7 @@ export class HeldAttempts {
   }
 }
 
-/** What failed before, or was interrupted, stays with all its rows. */
+/** A job with an earlier failed or interrupted attempt keeps all its rows. */
 function remainsOf({ attempt, keep }: HeldAttempt): Keep {
   return attempt.attempt === 1 ? keep : 'everything';
 }

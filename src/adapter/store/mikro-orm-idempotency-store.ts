@@ -13,7 +13,7 @@ import {
   type KeyRequest,
 } from '../sql/shared/idempotency-claims.ts';
 
-/** The keys of `job.once` on MikroORM. */
+/** Stores the idempotency keys of `job.once`. */
 export class MikroOrmIdempotencyStore implements IdempotencyStore {
   readonly #session: Session;
   readonly #clock: Clock;
@@ -24,8 +24,8 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
   }
 
   /**
-   * Claims, or reads why not. An owner that was read as ended has ended for good, as every start has a token of its own: so
-   * the key is then taken from that token and no other.
+   * Claims a key, or reads why it can't be claimed. Every attempt has its own token, so an owner that was read as ended
+   * can't come back. The retry takes the key over from that token only.
    */
   async claimKey(attempt: AttemptRef, key: string, expiresAt: Micros): Promise<ClaimKeyAnswer> {
     const { read, tables, write } = this.#session;
@@ -71,7 +71,7 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
   }
 }
 
-/** Null: it can be claimed by now. */
+/** Returns null if the key has become claimable. */
 function whyNotClaimed(found: Row, now: Micros): ClaimKeyAnswer | null {
   if (found.state === 'completed') {
     return Number(found.result_expires_at) > now ? { answer: 'completed', value: found.value as string | null } : null;

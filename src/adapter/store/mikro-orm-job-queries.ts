@@ -35,7 +35,7 @@ import { StoredStatistics } from './statistics/stored-statistics.ts';
 import { MikroOrmLaneQueries } from './lanes/mikro-orm-lane-queries.ts';
 import type { StoreParts } from './store-parts.ts';
 
-/** The reads on MikroORM: of one job, and those for people. */
+/** Read queries: single-job lookups and the admin API. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
   readonly #session: Session;
   readonly #searching: Session;

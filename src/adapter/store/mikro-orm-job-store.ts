@@ -50,7 +50,7 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import { MikroOrmJobQueries } from './mikro-orm-job-queries.ts';
 import { runningJobs } from '../sql/shared/running-jobs.ts';
 
-/** The store on MikroORM: turns the contract's calls into statements, and rows into its answers. Decides nothing. */
+/** The MikroORM job store. Maps the store contract's calls to SQL and rows to results, and contains no policy. */
 export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
   readonly capabilities: StoreCapabilities;
   readonly #session: Session;
@@ -99,7 +99,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
       const to = { dialect: this.#dialect, tables: this.#session.tables, run };
       return insertOrGet(to, submissions, this.#creationClock);
     };
-    // One item without parents is one statement, atomic by itself; all else is all or nothing.
+    // A single job without parents is one atomic statement. Anything else needs a transaction.
     const isOneStatement = submissions.length === 1 && submissions[0]!.after.length === 0;
     return isOneStatement ? store(this.#session.write) : this.#session.atomically(store);
   }
@@ -237,7 +237,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return this.#hints.subscribe(ofJobs(listener));
   }
 
-  /** @deprecated No offer is ever taken: every job waits for a claim. */
+  /** @deprecated Does nothing: every job waits for a claim. */
   offerSlots(): () => void {
     return () => {};
   }

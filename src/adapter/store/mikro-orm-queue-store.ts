@@ -8,7 +8,7 @@ import { AuditTrail } from './audit/audit-trail.ts';
 import type { StoreParts } from './store-parts.ts';
 import { limitQueue, pauseQueue, readQueues } from '../sql/shared/queues.ts';
 
-/** The settings of queues on MikroORM. */
+/** Stores queue settings: the paused flag and the concurrency limit. */
 export class MikroOrmQueueStore implements QueueStore {
   readonly #session: Session;
   readonly #audit: AuditTrail;

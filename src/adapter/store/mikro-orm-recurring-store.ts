@@ -45,7 +45,6 @@ import {
 
 type RecurringStoreParts = AuditParts & Pick<StoreParts, 'clock' | 'hints'>;
 
-/** Recurring jobs on MikroORM. */
 export class MikroOrmRecurringStore implements RecurringStore {
   readonly #parts: RecurringStoreParts;
   readonly #audit: AuditTrail;
@@ -200,7 +199,12 @@ export class MikroOrmRecurringStore implements RecurringStore {
     return created ?? (active === undefined ? null : toSnapshot(active));
   }
 
-  /** Under the locks of their rows, so that no two callers find no active job. @returns what was made, by the recurring job's key */
+  /**
+   * Creates the jobs for occurrences. The caller must hold the locks on the recurring rows, so that two callers can't
+   * both find no active job.
+   *
+   * @returns the created jobs, by recurring job key
+   */
   async #make(
     run: Run,
     wanted: ReadonlyArray<readonly [job: RecurringJob, occurrences: ReadonlyArray<Micros | null>]>,

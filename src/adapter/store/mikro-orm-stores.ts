@@ -15,7 +15,7 @@ export interface MikroOrmStores {
   readonly outbox: MikroOrmOutboxQueries;
 }
 
-/** All stores on one session. */
+/** Creates all stores on one session. */
 export function mikroOrmStores(parts: StoreParts): MikroOrmStores {
   return Object.freeze({
     jobs: new MikroOrmJobStore(parts),

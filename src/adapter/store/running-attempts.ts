@@ -23,7 +23,7 @@ import { eachOnce } from './each-once.ts';
 import { fatesByAttempt } from './fates-by-attempt.ts';
 import type { StoreParts } from './store-parts.ts';
 
-/** SQLite refuses it by itself. */
+/** Throws on rescheduling a job that has no attempts left. SQLite rejects that itself. */
 function refuseSpent(settlement: Settlement, fate: AttemptFate): void {
   if (settlement.outcome === 'rescheduled' && fate.job?.isSpent && whyNotEnded(settlement, fate) === 'locked') {
     throw new Error(`Job ${describeKey(settlement)} can't be rescheduled: it has no attempts left.`);
@@ -37,7 +37,7 @@ function hasTokenOf(tokens: readonly string[]): (attempt: AttemptRef) => boolean
 
 const succeeded: SettleAnswer = Object.freeze({ answer: 'settled', state: 'succeeded' });
 
-/** What attempts do to the jobs that they run, each behind its token. */
+/** The writes of running attempts to their jobs, each guarded by the attempt's fencing token. */
 export class RunningAttempts {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -93,13 +93,18 @@ export class RunningAttempts {
 
     const isSettled = hasTokenOf(settled);
     const answers = await this.#settleByKey(settlements.filter(settlement => !isSettled(settlement)));
-    // Only now: after an error all come again, and of a job that is gone nothing else says that it was settled.
+    // Forget these attempts only now: after an error the whole batch is retried, and for a deleted job the in-memory
+    // record is the only evidence that it was settled.
     this.#tellRoom(settlements.filter(isSettled));
 
     return settlements.map(settlement => (isSettled(settlement) ? succeeded : answers.shift()!));
   }
 
-  /** @returns the tokens of what was settled: successes that have nothing to tell, of jobs that are where their starts left them */
+  /**
+   * Fast path for successes without result or progress, whose jobs still have the row id from the attempt's start.
+   *
+   * @returns the tokens of the settled attempts
+   */
   async #settleByPlace(settlements: readonly Settlement[]): Promise<readonly string[]> {
     let settled: readonly string[] = [];
     for (const attempts of this.#held.plainSuccesses(settlements)) {
@@ -131,7 +136,7 @@ export class RunningAttempts {
     });
   }
 
-  /** Jobs of which nothing is to remain. If this is the last thing that a process does, they are pruned like others. */
+  /** Deletes succeeded jobs with `keep: 'nothing'`. If the process dies first, they are pruned like other jobs. */
   async #deleteLeaving(settlements: readonly Settlement[], ended: readonly EndedRow[]): Promise<void> {
     const leaving = settlements.filter(settlement => this.#remainsOf(settlement) === 'nothing');
     const tokens = new Set(leaving.map(({ token }) => token));
@@ -143,8 +148,9 @@ export class RunningAttempts {
   }
 
   /**
-   * Whether it was settled before, so that nothing of it, or no attempt, is there to tell. Only if an answer is missing: where a failover
-   * has lost the start, the job looks the same after another first attempt has ended it.
+   * Whether an earlier settlement succeeded and, because of `keep`, left no job row or no attempt row to prove it. Only
+   * assumed if that settlement's outcome is unknown: if a failover has lost the start, the job looks the same after a
+   * different first attempt has finished it.
    */
   #hasLeft(settlement: Settlement, { attempt, job }: AttemptFate): boolean {
     const remains = this.#remainsOf(settlement);
@@ -179,7 +185,7 @@ export class RunningAttempts {
     });
   }
 
-  /** What was ended is answered by its job's state, everything else by what has become of it. */
+  /** Builds the results: from the job's new state for attempts that were ended, from the stored status for the rest. */
   async #answersFor<A extends AttemptRef, R>(
     attempts: readonly A[],
     ended: readonly EndedRow[],

@@ -3,19 +3,19 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import type { RowKey } from '../sql/dialect.ts';
 
-/** What a transaction leaves to be done after its commit. */
+/** The work that remains after a transaction commits. */
 export interface Staged {
   /** Jobs that wait for parents. */
   readonly awaiting: readonly RowKey[];
   /** Jobs that have ended and may have children. */
   readonly ended: readonly RowKey[];
-  /** Where jobs became due. */
+  /** The lanes (queue + name + version + priority) in which jobs became due. */
   readonly lanes: DueLanes;
 }
 
 /**
- * What new jobs leave. A parent may end in another transaction at the same time: neither sees the other, so a job that
- * waits is looked at again after the commit.
+ * The post-commit work for new jobs. Awaiting jobs are rechecked after the commit, because a parent may finish in a
+ * concurrent transaction, and neither transaction sees the other.
  */
 export function stagedOf(created: readonly JobSnapshot[]): Staged {
   return {

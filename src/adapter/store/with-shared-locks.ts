@@ -3,12 +3,13 @@ import { limitIdleTime } from '../sql/postgresql/limit-idle-time.ts';
 import type { Run, Session } from '../sql/session.ts';
 
 /**
- * A transaction that locks rows which every executor needs, such as recurring jobs or a capped queue. If its process froze or its
- * host vanished, PostgreSQL would keep the locks until TCP gives up, and all other executors would wait for as long.
+ * Runs a transaction that locks rows every executor needs, such as recurring jobs or a queue with a concurrency limit,
+ * under an idle timeout. Otherwise, if the process froze or its machine vanished, PostgreSQL would hold the locks until
+ * TCP times out and block all other executors.
  */
 export function withSharedLocks<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
   return session.atomically(async run => {
-    // An open transaction is the application's, and so are its limits.
+    // Don't change the timeouts of the application's transaction.
     if (dialect.name === 'postgresql' && !session.isTransaction) {
       await run(limitIdleTime);
     }

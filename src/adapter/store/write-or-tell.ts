@@ -13,15 +13,15 @@ import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { Row } from '../sql/session.ts';
 
-/** No job changes this often between our write and our read; something must be keeping it from being written. */
+/** No job changes this often between the write and the read, so at this point something is blocking the update. */
 const maxTries = 20;
 
 /**
- * What a conditional update wrote, or why it wrote nothing. The reason is read afterwards, and may be gone by then: if
- * the job has changed so that it could be written now, the update is tried again.
+ * Runs a conditional update, and returns the written row or the reason why none was written. The reason is read
+ * afterwards and may no longer apply: if the job has become writable, the update is retried.
  *
- * @param whyNot returns null if the job could be written now
- * @throws UpdateRefusedError if every read says that it could be written, and no update writes it
+ * @param whyNot returns null if the job is writable now
+ * @throws UpdateRefusedError if every read finds the job writable but no update writes it
  */
 export async function writeOrTell<Reason extends string>(
   key: JobKey,

@@ -5,14 +5,14 @@ import { auditEnd, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../.
 import type { Row, Run } from '../../sql/session.ts';
 import type { StoreParts } from '../store-parts.ts';
 
-/** One statement takes no more values than this many entries have. */
+/** Entries per insert, to stay within the limit on bound parameters. */
 const insertedAtOnce = 500;
-/** Who has been told that the table is missing. */
+/** The loggers that have already warned about the missing table. */
 const warned = new WeakSet<object>();
 
 export type AuditParts = Pick<StoreParts, 'session' | 'searching' | 'dialect' | 'creationClock' | 'logger'>;
 
-/** What operators do, noted in the transaction of the change. */
+/** The audit log of operator actions. Entries are written in the same transaction as the change. */
 export class AuditTrail {
   readonly #parts: AuditParts;
 
@@ -20,7 +20,7 @@ export class AuditTrail {
     this.#parts = parts;
   }
 
-  /** Sends a change, and notes it for each row that it answers. Without an actor there is nothing to note. */
+  /** Returns a `Run` that executes a change and writes one audit entry per returned row, if there is an actor. */
   write<R extends Row>(by: DoneBy, noteOf: (row: R) => AuditNote): Run {
     const { write, atomically } = this.#parts.session;
     if (!by.actor) {
@@ -37,7 +37,11 @@ export class AuditTrail {
     };
   }
 
-  /** To be called in the transaction of the change. Answers the id of the first note; null: nothing was noted. */
+  /**
+   * Writes audit entries. Call it in the transaction of the change.
+   *
+   * @returns the id of the first entry, or null if none was written
+   */
   async note(run: Run, { actor, callId }: DoneBy, notes: readonly AuditNote[]): Promise<string | null> {
     const { session, creationClock } = this.#parts;
     if (!actor || notes.length === 0 || !(await this.#hasTable(run))) {
@@ -86,7 +90,7 @@ export class AuditTrail {
     });
   }
 
-  /** Asked each time: a new version runs before its migration, and a host may have a schema for each tenant. */
+  /** Not cached: a new version may run before its migration, and an application may have one schema per tenant. */
   async #hasTable(run: Run): Promise<boolean> {
     const { session, dialect, logger } = this.#parts;
     const isThere = await dialect.hasTable(run, session.tables.audit);
@@ -102,7 +106,7 @@ export class AuditTrail {
   }
 }
 
-/** Whether an index has just the entries that match, or most of them. */
+/** Whether an index covers the filter, so that a scan reads only, or mostly, matching entries. */
 function isIndexed({ scope, targets, callId, actors, actions }: AuditFilter): boolean {
   const isOfTarget = scope !== undefined && targets !== undefined;
   return isOfTarget || callId !== undefined || [scope, targets, actors, actions].every(asked => asked === undefined);

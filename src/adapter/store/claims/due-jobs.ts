@@ -28,17 +28,18 @@ import { withSharedLocks } from '../with-shared-locks.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
-  /** Where the last of them stood, if all are of one lane. */
+  /** The position of the last claimed job, if the claim covered a single lane. */
   readonly last: LanePlace | null;
 }
 
 const nothing: Claimed = { attempts: [], last: null };
 
 /**
- * Claims in two steps: a look, which writes nothing and is all that an idle poll sends, then the claim of what it found
- * due. While claims come back full, the next ones reuse the lanes, for 50 ms or as long as the look took, each from
- * where the last one ended. A claim takes the lanes whose jobs come first, however many others there are. Capped queues
- * are claimed under the lock of their rows; the others pay nothing for that.
+ * Claims due jobs by lane (queue + name + version + priority), in two steps: a read-only poll query (`look`), which is
+ * all that an idle poll sends, then a claim from the lanes that it found due. While claims return full batches, later
+ * claims reuse those lanes and resume from the last position, for 50 ms or the duration of the poll query. A claim
+ * reads only the lanes whose jobs come first. Queues with a concurrency limit (cap) are claimed under a lock on their
+ * queue row; other queues don't pay for that.
  */
 export class DueJobs {
   readonly #session: Session;
@@ -65,13 +66,13 @@ export class DueJobs {
     return this.#claim(request, now);
   }
 
-  /** To be called for an executor that claims no more, and whose attempts have ended or are lost. */
+  /** Drops the state of an executor that has stopped claiming and whose attempts have ended or are lost. */
   forget(executorId: string): void {
     this.#known.delete(executorId);
     this.#held.forget(executorId);
   }
 
-  /** Starts one job by its key. If its queue is capped, this happens under the queue's lock, as with a claim. */
+  /** Starts one job by key. Like a claim, it locks the queue if that has a concurrency limit. */
   async start(job: Omit<Start, 'lockedQueue'>): Promise<Attempt | null> {
     const row = await this.#dialect.startJob(this.#session, { ...job, lockedQueue: null });
     if (row !== undefined) {
@@ -125,7 +126,7 @@ export class DueJobs {
     return { attempts, nextDueAt: now, isHeldBack: known.isHeldBack };
   }
 
-  /** Without a look. A queue that is capped gives nothing here. */
+  /** Claims from notified lanes, skipping the poll query. Queues with a concurrency limit yield no jobs here. */
   async #claimTold(request: ClaimRequest, told: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
     const lanes = told.map(lane => ({ ...lane, isCapped: false }));
     const { attempts } = lanes.length > 0 && request.limit > 0 ? await this.#claimFrom(request, lanes, now) : nothing;
@@ -136,7 +137,8 @@ export class DueJobs {
   async #lookAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     const statement = look(this.#session.tables, request, now);
-    // Prepared only while it drains: to an idle executor, keeping the plan would cost one more statement each time.
+    // Prepare only while draining a backlog. An idle executor would pay an extra statement per poll to refresh the
+    // plan.
     const isBusy = this.#known.has(executorId);
     this.#known.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
@@ -161,21 +163,21 @@ export class DueJobs {
       this.#known.set(executorId, knownAfter(known, begun, attempts, last));
     }
 
-    // A lane that gave something may have more that the look didn't see: ask again at once. A due job that wasn't
-    // claimed is locked by another caller, who may release it.
+    // A lane that yielded jobs may have more than the poll query saw, so poll again immediately. A due job that wasn't
+    // claimed is locked by another caller, which may release it.
     return { attempts, nextDueAt: attempts.length > 0 ? now : earliest(lanes), isHeldBack };
   }
 
   /**
-   * First from as many lanes as jobs are asked for: the first job of each comes before all that later lanes have. From
-   * those only where others hold these jobs, or a cap does.
+   * Starts with as many lanes as jobs are requested, because the first job of each precedes all jobs of later lanes.
+   * Moves on to later lanes only if jobs are locked by other callers or held back by a concurrency limit.
    */
   async #claimInSteps(
     request: ClaimRequest,
     due: readonly SeenLane[],
     now: Micros,
   ): Promise<Claimed & { readonly begun: number }> {
-    // More lanes than fit into one statement: the next claim gets the rest.
+    // If the lanes don't fit one statement, reduce the batch size. The next claim gets the rest.
     const limit = due.length > maxLanes ? Math.min(request.limit, maxLanes) : request.limit;
     const claimed: Attempt[] = [];
     let last: LanePlace | null = null;
@@ -196,7 +198,7 @@ export class DueJobs {
     return { attempts: claimed.sort(byDueTime), last, begun };
   }
 
-  /** In one transaction. */
+  /** Claims from the given lanes in one transaction. */
   async #claimFrom(
     request: ClaimRequest,
     lanes: readonly Lane[],
@@ -219,7 +221,7 @@ export class DueJobs {
     };
   }
 
-  /** Nobody else counts between this count and the end of the transaction. */
+  /** Claims within the concurrency limits. The queue rows stay locked from the count until the transaction ends. */
   async #claimBelowCaps(session: Session, request: ClaimRequest, due: readonly Lane[], now: Micros): Promise<Row[]> {
     const capped = [...new Set(due.filter(lane => lane.isCapped).map(lane => lane.queue))].sort();
     const roomOf = await roomsBelowCaps(session, this.#dialect, capped);
@@ -251,14 +253,14 @@ export class DueJobs {
   }
 }
 
-/** An executor asks for the same each time; whoever asks for something else is not given what was known for that. */
+/** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
 function isAskedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
   return ({ queue, name, version }) =>
     (queues === null || queues.includes(queue)) &&
     definitions.some(definition => definition.name === name && definition.version === version);
 }
 
-/** For the attempts of several steps. The sort is stable, so those of one step stay in their order. */
+/** Orders attempts from several claim steps. The sort is stable, so ties keep their order. */
 function byDueTime(a: Attempt, b: Attempt): number {
   return b.priority - a.priority || a.scheduledFor - b.scheduledFor;
 }

@@ -3,50 +3,56 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { SeenLane } from './seen-lane.ts';
 import type { LanePlace } from '../../sql/dialect.ts';
 
-/** Lanes that gave as much as was asked for, and how long they may be claimed from without another look. */
+/**
+ * Cached lanes (queue + name + version + priority) that filled the last claim, and the period in which they can be
+ * claimed from without another poll query.
+ */
 export interface KnownLanes {
-  /** In the order of their first jobs, as the look saw them. */
+  /** Ordered by their first jobs at the time of the poll query. */
   readonly lanes: readonly SeenLane[];
-  /** How many of them, from the first on, were claimed from: where their next jobs stand isn't known. */
+  /** The number of leading lanes already claimed from. The position of their next jobs is unknown. */
   readonly begun: number;
-  /** The last that was claimed, where there is one lane. */
+  /** The position of the last claimed job, if there is a single lane. */
   readonly from: LanePlace | null;
   readonly isHeldBack: boolean;
   readonly since: Micros;
   readonly until: Micros;
 }
 
-/** What one claim takes: SQLite reads each lane by a term of its own, of which a compound select has at most 500. */
+/** Lanes per claim. SQLite reads each lane in a separate term of a compound select, which allows at most 500. */
 export const maxLanes = 200;
 
 const knownForMicros: Micros = 50_000;
 const knownForAtMostMicros: Micros = 10_000_000;
 
 /**
- * The more lanes there are, the longer a look takes: at most half of the time is spent on it. What seems to have taken longer than
- * any look was a clock that was set forward, or a machine that slept.
+ * When cached lanes expire. The poll query slows down as lanes are added, so they last at least as long as it took,
+ * which limits polling to half of the time. The upper bound covers a clock that jumped forward or a suspended machine.
  */
 export function knownUntil(askedAt: Micros, answeredAt: Micros): Micros {
   return answeredAt + Math.min(Math.max(knownForMicros, answeredAt - askedAt), knownForAtMostMicros);
 }
 
-/** Not after the clock was set back, or all else would wait until it is again what it was. */
+/** Also false after the clock was set back. Otherwise uncached lanes would starve until it caught up. */
 export function isFresh({ since, until }: KnownLanes, now: Micros): boolean {
   return now >= since && now < until;
 }
 
-/** How many lanes are read for so many: a power of two, as SQLite compiles a claim for each number of them. */
+/** Rounds a lane count up to a power of two, because SQLite compiles a separate claim statement for each count. */
 export function laneCountFor(count: number): number {
   return Math.min(maxLanes, 2 ** Math.ceil(Math.log2(count)));
 }
 
-/** The lanes in which the next jobs are, whichever they are; null: more than one claim takes, so that another look is due. */
+/**
+ * The lanes that are certain to contain the next `limit` jobs. Null if they exceed `maxLanes`, which calls for a new
+ * poll query.
+ */
 export function lanesOfNext({ lanes, begun }: KnownLanes, limit: number): readonly SeenLane[] | null {
   const count = Math.min(lanes.length, begun + limit);
   return count > maxLanes ? null : lanes.slice(0, laneCountFor(count));
 }
 
-/** After a full claim from the first lanes: those of a higher priority than its last job have no more. */
+/** Updates the cache after a full claim. Lanes with a higher priority than its last job are drained and dropped. */
 export function knownAfter(
   known: KnownLanes,
   claimedFrom: number,

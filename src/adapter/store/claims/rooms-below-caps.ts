@@ -3,8 +3,9 @@ import type { SqlDialect } from '../../sql/dialect.ts';
 import { countRunning } from '../../sql/shared/queues.ts';
 
 /**
- * How many more jobs each of these capped queues may run. Locks their rows, so the answer holds until the end of the transaction.
- * The count is a statement after the lock: in the same one it would not see what was committed while the lock was waited for.
+ * The free capacity of each queue under its concurrency limit. Locks the queue rows, so the result holds until the
+ * transaction ends. The count is a separate statement, because the locking statement's snapshot would miss commits made
+ * during the lock wait.
  */
 export async function roomsBelowCaps(
   { tables, write }: Session,

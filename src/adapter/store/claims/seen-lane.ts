@@ -2,15 +2,15 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Row } from '../../sql/session.ts';
 import type { Lane, LanePlace } from '../../sql/dialect.ts';
 
-/** A lane with due or coming jobs, as the look found it, and what is said of its queue. */
+/** A poll query result: a lane (queue + name + version + priority) with queued jobs, and its queue's settings. */
 export interface SeenLane extends Lane {
-  /** Where its first job stands. */
+  /** The position of the lane's first job. */
   readonly first: LanePlace;
-  /** Whether its first job is due and can't be started. */
+  /** Whether the first job is due but can't be started. */
   readonly isBlocked: boolean;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;
-  /** What its queue runs; counted only under a cap. */
+  /** The number of running jobs in the queue. Counted only if it has a concurrency limit. */
   readonly running: number;
 }
 
@@ -39,7 +39,7 @@ export function hasRoom({ maxRunning, running }: SeenLane): boolean {
   return maxRunning === null || running < maxRunning;
 }
 
-/** By their first jobs: highest priority, longest due, oldest. */
+/** Orders lanes by their first jobs: highest priority, then earliest due time, then oldest. */
 export function byFirstJob(a: SeenLane, b: SeenLane): number {
   return b.priority - a.priority || a.first.nextRunAt - b.first.nextRunAt || a.first.createdAt - b.first.createdAt;
 }
@@ -51,13 +51,13 @@ export function earliest(lanes: readonly SeenLane[]): Micros | null {
   );
 }
 
-/** Lanes that are claimed from together; the queue is null where they have no cap. */
+/** Lanes that share a claim statement. `queue` is null if they have no concurrency limit. */
 export interface LaneGroup {
   readonly queue: string | null;
   readonly lanes: readonly Lane[];
 }
 
-/** Of lanes in claim order: the uncapped ones of one priority together, and those of each capped queue. */
+/** Groups lanes, given in claim order, by priority: one group per queue with a concurrency limit, one for the rest. */
 export function groupsByUrgency(due: readonly Lane[]): LaneGroup[] {
   const groups = new Map<string, LaneGroup>();
   for (const lane of due) {

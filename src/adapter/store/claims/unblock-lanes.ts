@@ -9,9 +9,10 @@ import type { SeenLane } from './seen-lane.ts';
 const maxLoggedJobs = 10;
 
 /**
- * Finishes the jobs at the head of these lanes that an SQL edit has queued without an attempt left, or with a cancel request.
+ * Fails or cancels the jobs at the head of these lanes that a manual SQL edit has queued with no attempts left or with
+ * a cancel request.
  *
- * @returns whether there were any
+ * @returns whether any job was changed
  */
 export async function unblockLanes(
   { session, dialect, logger }: MovingParts,

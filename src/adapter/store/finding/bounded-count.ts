@@ -6,10 +6,10 @@ import { waysTo, type Way } from '../../sql/finding/ways.ts';
 import type { Session } from '../../sql/session.ts';
 import { sql, type Statement } from '../../sql/statement.ts';
 
-/** How many jobs of a way are looked at where not all of them match. */
+/** The maximum number of jobs scanned in an index range (`Way`) that also contains non-matching jobs. */
 const maxLooks = 10_000;
 
-/** Counts matching jobs, and looks at a bounded number of others. */
+/** Counts matching jobs up to `upTo`, scanning a bounded number of non-matching ones. */
 export async function boundedCount(
   filter: JobFilter,
   upTo: number,
@@ -29,10 +29,10 @@ export async function boundedCount(
 }
 
 /**
- * Counts what matches on one way.
+ * Counts the matching jobs in one index range.
  *
  * @param matching conditions that each begin with `and`
- * @param atOnce how many jobs one statement looks at
+ * @param atOnce the number of jobs that one statement scans
  */
 export async function countOnWay(
   { read, tables }: Session,
@@ -59,7 +59,7 @@ export async function countOnWay(
   return { count, isMore: true };
 }
 
-/** Of several ways, of which none has a job of another. */
+/** Sums the counts of disjoint index ranges. */
 async function sumOf(
   ways: readonly Way[],
   upTo: number,

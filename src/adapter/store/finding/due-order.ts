@@ -8,8 +8,8 @@ import { sql } from '../../sql/statement.ts';
 import type { OrderParts, SearchOrder } from './search-order.ts';
 
 /**
- * Queued jobs by when they may start. Their index is sorted within a lane only, so the next times of all lanes are merged here, and say
- * how far each lane has to be read.
+ * Orders queued jobs by due time. Their index is sorted only within a lane (queue + name + version + priority), so the
+ * next due times of all lanes are merged here to determine how far each lane must be read.
  */
 export function byDueTime({ session: { read, tables }, statements, filter, matching }: OrderParts): SearchOrder {
   const isExact = hasOnly(filter, ['states', 'queues', 'names']);
@@ -26,9 +26,9 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
         return read(statements.duePage(tables, { lanes, after, limit }));
       }
 
-      // No other lanes have one of the next jobs.
+      // Only the first `limit + 1` lanes can contain jobs of the next page.
       const part = { most: limit + 1, share: sql`${limit}` };
-      // Jobs with the very times of the cursor may all have been listed, so they fill no page.
+      // Skip jobs with exactly the cursor's timestamps: they may all be listed already, so they can't fill a page.
       const later = after && { ...after, createdAt: after.createdAt + 1 };
       const end = to ?? (isExact ? await endOf(later, limit, part) : null) ?? endOfTime;
       return read(statements.due(tables, { lanes, after, to: end, matching, limit }));
@@ -42,7 +42,7 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
 
 const endOfTime: SearchTimes = { at: Number.MAX_SAFE_INTEGER, createdAt: Number.MAX_SAFE_INTEGER };
 
-/** The times of the job after `count` others, or the last known ones of a lane that may have more. */
+/** The timestamps of the job at offset `count` or, if earlier, the last ones read from a lane that may have more. */
 function mergedEnd(lanes: readonly LaneTimes[], count: number): SearchTimes | null {
   const cut = lanes.filter(({ times, share }) => times.length >= share).map(({ times }) => times.at(-1)!);
   const inOrder = lanes.flatMap(({ times }) => times).sort(compareTimes);
@@ -51,7 +51,7 @@ function mergedEnd(lanes: readonly LaneTimes[], count: number): SearchTimes | nu
 }
 
 interface LaneTimes {
-  /** How many were asked for. */
+  /** The number of timestamps requested from this lane. */
   readonly share: number;
   readonly times: readonly SearchTimes[];
 }

@@ -29,8 +29,9 @@ export interface Found extends Omit<SearchAnswer, 'jobs'> {
 }
 
 /**
- * Finds jobs by any filter, in statements that each look at a bounded number of them. Where an index has just those that match, it is
- * read. Where a small set must have all that match, that is read whole. Otherwise the order's index is followed.
+ * Finds jobs by any filter, in statements that each scan a bounded number of rows. If an index contains exactly the
+ * matches, it reads that index. If a small candidate set contains all matches, it reads the whole set. Otherwise it
+ * scans the index of the sort order.
  */
 export class JobSearch {
   readonly #session: Session;
@@ -54,7 +55,7 @@ export class JobSearch {
     return set === null ? this.#inOrder(order, filter, request) : this.#inSet(set, matches, filter, request);
   }
 
-  /** All that match, the newest first. */
+  /** Lists matching jobs, newest first. */
   async list(filter: JobFilter, after: ListPosition | null, limit: number): Promise<ListedJob[]> {
     let place: SearchPosition | null = after && {
       at: after.createdAt,
@@ -63,7 +64,7 @@ export class JobSearch {
       id: after.id,
     };
     let found: Found;
-    // Nothing at all would say that there are no more.
+    // Keep searching past empty pages, because an empty result means the end of the list.
     do {
       found = await this.find(filter, { order: 'created', after: place, limit, examine: Infinity });
       place = found.next;
@@ -120,7 +121,7 @@ export class JobSearch {
     return sets.find((_, index) => Number(counts![`set_${index}`]) <= most) ?? null;
   }
 
-  /** All scopes; null where there are too many to look for the ids in each. */
+  /** All scope hashes, or null if there are too many scopes to look up the ids in each. */
   async #scopes({ ids }: JobFilter): Promise<string[] | null> {
     const { read, tables } = this.#session;
     const most = Math.min(maxScopes, Math.floor(this.#statements.few / Math.max(1, ids?.length ?? 1)));
@@ -130,10 +131,10 @@ export class JobSearch {
   }
 }
 
-/** More would make a statement of their own length. */
+/** Bounds the size of the statement that lists the scopes. */
 const maxScopes = 500;
 
-/** As much of the rows as was asked for; there was one more if there is a next page. */
+/** Cuts the rows to the page size. An extra row means that there is a next page. */
 function pageOf(rows: readonly Row[], filter: JobFilter, { order, limit }: SearchRequest): Found {
   const found = rows.slice(0, limit).map(row => ({ row, position: positionOf(row, order) }));
 
@@ -151,18 +152,18 @@ function positionOf(row: Row, order: JobOrder): SearchPosition {
   return { at: Number(at), createdAt: Number(row.created_at), ...key };
 }
 
-/** Statements compare labels as text, and find too much where a label has nothing but punctuation. */
+/** Rechecks labels exactly. The SQL compares them as text, which over-matches labels made only of punctuation. */
 function hasLabels(row: Row, labels: Readonly<Record<string, string>>): boolean {
   const metadata = storedMetadataOf(row.metadata);
   return Object.entries(labels).every(([label, value]) => metadata[label] === value);
 }
 
-/** The place behind all jobs with these times, before the next instant. */
+/** The cursor after all jobs with these timestamps and before the next timestamp. */
 function behind({ at, createdAt }: SearchTimes, order: JobOrder): SearchPosition {
   return order === 'due'
     ? { at, createdAt: createdAt + 1, scopeHash: '', id: '' }
     : { at: at - 1, createdAt: 0, scopeHash: afterAllHashes, id: '' };
 }
 
-/** Hashes are hexadecimal. */
+/** Sorts after every scope hash, because hashes are hexadecimal. */
 const afterAllHashes = 'g';

@@ -4,13 +4,13 @@ import type { SearchStatements, SearchTimes } from '../../sql/finding/search-sta
 import type { Row, Session } from '../../sql/session.ts';
 import type { Statement } from '../../sql/statement.ts';
 
-/** Reads one order of jobs, part by part. */
+/** Reads jobs in one sort order, range by range. */
 export interface SearchOrder {
-  /** Whether its index has just the jobs that match. */
+  /** Whether the order's index contains only matching jobs. */
   readonly isExact: boolean;
-  /** The matching jobs between two places, `limit` at most. @param to null: all that follow */
+  /** Reads up to `limit` matching jobs between `after` and `to`. @param to null for no end bound */
   read(after: SearchPosition | null, to: SearchTimes | null, limit: number): Promise<Row[]>;
-  /** The times of a job that follows a place after about `count` others; null: there are fewer. */
+  /** The timestamps of the job about `count` rows after the cursor, or null if fewer remain. */
   endOf(after: SearchPosition | null, count: number): Promise<SearchTimes | null>;
 }
 

@@ -47,12 +47,12 @@ function byEnd({ session: { read, tables }, statements, filter, matching }: Orde
 }
 
 /**
- * The range says it all. Said twice, PostgreSQL expects a single job of it, and reads and sorts all that ended in a day for the last
- * thousand.
+ * No extra conditions, because the range already covers the filter. With the condition repeated, PostgreSQL estimates a
+ * single row, and reads and sorts a whole day of finished jobs to return the last thousand.
  */
 const nothingElse = sql``;
 
-/** Ranges of an order that goes back in time, within what the filter says of its instants. */
+/** Builds the time ranges of a descending scan, clamped to the filter's bounds. */
 function rangesWithin(from: Date | undefined, before: Date | undefined) {
   const earliest = from === undefined ? 0 : microsOf(from);
   const latest = before === undefined ? Number.MAX_SAFE_INTEGER : microsOf(before) - 1;

@@ -12,7 +12,7 @@ import type { Row, Session } from '../../sql/session.ts';
 
 const scopesAtOnce = 500;
 
-/** In every scope there is, some hundred at once: the cost follows the number of scopes, not of jobs. */
+/** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
 export async function findJobs({ read, tables }: Session, id: string): Promise<JobSnapshot[]> {
   const rows: Row[] = [];
 

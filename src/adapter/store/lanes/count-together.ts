@@ -5,13 +5,13 @@ import type { Statement } from '../../sql/statement.ts';
 import { toCountedLane, type CountedLane } from './counted-lane.ts';
 import type { Reads } from './find-lanes.ts';
 
-/** How many index entries are read for all lanes together. */
+/** The budget of index entries to read across all lanes (queue + name + version + priority). */
 const maxEntries = 100_000;
-/** Most lanes have fewer jobs than this, so that the few others can be counted further. */
+/** The first-pass limit. Most lanes have fewer jobs, which leaves budget to count the others further. */
 const firstCount = 20;
 const lanesAtOnce = 200;
 
-/** Counts lanes, each up to a limit. */
+/** Builds the statement that counts the jobs of each lane up to a limit. */
 export interface LaneCount {
   readonly statement: (lanes: readonly LaneKey[], limit: number) => Statement;
   /** How many index entries one statement may read. */
@@ -19,10 +19,11 @@ export interface LaneCount {
 }
 
 /**
- * Counts lanes: each as far as all of them can be, and those with more jobs again, further. A few are counted at once.
+ * Counts lanes in two passes: all lanes up to a low limit, then those that exceeded it up to a higher one. If there are
+ * only a few lanes, one pass suffices.
  *
- * @param most how far one lane is counted
- * @param enough the sum with which the second count isn't needed
+ * @param most the maximum count per lane
+ * @param enough the total at which the second pass is skipped
  */
 export async function countTogether(
   session: Reads,
@@ -39,7 +40,9 @@ export async function countTogether(
     : counted;
 }
 
-/** All jobs of the lanes, up to a number. Lanes that can't be counted to their end have more together than anybody asks for. */
+/**
+ * Sums the jobs of the lanes, up to `upTo`. If lanes can't be counted fully, their total exceeds what callers request.
+ */
 export async function sumTogether(
   session: Reads,
   lanes: readonly LaneKey[],
@@ -52,12 +55,12 @@ export async function sumTogether(
   return { count: Math.min(sum, upTo), isMore: sum > upTo || counted.some(isCut) };
 }
 
-/** How far each of so many lanes is counted first: due and scheduled jobs together take at most half of the entries. */
+/** The first-pass limit per lane. Due and scheduled jobs together use at most half of the budget. */
 export function firstLimitOf(lanes: number, most: number): number {
   return Math.max(1, Math.min(firstCount, most, Math.floor(maxEntries / 4 / lanes)));
 }
 
-/** How far those lanes can be counted that have more; the others gave back what they didn't need. */
+/** The second-pass limit: the unused budget, divided among the truncated counts. */
 export function nextLimitOf(counted: readonly CountedLane[], most: number): number {
   const cut = counted.reduce((sum, lane) => sum + Number(lane.hasMoreDue) + Number(lane.hasMoreScheduled), 0);
   return Math.min(most, Math.floor((maxEntries - sumOf(counted)) / cut));

@@ -5,12 +5,12 @@ import { dateOf, type Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../../sql/dialect.ts';
 import type { Row } from '../../sql/session.ts';
 
-/** A lane, as far as it was counted. */
+/** A lane (queue + name + version + priority) with job counts that may be truncated. */
 export interface CountedLane extends LaneKey, Omit<Lane, 'firstDueAt'> {
   readonly firstDueAt: Micros;
 }
 
-/** Of a row that was counted one further than `limit`, to see whether there are more. */
+/** Converts a row that was counted up to `limit + 1`, which shows whether there are more jobs. */
 export function toCountedLane(row: Row, limit: number): CountedLane {
   const [due, scheduled] = [Number(row.due), Number(row.scheduled)];
 
@@ -29,7 +29,7 @@ export function toLaneKey(row: Row): LaneKey {
   return { queue, name, version, priority: Number(row.priority) };
 }
 
-/** What people call a lane: all priorities of a definition in a queue. */
+/** Merges priorities, because a lane in the public API is queue + name + version. */
 export function lanesOf(counted: readonly CountedLane[]): Lane[] {
   return summedBy(counted, ({ queue, name, version }) => JSON.stringify([queue, name, version]))
     .map(({ priority: _, firstDueAt, ...lane }) => Object.freeze({ ...lane, firstDueAt: dateOf(firstDueAt) }))

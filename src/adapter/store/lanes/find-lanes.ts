@@ -3,12 +3,12 @@ import { beforeAllLanes, type LaneKey, type SqlDialect } from '../../sql/dialect
 import type { Session } from '../../sql/session.ts';
 import { toLaneKey } from './counted-lane.ts';
 
-/** More than there are, unless somebody makes a queue for each job. */
+/** Bounds the lanes (queue + name + version + priority) found. Only something like one queue per job reaches it. */
 export const maxLanes = 10_000;
-/** What one statement finds: on SQLite nothing else happens in the process meanwhile. */
+/** Lanes per statement. On SQLite a statement blocks the event loop. */
 const lanesAtOnce = 200;
 
-/** What only reads. */
+/** The read-only part of a session. */
 export type Reads = Pick<Session, 'read' | 'tables'>;
 
 /** All lanes with queued jobs, or the first `maxLanes` of them. */

@@ -19,10 +19,13 @@ import { countTogether, sumTogether, type LaneCount } from './count-together.ts'
 import { backlogOf, lanesOf } from './counted-lane.ts';
 import { findLanes, maxLanes, type Reads } from './find-lanes.ts';
 
-/** How far one lane is counted. */
+/** The maximum count per lane. */
 const most = 10_000;
 
-/** What is queued, by skips through the index of claims: the cost follows the number of lanes, not of jobs. */
+/**
+ * Queries queued jobs with a skip scan of the claim index. The cost grows with the number of lanes (queue + name +
+ * version + priority), not of jobs.
+ */
 export class MikroOrmLaneQueries implements LaneQueries {
   readonly #session: Session;
   readonly #dialect: SqlDialect;

@@ -16,7 +16,7 @@ import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';
 
-/** What people's calls on received messages read and change on MikroORM. */
+/** The admin API's reads and updates of received messages. */
 export class MikroOrmInboxQueries implements InboxQueries {
   readonly #session: Session;
   readonly #dialect: SqlDialect;

@@ -27,7 +27,7 @@ import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';
 
-/** What people's calls on outgoing messages read and change on MikroORM. */
+/** The admin API's reads and updates of outgoing messages. */
 export class MikroOrmOutboxQueries implements OutboxQueries {
   readonly #session: Session;
   readonly #audit: AuditTrail;
@@ -103,14 +103,14 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     const how = { actor: by.actor ?? null, limit, now: this.#clock.now() };
     const changed = await write(statement(this.#session.tables, filter, how));
     if (changed.length > 0) {
-      // Also after a discard: what stood behind it can be sent now.
+      // Notify after a discard too, because it unblocks the messages queued behind the discarded one.
       this.#hints.send({ kind: 'message' });
     }
 
     return changed.length;
   }
 
-  /** 0 for null and for the future. */
+  /** Returns 0 for null or a future time. */
   #msSince(instant: unknown): number {
     return instant === null ? 0 : Math.max(0, Math.floor((this.#clock.now() - Number(instant)) / 1000));
   }

@@ -21,10 +21,10 @@ import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { RefusedRows } from './refused-rows.ts';
 
-/** How long claims go on from where the last one stood, before they look from the beginning again. */
+/** How long claims resume from the cursor before they scan from the beginning again. */
 const placeHoldsFor: Micros = 1_000_000;
 
-/** The messages of one relay on MikroORM. It remembers how far its claims have come, so each relay has its own. */
+/** The outbox store of one relay. It keeps a claim cursor, so each relay needs its own instance. */
 export class MikroOrmOutboxStore implements OutboxStore {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -32,12 +32,12 @@ export class MikroOrmOutboxStore implements OutboxStore {
   readonly #clock: Clock;
   readonly #hints: Hints;
   /**
-   * What was due before this instant has been claimed. While an old snapshot is open, the index keeps all that was sent, and a claim from
-   * the beginning would walk over it.
+   * The claim cursor: messages due before this time have been claimed. While an old snapshot is open, the index keeps
+   * the dead entries of sent messages, and a claim from the beginning would scan them all.
    */
   #place: Micros = 0;
   #placeSince: Micros = 0;
-  /** The key at which the last look ended. */
+  /** The ordering key at which the last scan ended. */
   #lastKey = '';
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
@@ -84,7 +84,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
   ): Promise<ReadonlySet<string>> {
     const now = this.#clock.now();
     const rows = outcomes.map(outcome => outcomeRow(outcome, now));
-    // What is due at once again may stand before the place that the claims have reached.
+    // Reset the cursor if a message becomes due again at or before it.
     if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#place)) {
       this.#place = 0;
     }
@@ -109,7 +109,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
       await this.#refused.prune.write(chosen, remove, onRefused);
     }
 
-    // Refused rows count, so that the caller continues with the rows behind them.
+    // Rejected rows count too, so that the caller continues with the rows after them.
     return chosen.length;
   }
 
@@ -146,7 +146,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const from = this.#place;
     const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
     if (rows.length > 0) {
-      // The first time a message is sent, it is due since its creation; of others nothing is known any more.
+      // Only first sends advance the cursor: their due time is their creation time. The claim has overwritten the due
+      // time of the others.
       const firsts = rows.filter(({ sendCount }) => Number(sendCount) === 1).map(row => Number(row.createdAt));
       this.#place = Math.max(from, ...firsts.map(createdAt => Math.min(createdAt, mark.now)));
       return rows;
@@ -159,7 +160,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     return this.#claimRows({ ...mark, of: 'unordered', from: 0, limit });
   }
 
-  /** Goes from key to key, from where the last look ended, until it has found something or has seen all of them. */
+  /** Scans the ordering keys, resuming after the last scan, until it claims a message or has seen every key. */
   async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
     const { mark, limit, skipped } = claim;
     const { tables, read } = this.#session;
@@ -223,7 +224,7 @@ function idsOf(messages: readonly Identified[]): string[] {
   return messages.map(({ id }) => id);
 }
 
-/** Numbers may come as texts. */
+/** The driver may return numbers as strings. */
 function toStored(row: Row): StoredMessage {
   return {
     ...(row as unknown as StoredMessage),

@@ -8,7 +8,7 @@ const skipFor: Micros = 60_000_000;
 /** Bounds the failed statements per minute when every row is refused. */
 const maxRows = 2000;
 
-/** The messages that a constraint or trigger of the application has refused to change, for up to a minute. */
+/** Remembers, for up to a minute, the messages whose change an application's constraint or trigger has rejected. */
 export class RefusedRows {
   readonly #ids = new Set<string>();
   #since: Micros = 0;
@@ -20,7 +20,7 @@ export class RefusedRows {
     return this.#ids;
   }
 
-  /** Writes all rows that the database accepts. A refused statement is repeated in halves. */
+  /** Writes all rows that the database accepts. A rejected batch is bisected and retried. */
   async write<T extends { readonly id: string }>(
     items: readonly T[],
     write: (items: readonly T[]) => Promise<Row[]>,

@@ -11,7 +11,7 @@ import { readOutboxMessages } from '../../sql/messages/read-outbox-messages.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
 
-/** A message with the time of its creation, which is its place among those of its key. */
+/** A message with its creation time, which orders it among the messages with the same key. */
 export interface PendingMessage extends FrozenMessage {
   readonly createdAt: Micros;
 }
@@ -25,13 +25,13 @@ const batchSize = 100;
 const maxTries = 3;
 
 /**
- * Stores messages in the session's transaction, due at once. One that is stored already is left as it is.
+ * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
  *
- * @throws MessageContractError for an id that is stored with another message
+ * @throws MessageContractError if the id is already stored with a different message
  */
 export async function writeMessages(session: Sending, messages: readonly PendingMessage[], now: Micros): Promise<void> {
   const placed = await behindTheirKeys(session, messages, now);
-  // In the order of ids, or two transactions that add the same ones would deadlock.
+  // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
   for (let start = 0; start < placed.length; start += batchSize) {
@@ -50,7 +50,10 @@ export function refuseDifferent(stored: StoredMessage, given: FrozenMessage): vo
   }
 }
 
-/** Each later than the others of its key that are stored, whatever the clock of the process that added them. */
+/**
+ * Moves each creation time past the stored messages with the same key, so that clock skew between processes can't
+ * reorder them.
+ */
 async function behindTheirKeys(
   session: Sending,
   messages: readonly PendingMessage[],
@@ -73,7 +76,7 @@ async function behindTheirKeys(
       newest.set(key, createdAt);
     }
 
-    // Times of creation may run ahead of the clock, and nobody would look again when they have come.
+    // Creation times may run ahead of the clock. Cap the due time at now, because nothing would wake a relay later.
     return { ...message, createdAt, nextSendAt: Math.min(added, now) };
   });
 }
@@ -92,7 +95,7 @@ async function write({ tables, write }: Sending, messages: readonly NewMessage[]
     const rows = (await write(readOutboxMessages(tables, ids))) as unknown as StoredMessage[];
     const stored = new Map(rows.map(row => [row.id, row]));
     missing.forEach(message => stored.has(message.id) && refuseDifferent(stored.get(message.id)!, message));
-    // What was skipped and isn't there has been cleaned up in between.
+    // A message that conflicted but no longer exists was pruned in between, so insert it again.
     missing = missing.filter(({ id }) => !stored.has(id));
     if (missing.length === 0) {
       return;

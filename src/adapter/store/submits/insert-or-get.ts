@@ -17,8 +17,8 @@ import { readByIdentity, readByUniqueHash } from '../../sql/shared/read-jobs.ts'
 import type { Tables } from '../../sql/tables.ts';
 
 /**
- * The holder of a unique key may finish between the insert and the read, and the insert is then repeated. On a hot key that happens
- * several times in a row. The limit ends the loop where a trigger or a row policy discards the insert.
+ * The holder of a unique key may finish between the insert and the read, and the insert is then retried. On a hot key
+ * that happens several times in a row. The limit ends the loop if a trigger or a row policy discards the insert.
  */
 const maxRounds = 20;
 
@@ -29,8 +29,8 @@ interface Item {
 }
 
 /**
- * Inserts submissions, or gets what holds their identities and unique keys. Answers by position. On a conflict it takes back
- * what it inserted and throws, so that nothing of the batch is left even where the caller goes on with its transaction.
+ * Inserts submissions, or returns the existing jobs that hold their ids or unique keys, in input order. On a conflict
+ * it deletes the rows that it inserted and throws, so that none of the batch remains even if the caller commits.
  */
 export async function insertOrGet(
   to: {
@@ -60,7 +60,11 @@ export async function insertOrGet(
 
 type Target = Parameters<typeof insertOrGet>[0];
 
-/** One item for each identity. @throws JobIdentityConflictError where the batch itself has two requests under one */
+/**
+ * Deduplicates the batch by scope and id.
+ *
+ * @throws JobIdentityConflictError if the batch has two different requests with the same scope and id
+ */
 function foldEqual(
   submissions: readonly Submission[],
   clock: CreationClock,
@@ -150,7 +154,7 @@ async function getByUniqueKey({ run, tables }: Target, items: readonly Item[]): 
   }
 }
 
-/** Writes what the new jobs wait for, and looks at their parents: in the inserting transaction, after the insert. */
+/** Inserts the dependencies of new jobs and checks their parents' states. Runs after the insert, in its transaction. */
 async function waitForParents(
   { dialect, run, tables }: Target,
   items: readonly Item[],
@@ -177,7 +181,7 @@ async function waitForParents(
       );
     }
 
-    // A job of this identity that was deleted by hand may have left what it waited for.
+    // A manually deleted job with the same id may have left dependency rows behind.
     const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
     await run(deleteDependencies(tables, keys));
     await run(insertDependencies(tables, dependencies));
@@ -191,7 +195,7 @@ async function waitForParents(
   }
 }
 
-/** A job that was resolved at once is answered as it is now. */
+/** Rereads jobs whose dependencies were resolved immediately, so that the result shows their current state. */
 async function readAgain(
   { run, tables }: Pick<Target, 'run' | 'tables'>,
   items: readonly Item[],
@@ -224,7 +228,7 @@ async function takeBack({ run, tables }: Target, items: readonly Item[]): Promis
       await run(deleteJobs(tables, keys));
     }
   } catch {
-    // The database gave the whole transaction up, and what was inserted with it: the first error says why.
+    // The database has aborted the transaction, which also undoes the inserts. The original error is reported.
   }
 }
 
@@ -240,7 +244,7 @@ function resultsByPosition(submissions: readonly Submission[], items: ReadonlyMa
   });
 }
 
-/** For the second of two equal items the first one is what was there. */
+/** A duplicate within the batch is reported as matching the job that the first item created. */
 function foldedResult({ job }: StageResult): StageResult {
   return { job, created: false, matched: 'identity' };
 }
@@ -252,7 +256,7 @@ function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission)
   }
 }
 
-/** As submitted: an operator may have moved it to another queue. */
+/** Compares with the original queue, because an operator may have moved the job. */
 function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
   return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
 }

@@ -1,7 +1,7 @@
 import { compareTexts } from '../../../core/basics/text.ts';
 import type { NewJobRow } from '../../sql/job-row.ts';
 
-/** The most jobs, payload characters and dependency rows in one statement. */
+/** Limits per statement on jobs, payload characters and dependency rows. */
 const maxRows = 1000;
 const maxCharacters = 16_000_000;
 const maxDependencies = 5000;
@@ -19,9 +19,9 @@ interface Sized {
 }
 
 /**
- * A batch as the statements that insert it. Each unique key stands once in a statement, so that the first job of the batch which
- * asks for it gets it; and the statements follow each other in the order in which each of them inserts, or two batches in
- * opposite orders would deadlock.
+ * Splits a batch into insert statements. A unique key appears at most once per statement, so that the first job in the
+ * batch with that key gets it. The statements follow the same lock order as the rows within each, because two batches
+ * in opposite orders would deadlock.
  */
 export function* insertsOf<I extends Item>(items: readonly I[]): Generator<I[]> {
   for (const layer of layersOf(items)) {
@@ -34,7 +34,7 @@ export function chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
   return chunksBy(items, ({ row }) => row.payload.length, maxCharacters);
 }
 
-/** Splits awaiting jobs into statements by their number and that of their parents. */
+/** Splits awaiting jobs into statements by the number of jobs and of their parents. */
 export function childChunksOf<I extends Child>(items: readonly I[]): Generator<I[]> {
   return chunksBy(items, ({ submission }) => submission.after.length, maxDependencies);
 }
@@ -59,7 +59,7 @@ function* chunksBy<I>(items: readonly I[], weightOf: (item: I) => number, maxWei
   }
 }
 
-/** The first item of every key, the second one of every key, and so on. */
+/** Groups items into layers: the first item of every unique key, the second item of every key, and so on. */
 function layersOf<I extends Item>(items: readonly I[]): I[][] {
   const depths = new Map<string, number>();
   const layers: I[][] = [];

@@ -12,12 +12,12 @@ import type { JobKeyRow } from '../../sql/dialect.ts';
 import { insertNewJobs } from '../../sql/shared/insert-new-jobs.ts';
 
 export interface JointSubmitsParts {
-  /** A session for one group. */
+  /** Creates the session for one batch. */
   readonly session: () => Session;
   readonly creationClock: CreationClock;
   readonly hints: Pick<Hints, 'send'>;
   readonly tellStaged: (jobs: readonly JobSnapshot[]) => void;
-  /** Submits one by itself. */
+  /** Submits one job without batching. */
   readonly alone: (submission: Submission) => Promise<StageResult>;
 }
 
@@ -33,13 +33,13 @@ interface PromiseWithResolvers {
   readonly reject: (error: unknown) => void;
 }
 
-/** How long a group waits for the one before: whatever holds that one up shouldn't hold up this one, too. */
+/** The longest that a batch waits for the previous one, so that a stalled batch doesn't block later ones. */
 const patienceMs = 20;
 
 /**
- * Puts submissions that are made at the same moment into one statement: ten requests at once are one commit instead of
- * ten. Only for submissions with an id of their own, so that none waits for a lock because of another. Each succeeds or
- * fails independently: those that the statement didn't insert are submitted again, each alone.
+ * Batches concurrent submissions into one statement, so that ten requests cost one commit instead of ten. Only for
+ * submissions with a newly generated id, so that none waits for a lock because of another. Each succeeds or fails
+ * independently: those that the statement didn't insert are resubmitted individually.
  */
 export class JointSubmits {
   readonly #parts: JointSubmitsParts;
@@ -52,7 +52,7 @@ export class JointSubmits {
 
   submit(submission: Submission): Promise<StageResult> {
     const { creationClock } = this.#parts;
-    // Created in the order of the calls, whatever goes with which group.
+    // Assign creation times in call order, regardless of batching.
     const times = { now: creationClock.now(), createdAt: creationClock.next() };
     const entry = { submission, row: newJobRow(submission, times, null), answer: withResolvers() };
 
@@ -63,7 +63,7 @@ export class JointSubmits {
   }
 
   async #sendAll(): Promise<void> {
-    // What several callers submit then goes together.
+    // Yield first, so that concurrent callers join the batch.
     await settledTurn();
     for (;;) {
       const groups = [...chunksOf(this.#due)];
@@ -92,7 +92,7 @@ export class JointSubmits {
   }
 
   async #insert(group: readonly Entry[]): Promise<Map<NewJobRow, JobSnapshot>> {
-    // The same object twice in a group: the first is inserted, the second finds it there.
+    // If a batch contains the same submission twice, the first is inserted and the second finds the existing job.
     const rows = new Map([...group].reverse().map(({ row }) => [rowKey(row), row]));
     const { tables, write } = this.#parts.session();
     const inserted = (await write(insertNewJobs(tables, [...rows.values()]))) as JobKeyRow[];
@@ -116,7 +116,7 @@ export class JointSubmits {
   }
 }
 
-/** Resolves with the work, or after so many ms. */
+/** Resolves when `work` does, or after `ms`. */
 function within(ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise(resolve => {
     const timer = setTimeout(resolve, ms);

@@ -8,15 +8,15 @@ import { newJobRow, snapshotOfNew } from '../../sql/job-row.ts';
 import type { Run, Session } from '../../sql/session.ts';
 import { chunksOf } from './inserts.ts';
 
-/** What similar submissions have in common; the ids are new, and there are no keys, parents or instants. */
+/** The fields that similar submissions share. They also have generated ids and no unique key, parents or start time. */
 const common = [
   'scope', 'name', 'version', 'queue', 'priority', 'maxAttempts', 'onInterrupt', 'keep', 'timeoutMs', 'retryPolicy', 'lifetimeMs', 'metadata',
 ] as const satisfies ReadonlyArray<keyof Submission>; // prettier-ignore
 
 /**
- * Submits many jobs of one kind, as a fan-out or an import does, for a fraction of what any others cost.
+ * Fast path for many jobs of one kind, as in a fan-out or an import. Costs a fraction of the general path.
  *
- * @returns null if that can't be done, and nothing was inserted: they differ, or some were submitted before
+ * @returns null, with nothing inserted, if the submissions differ or some already exist
  */
 export async function submitSimilar(
   insertSimilar: NonNullable<SqlDialect['insertSimilarJobs']>,
@@ -25,7 +25,7 @@ export async function submitSimilar(
   clock: CreationClock,
 ): Promise<StageResult[] | null> {
   const [first] = submissions;
-  // In a host's transaction a key that is taken would end that.
+  // Not in the application's transaction, which a duplicate key would abort.
   if (
     session.isTransaction ||
     submissions.length < 2 ||

@@ -7,14 +7,14 @@ import type { OwnSession } from '../../connection/own-session.ts';
 interface SubmittingParts extends Omit<JointSubmitsParts, 'session' | 'alone'> {
   readonly session: OwnSession;
   readonly connectionTimeoutMs: number;
-  /** Whether submits of one moment may share a statement. */
+  /** Whether concurrent submits may share a statement. */
   readonly isJoint: boolean;
   readonly storeOn: (session: OwnSession) => JobStore;
 }
 
 /**
- * Submits on a connection of its own, for which it waits so long and no longer: beside a bare `begin()` on the only
- * connection, which nobody but that fork can see, it would wait forever.
+ * Submits on the library's own connection, with an acquire timeout. Without it, a call would wait forever while a bare
+ * `begin()`, which only its own fork can see, holds the only connection.
  */
 export class Submitter {
   readonly #parts: SubmittingParts;
