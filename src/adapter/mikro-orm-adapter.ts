@@ -43,30 +43,30 @@ import { Submitter } from './store/submits/submitter.ts';
 import { refuseOtherCopy } from './transactions/refuse-other-copy.ts';
 
 export interface AdapterOptions<Em> {
-  /** The ORM's own EntityManager. */
+  /** The ORM's global EntityManager. */
   readonly em: Em;
-  /** Further ORMs that handlers and units of work may use. */
+  /** Additional ORMs that handlers and units of work may use. */
   readonly context: readonly EntityManager[];
   readonly clock: SettableClock;
   readonly logger: Logger;
   readonly events: EventStream;
-  /** From 0 (inclusive) to 1. */
+  /** Returns a number from 0 (inclusive) to 1. */
   readonly random: () => number;
-  /** How long a call of people waits for a connection. */
+  /** The connection acquire timeout for application and admin calls. */
   readonly connectionTimeoutMs: number;
   readonly notifications: { readonly connectionString: string | null } | false;
-  /** Undefined: unless a pooler stands in between. */
+  /** If undefined, prepared statements are used unless a pooler is detected. */
   readonly preparedStatements?: boolean | undefined;
 }
 
-/** Puts together what works on an ORM: in transactions of the library's own, or in those of the host. */
+/** Wires up the components that use an ORM, in the library's own transactions or in the application's. */
 export class MikroOrmAdapter<Em extends EntityManager> {
   readonly dialect: SqlDialect;
   readonly session: OwnSession;
   readonly budget: ConnectionBudget;
-  /** Those of executors, which wait for a connection as long as it takes. */
+  /** The stores for executors. They have no connection acquire timeout. */
   readonly stores: MikroOrmStores;
-  /** What the handlers of executors run in. */
+  /** Provides handlers with their forks and transactions. */
   readonly environment: MikroOrmHandlerEnvironment<Em>;
   readonly testBench: MikroOrmTestBench;
   readonly #options: AdapterOptions<Em>;
@@ -124,7 +124,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.#submitter = this.#makeSubmitter();
   }
 
-  /** For one call, which gives up when no connection is free in time; its error names the operation. */
+  /** Stores for a single call, with a connection acquire timeout whose error names `operation`. */
   storesFor(operation: string): MikroOrmStores {
     const session = this.#patient(operation);
     const searching = this.dialect.name === 'postgresql' ? timeLimited(session, operation) : session;
@@ -132,17 +132,17 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return mikroOrmStores({ ...this.#parts, session, searching });
   }
 
-  /** Makes a call part of the caller's transaction: if it is refused and nobody hears of that, nothing is committed. */
+  /** Ties a call to the caller's transaction: an unhandled rejection of the call prevents the commit. */
   inTransactionOf<T>(em: EntityManager, call: () => Promise<T>): Promise<T> {
     return callInTransaction(this.#callers, em, call);
   }
 
-  /** Runs `work` where it finds the further ORMs that it may use. */
+  /** Runs `work` in a request context that includes the additional ORMs. */
   inContext<T>(work: () => T): T {
     return withContext(this.#options.context, work);
   }
 
-  /** Stages in the caller's transaction. */
+  /** Enqueues jobs in the caller's transaction. */
   stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
     return stage(this.#callers, em, submissions);
   }
@@ -152,17 +152,17 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return addMessage(this.#callers, em, message, options);
   }
 
-  /** Tells relays that messages were committed. */
+  /** Notifies relays that messages were committed. */
   tellMessages(): void {
     this.#parts.hints.send({ kind: 'message' });
   }
 
-  /** For one relay. */
+  /** Creates an outbox store. Each relay needs its own. */
   makeOutbox(): OutboxStore {
     return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#schema });
   }
 
-  /** Submits in a transaction of the library's own. */
+  /** Enqueues jobs in the library's own transaction. */
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
     return submissions.length === 0 ? [] : this.#submitter.submit(submissions);
   }
@@ -172,13 +172,16 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return controlInTransaction(this.#callers, em, scope);
   }
 
-  /** @throws where the ORM is closed, the database doesn't answer or the tables are missing */
+  /** @throws if the ORM is closed, the database is unreachable or the tables are missing */
   async check(operation: string): Promise<readonly string[]> {
     refuseClosed(this.#options.em);
     return this.#schema.forHealth(this.#patient(operation));
   }
 
-  /** Beside a bare `begin()` on the only connection, which nobody but that fork can see, a call would wait forever. */
+  /**
+   * A session with an acquire timeout. Without it, a call would wait forever while a bare `begin()`, which only its own
+   * fork can see, holds the only connection.
+   */
   #patient(operation: string): OwnSession {
     return this.session.within({ ms: this.#options.connectionTimeoutMs, operation });
   }
@@ -214,7 +217,10 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 }
 
-/** Whether connections are given the variables and the role of whoever asks for them (MikroORM 7.2): then each asks for itself. */
+/**
+ * Whether connections take on the session variables and role of the caller that acquires them (MikroORM 7.2). If so,
+ * submits can't be batched: each must acquire its own connection.
+ */
 function hasSessionContext(em: EntityManager): boolean {
   return (em.config.get as (option: string) => unknown).call(em.config, 'sessionContext') === 'connection';
 }
