@@ -4,7 +4,7 @@ import type { KeyInProgressError, RetryAfterError, SnoozeError } from '../basics
 import { microsOf, microsOfMs, type Micros } from '../basics/time.ts';
 import { withCauses } from '../basics/with-causes.ts';
 
-/** What a handler's error asks for. */
+/** The class of a handler's error, which decides whether and when the job is retried. */
 export type ErrorClass =
   | { readonly kind: 'transient' }
   | { readonly kind: 'permanent' }
@@ -13,9 +13,9 @@ export type ErrorClass =
   | { readonly kind: 'snoozed'; readonly at: Micros };
 
 /**
- * Looks for an error of ours in what was thrown, its causes, and the errors of an AggregateError; the outermost one decides.
- * Anything may be thrown, and nothing here throws. Programmer's errors (TypeError and the like) count as transient: a bad
- * deployment that is repaired within the retry time then loses nothing.
+ * Classifies a thrown value by the outermost of this library's errors in it, its causes, or the errors of an
+ * AggregateError. Accepts any value and never throws. Programming errors such as TypeError count as transient, so a bad
+ * deployment that is fixed while retries remain loses no job.
  */
 export function classify(error: unknown, now: Micros): ErrorClass {
   for (const candidate of withCauses(error)) {
@@ -51,7 +51,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
         return null;
     }
   } catch {
-    // A proxy whose traps throw is no error of ours, nor is one with a delay that isn't one.
+    // Ignore a proxy whose traps throw, and an error with an invalid delay.
     return null;
   }
 }

@@ -57,12 +57,12 @@ export interface ExecutorOptions {
   /** A display name, 1 to 255 characters. @default the hostname */
   readonly name?: string;
   /**
-   * The longest database outage that running jobs survive. If the process dies, another executor recovers its jobs within
-   * `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. 90% of the lease must exceed `renewEvery` plus
+   * The longest database outage that running jobs survive. If the process dies, another executor recovers its jobs
+   * within `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. 90% of the lease must exceed `renewEvery` plus
    * `clockSkew`, and on SQLite it must be longer than your longest transaction.
    *
-   * `false` disables it. Only one process at a time may then run executors on the database. After a crash, the next start
-   * recovers its jobs immediately.
+   * `false` disables it. Only one process at a time may then run executors on the database. After a crash, the next
+   * start recovers its jobs immediately.
    * @default '60s'
    */
   readonly lease?: Duration | false;
@@ -74,10 +74,10 @@ export interface ExecutorOptions {
   readonly clockSkew?: Duration;
 }
 
-/** The same with defaults, in milliseconds. */
+/** `ExecutorOptions` with defaults applied and durations in milliseconds. */
 export interface ResolvedExecutorOptions {
   readonly concurrency: number;
-  /** Null: all. */
+  /** Null for all queues. */
   readonly queues: readonly string[] | null;
   readonly pollIntervalMs: number;
   readonly progressIntervalMs: number;
@@ -88,14 +88,13 @@ export interface ResolvedExecutorOptions {
   readonly drainTimeoutMs: number;
   readonly abortGraceMs: number;
   readonly name: string;
-  /** Null: without a lease. */
+  /** Null if the lease is disabled. */
   readonly leaseMs: number | null;
   readonly clockSkewMs: number;
 }
 
 /**
- * Defaults, checks, relations between options; frozen.
- *
+ * Applies defaults, validates the options individually and against each other, and freezes the result.
  * @throws InvalidOptionError naming the option, its rule and the value
  */
 export function resolveExecutorOptions(
@@ -151,7 +150,7 @@ function checkedQueues(queues: readonly string[]): readonly string[] {
   return Object.freeze([...new Set(queues.map((queue: string) => checkedText('queues', queue)))]);
 }
 
-/** Below 10 ms a loop is a burden on the database, not a faster executor. */
+/** An interval below 10 ms would only add load to the database, without making the executor faster. */
 function intervalMs(option: string, interval: Duration): number {
   const ms = durationMs(interval, option);
   if (ms < 10) {
@@ -161,7 +160,7 @@ function intervalMs(option: string, interval: Duration): number {
   return ms;
 }
 
-/** A tenth of the lease is left for the renewal itself, which may have to be tried again. */
+/** Reserves a tenth of the lease for the renewal itself, which may need a retry. */
 function checkLease({ leaseMs, renewEveryMs, clockSkewMs }: ResolvedExecutorOptions): void {
   if (leaseMs !== null && leaseMs * 0.9 <= renewEveryMs + clockSkewMs) {
     const rule = `exceed \`renewEvery\` (${renewEveryMs} ms) plus \`clockSkew\` (${clockSkewMs} ms) by more than 10% of the lease`;

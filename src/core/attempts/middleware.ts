@@ -13,7 +13,7 @@ export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'tran
  * awaited, the executor still waits for the handler, and its errors count.
  */
 export type JobMiddleware<Em> = {
-  // A method's type on purpose: its EntityManager is compared loosely, as that of handlers is.
+  // Declared as a method so that `Em` is compared bivariantly, as it is for handlers.
   call(job: MiddlewareJob<Em>, next: () => Promise<HandlerResult>): Promise<HandlerResult>;
 }['call'];
 
@@ -51,7 +51,7 @@ export async function throughMiddleware<Em>(
   }
 }
 
-/** What a middleware stands around: run once, and never left running behind it. */
+/** The rest of the chain behind a middleware's `next()`. It runs at most once, and never outlives the middleware. */
 class Inner {
   readonly #run: () => Promise<HandlerResult>;
   #running: Promise<HandlerResult> | null = null;
@@ -75,7 +75,10 @@ class Inner {
     return handled(Promise.reject(this.#misuse));
   }
 
-  /** What the middleware waited for and made nothing of is its own matter; what it didn't wait for counts. */
+  /**
+   * Returns the handler's result. If the handler has already ended, its error isn't rethrown, because the middleware
+   * may have caught it. If it is still running, it is awaited and its error counts.
+   */
   async result(): Promise<HandlerResult> {
     if (this.#misuse !== null) {
       throw this.#misuse;
@@ -98,7 +101,7 @@ class Inner {
   }
 }
 
-/** A middleware that doesn't wait for it must not end the process with an unhandled rejection. */
+/** Marks a promise as handled, so that middleware that doesn't await it causes no unhandled rejection. */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   return promise;

@@ -34,14 +34,17 @@ export type FromJson<T> = 0 extends 1 & T
           ? { [Key in keyof T]: FromJson<T[Key]> }
           : T;
 
-/** 2 s for the first start, twice as long for each later one, at most a minute: each look costs a start. */
+/**
+ * The delay before a job checks a held key again: 2 s after the first attempt, doubling up to a minute. It grows
+ * because each check takes another attempt.
+ */
 export function waitForKeyMs(attempt: number): number {
   return Math.min(60_000, 1000 * 2 ** attempt);
 }
 
 const maxValueBytes = 1_000_000;
 
-/** @throws InvalidOptionError for a key, options or work that can't be */
+/** Validates the arguments of `job.once()`. @throws InvalidOptionError for an invalid key, option or callback */
 export function resolveOnce(
   key: unknown,
   options: OnceOptions,
@@ -62,7 +65,7 @@ export function resolveOnce(
   return { ttlMs: ttlMs('ttl', ttl), claimTtlMs: ttlMs('claimTtl', claimTtl) };
 }
 
-/** The JSON text of what the work gave; null: nothing. @throws ResultInvalidError */
+/** Serializes the result of a `job.once()` callback; null for `undefined`. @throws ResultInvalidError */
 export function valueText(key: string, value: unknown): string | null {
   if (value === undefined) {
     return null;

@@ -2,9 +2,9 @@
 export type Outcome =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
-  /** The stored payload was not what the definition takes; the handler never began. */
+  /** The stored payload doesn't match the definition, so the handler never started. */
   | { readonly kind: 'payload_invalid'; readonly error: unknown }
-  /** Its time was up before it ended. */
+  /** The timeout expired before the handler ended. */
   | { readonly kind: 'timed_out'; readonly error: unknown }
-  /** A cancel was requested, its signal fired, and it threw. */
+  /** A cancellation was requested, the signal was aborted, and the handler threw. */
   | { readonly kind: 'cancelled'; readonly error: unknown };

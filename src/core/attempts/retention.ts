@@ -20,12 +20,12 @@ export interface Retention {
   readonly audit?: Duration | false;
 }
 
-/** The same with defaults, in milliseconds; null: forever. */
+/** `Retention` with defaults applied, in milliseconds; null means forever. */
 export type ResolvedRetention = Readonly<Record<FinishedState | 'audit', number | null>>;
 
 const defaults = { succeeded: '30d', cancelled: '30d', failed: false, interrupted: false, audit: '365d' } as const;
 const kinds = [...finishedStates, 'audit'] as const;
-/** An executor that lost the answer to a settlement asks again; it must not find its job gone. */
+/** An executor retries a settlement whose response was lost, and the job must still exist then. */
 const shortestMs = 60_000;
 
 /** @param retention `false`: everything is kept forever */
@@ -37,7 +37,7 @@ export function resolveRetention(retention: Retention | false = {}): ResolvedRet
   const given: Retention = retention === false ? {} : retention;
   checkKnown(given, kinds, 'retention.');
   const kept = kinds.map(kind => {
-    // Defaults stand in for what is left out, never for null, which somebody may have meant forever by.
+    // Defaults replace only undefined, never null, which the user may have intended as "forever".
     const { [kind]: duration = retention === false ? false : defaults[kind] } = given;
     return [kind, duration === false ? null : keptMs(duration, `retention.${kind}`)] as const;
   });

@@ -10,16 +10,16 @@ import { latestInstant, microsOfMs, type Micros } from '../basics/time.ts';
 
 const hourInMs = 3_600_000;
 
-/** What a decision needs beside the attempt and its outcome. */
+/** The inputs of `settlementFor` besides the attempt and its outcome. */
 export interface SettlementContext {
   readonly policy: ResolvedRetryPolicy | false;
   readonly progress: Progress | null;
   readonly now: Micros;
-  /** From 0 (inclusive) to 1. */
+  /** A random number for the retry jitter, from 0 (inclusive) to 1. */
   readonly random: number;
 }
 
-/** The engine's decision: what to write for an attempt that ended like this. Pure; the store only applies it. */
+/** Decides what to write for an attempt's outcome. This function is pure; the store only applies its result. */
 export function settlementFor(attempt: Attempt, outcome: Outcome, context: SettlementContext): Settlement {
   switch (outcome.kind) {
     case 'returned':
@@ -31,7 +31,7 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
     case 'timed_out':
       return failed(attempt, 'timeout', outcome.error, context);
     case 'cancelled':
-      // The mark is in the database, so this is stored as cancelled.
+      // The cancel request is in the database, so the store records this outcome as cancelled.
       return {
         ...base(attempt, context),
         outcome: 'interrupted',
@@ -45,7 +45,7 @@ function returned(attempt: Attempt, value: unknown, context: SettlementContext):
   const resultRef = value ?? null;
 
   if (resultRef === null || isResultRef(resultRef)) {
-    // Spelled out, as most attempts end here: V8 is slow to add properties behind a spread.
+    // No object spread on this hot path: V8 is slow to add properties after one.
     const { scope, id, token } = attempt;
     return { scope, id, attempt: attempt.attempt, token, progress: context.progress, outcome: 'succeeded', resultRef };
   }
@@ -57,7 +57,7 @@ function returned(attempt: Attempt, value: unknown, context: SettlementContext):
   return failed(attempt, 'result_invalid', error, context);
 }
 
-/** What it is, never what it says. */
+/** Describes a value's type without revealing its content. */
 function kindOf(value: NonNullable<unknown>): string {
   return typeof value === 'string' ? `a string of ${value.length} characters` : `a value of type ${typeof value}`;
 }
