@@ -10,10 +10,10 @@ export interface Clock {
 /** The wall time of this process, with the millisecond resolution that JavaScript has. */
 export const systemClock: Clock = { now: () => Date.now() * 1000 };
 
-/** The time since this process began: nobody can set it, and it says nothing about the wall time. */
+/** A monotonic clock: the time since this process started. It can't be set, and is unrelated to the wall clock. */
 export const uptime: Clock = { now: () => Math.round(performance.now() * 1000) };
 
-/** @throws InvalidOptionError for something that the time can't be read from */
+/** @throws InvalidOptionError unless `clock.now()` returns integer microseconds */
 export function checkedClock(clock: Clock): Clock {
   if (typeof clock?.now !== 'function' || !Number.isSafeInteger(clock.now())) {
     throw new InvalidOptionError(

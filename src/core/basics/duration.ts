@@ -5,15 +5,14 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
 const unitInMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 const pattern = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
-/** A hundred years: longer is a mistake, and sums with it stay safe integers. */
+/** 100 years. A longer duration is a mistake, and the limit keeps sums of times within the safe integers. */
 const longestMs = 36_525 * unitInMs.d;
-/** Above this a timer of Node fires at once instead of late. */
+/** The longest delay of a Node timer. With a longer one, the timer fires immediately. */
 export const longestTimerMs = 2_147_483_647;
 
 /**
- * A duration in milliseconds.
- *
- * @throws InvalidOptionError when it isn't a duration between 0 and a hundred years
+ * Converts a duration to milliseconds.
+ * @throws InvalidOptionError unless it is a duration from 0 to 100 years
  */
 export function durationMs(duration: Duration, option: string): number {
   const ms = typeof duration === 'number' ? duration : parse(duration);
@@ -30,9 +29,8 @@ export function durationMs(duration: Duration, option: string): number {
 }
 
 /**
- * The same for what a timer waits for.
- *
- * @throws InvalidOptionError also when it is shorter than `min` ms or longer than 24 days
+ * Like `durationMs`, for the delay of a timer.
+ * @throws InvalidOptionError also if it is shorter than `min` ms or longer than 24 days
  */
 export function timerMs(duration: Duration, option: string, min = 0): number {
   const ms = durationMs(duration, option);

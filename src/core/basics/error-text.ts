@@ -6,12 +6,12 @@ import { withCauses } from './with-causes.ts';
 export const maxErrorBytes = 8192;
 const maxErrors = 10;
 const maxMessageLength = 4096;
-/** Some twenty frames: a long stack must not take the place of the causes. */
+/** About twenty frames, so that a long stack trace doesn't crowd out the error's causes. */
 const maxTraceLength = 2048;
 
 /**
- * Whatever was thrown, as a text that every database stores: name, message and stack, and the same of its causes, cut at
- * 8 KiB. Reading it can't fail, even where a getter throws or a graph is circular.
+ * Formats any thrown value as a string that every database can store: the name, message and stack trace of the error
+ * and its causes, truncated to 8 KiB. Never throws, even for a throwing getter or circular causes.
  */
 export function errorText(error: unknown): string {
   const texts = withCauses(error).slice(0, maxErrors).map(describe);
@@ -37,14 +37,14 @@ function describe(error: unknown): string {
     return `not an error: ${inspected(error)}`;
   }
 
-  // Not the stack's own first line: it holds the name and message that the error had when it was made.
+  // Rebuild the header: the stack's first line has the name and message from when the error was constructed.
   const head = `${read(error, 'name') || 'Error'}: ${shortened(message || '(no message)', maxMessageLength)}`;
   const trace = traceOf(stack ?? '', message ?? '');
 
   return trace === '' ? head : `${head}\n${trace}`;
 }
 
-/** The lines of a stack below name and message, which may have several lines of their own. */
+/** Returns the frames of a stack trace without its header, whose message may span several lines. */
 function traceOf(stack: string, message: string): string {
   const header = `: ${message.slice(0, maxMessageLength)}`;
   const headerStart = stack.indexOf(header);
@@ -56,7 +56,10 @@ function traceOf(stack: string, message: string): string {
   return headerStart === -1 ? stack.slice(0, maxTraceLength) : '';
 }
 
-/** Who looks for a mistake in a handler has no use for what called it. What we threw ourselves keeps its first frames. */
+/**
+ * Removes this library's frames, which don't help to debug a handler. An error thrown by the library itself keeps its
+ * leading frames.
+ */
 function withoutOurs(trace: string): string {
   const lines = trace.split('\n');
   const theirs = lines.findIndex(line => !isOurs(line));
@@ -68,7 +71,7 @@ function isOurs(line: string): boolean {
   return /[\\/]node_modules[\\/]mikro-orm-jobs[\\/]/.test(line);
 }
 
-/** What a value looks like, without running code of its own. */
+/** Formats a value without calling its custom inspect function. */
 function inspected(value: unknown): string {
   try {
     return inspect(value, { depth: 2, customInspect: false, maxArrayLength: 20, maxStringLength: 1000 });

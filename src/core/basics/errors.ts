@@ -270,7 +270,7 @@ function describe({ field, stored, submitted }: IdentityDifference): string {
   return field === 'payload' ? 'payload differs' : `${field} is ${shown(stored)}, submitted ${shown(submitted)}`;
 }
 
-/** A value in the text of an error: short, and never a payload. */
+/** Formats a value for an error message. The output is short, and omits the contents of objects such as payloads. */
 export function shown(value: unknown): string {
   try {
     if (value instanceof Date) {
@@ -291,7 +291,7 @@ export function shown(value: unknown): string {
   }
 }
 
-/** Its `String()` would say [object Object]. */
+/** Whether `String(value)` would return only `[object Object]`. */
 function isPlain(value: unknown): value is object {
   return Object.prototype.toString.call(value) === '[object Object]' && String(value) === '[object Object]';
 }

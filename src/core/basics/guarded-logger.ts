@@ -1,12 +1,12 @@
 import type { LogFields, Logger } from './logger.ts';
 
-/** The host's logger, with its own failures swallowed: a log transport that throws must not end a loop. */
+/** Wraps the application's logger and swallows its errors, so that a failing log transport can't end a loop. */
 export function guardedLogger(logger: Logger): Logger {
   const guarded = (write: (fields: LogFields, message: string) => void) => (fields: LogFields, message: string) => {
     try {
       write(fields, message);
     } catch {
-      // There is nowhere left to say it.
+      // The logger itself failed, so the error can't be reported.
     }
   };
 

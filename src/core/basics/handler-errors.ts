@@ -24,7 +24,10 @@ export class RetryAfterError extends JobsError {
   }
 }
 
-/** A retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would use up all attempts at once. */
+/**
+ * A retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would use up all
+ * attempts at once.
+ */
 export class MinimumRetryAfterError extends RetryAfterError {
   override readonly name = 'RetryAfterError';
   readonly isMinimum = true;

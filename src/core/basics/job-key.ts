@@ -6,7 +6,7 @@ export interface JobKey {
   readonly id: string;
 }
 
-/** One text for a key, with the length of the scope, so that "a"+"bc" and "ab"+"c" differ. */
+/** Serializes a job key. The scope is length-prefixed, so that "a"+"bc" and "ab"+"c" differ. */
 export function keyText({ scope, id }: JobKey): string {
   return `${scope.length}:${scope}${id}`;
 }

@@ -16,7 +16,7 @@ export interface LogFields {
 }
 
 /* eslint-disable no-console -- the one place that writes there */
-/** Warnings and errors to the console, nothing else. What a host gets that hands in no logger. */
+/** The default logger. Writes warnings and errors to the console, and drops `info` entries. */
 export const consoleLogger: Logger = {
   info: () => {},
   warn: (fields, message) => console.warn(`[mikro-orm-jobs] ${message}`, fields),
@@ -24,7 +24,7 @@ export const consoleLogger: Logger = {
 };
 /* eslint-enable no-console */
 
-/** @throws InvalidOptionError for something that couldn't be logged to */
+/** @throws InvalidOptionError unless the logger has `info`, `warn` and `error` methods */
 export function checkedLogger(logger: Logger): Logger {
   const isLogger = (['info', 'warn', 'error'] as const).every(level => typeof logger?.[level] === 'function');
   if (!isLogger) {

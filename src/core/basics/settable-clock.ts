@@ -1,7 +1,7 @@
 import type { Clock } from './clock.ts';
 import type { Micros } from './time.ts';
 
-/** The given clock, until the testing kit makes it stand still at an instant. */
+/** Wraps a clock so that the testing kit can freeze it at a chosen time. */
 export class SettableClock implements Clock {
   readonly #clock: Clock;
   #stoppedAt: Micros | null = null;
@@ -18,12 +18,12 @@ export class SettableClock implements Clock {
     return this.#stoppedAt ?? this.#clock.now();
   }
 
-  /** Stands still there. */
+  /** Freezes the clock at this time. */
   set(now: Micros): void {
     this.#stoppedAt = now;
   }
 
-  /** Is the given clock again. */
+  /** Unfreezes the clock, which then follows the wrapped one again. */
   restore(): void {
     this.#stoppedAt = null;
   }

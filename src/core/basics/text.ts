@@ -1,16 +1,19 @@
 const nul = '\u0000';
 
-/** Whether every database stores this text unchanged: no unpaired surrogate (Node would replace it), no NUL (PostgreSQL refuses it). */
+/**
+ * Whether every database stores the string unchanged: it has no unpaired surrogate (Node would replace it) and no NUL
+ * (PostgreSQL rejects it).
+ */
 export function isStorable(text: string): boolean {
   return text.isWellFormed() && !text.includes(nul);
 }
 
-/** The text made storable: what a database would refuse or change is replaced by U+FFFD, visibly. */
+/** Replaces unpaired surrogates and NUL, which a database would change or reject, with the visible U+FFFD. */
 export function storable(text: string): string {
   return text.toWellFormed().replaceAll(nul, '\ufffd');
 }
 
-/** Orders texts by their code units, as no locale would change them. */
+/** Compares strings by UTF-16 code units, independently of the locale. */
 export function compareTexts(a: string, b: string): number {
   return a < b ? -1 : Number(a > b);
 }
@@ -19,9 +22,9 @@ export function byteLength(text: string): number {
   return Buffer.byteLength(text, 'utf8');
 }
 
-/** The text cut to so many UTF-8 bytes, on a character boundary. */
+/** Truncates a string to `maxBytes` of UTF-8, on a character boundary. */
 export function cutToBytes(text: string, maxBytes: number): string {
-  // A UTF-16 unit has at least one byte, so a text of 20 MB is not encoded whole to find its first 8 KiB.
+  // Each UTF-16 unit takes at least one byte, so slice first to avoid encoding all of a huge string.
   const head = text.slice(0, maxBytes);
   const bytes = Buffer.from(head, 'utf8');
   if (bytes.length <= maxBytes) {
@@ -36,12 +39,11 @@ export function cutToBytes(text: string, maxBytes: number): string {
   return bytes.toString('utf8', 0, end);
 }
 
-/** Null for no text. */
 export function firstLineOf(text: string | null): string | null {
   return text === null ? null : text.split(/\r?\n/, 1)[0]!;
 }
 
-/** The text with its middle left out if it is longer than so many characters: a driver's error has its reason at the end. */
+/** Shortens a string to `maxLength` by removing its middle, because a driver's error has its reason at the end. */
 export function shortened(text: string, maxLength: number): string {
   if (text.length <= maxLength) {
     return text;
@@ -52,7 +54,7 @@ export function shortened(text: string, maxLength: number): string {
   return `${text.slice(0, boundary(text, head))} … ${text.slice(boundary(text, text.length - tail))}`;
 }
 
-/** The same index, or the one before where that would split a surrogate pair. */
+/** Returns `index`, or the previous index if cutting there would split a surrogate pair. */
 function boundary(text: string, index: number): number {
   const isInsidePair = /^[\ud800-\udbff][\udc00-\udfff]$/.test(text.slice(index - 1, index + 1));
   return isInsidePair ? index - 1 : index;

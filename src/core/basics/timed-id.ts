@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import type { Micros } from './time.ts';
 
-/** A UUIDv7. Such ids are in the order of their instants, to the microsecond. */
+/** Generates a UUIDv7 for this time. The ids sort chronologically, with microsecond precision. */
 export function timedId(at: Micros): string {
   return `${timeOf(at)}-${randomUUID().slice(-17)}`;
 }
 
-/** What comes before all ids of an instant, and after those of earlier ones. */
+/** A lower bound for range queries: it sorts before all ids of this time, and after all earlier ids. */
 export function firstIdAt(at: Micros): string {
   return `${timeOf(at)}-`;
 }

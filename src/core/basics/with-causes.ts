@@ -1,13 +1,13 @@
 const maxErrors = 100;
 
 /**
- * What was thrown, then what caused it: `cause`, and the `errors` of an AggregateError; level by level, each once, a hundred at
- * the most. Anything may be thrown, and nothing here throws.
+ * Returns the thrown value and its causes (`cause`, and the `errors` of an AggregateError), breadth-first, without
+ * duplicates, and at most 100. Accepts any value and never throws.
  */
 export function withCauses(error: unknown): unknown[] {
   const found = new Set([error]);
 
-  // A set's loop comes to what was added meanwhile, too.
+  // Iterating a Set also visits the items that are added during the loop.
   for (const each of found) {
     for (const cause of causesOf(each)) {
       if (found.size < maxErrors && cause !== undefined && cause !== null) {
@@ -28,7 +28,7 @@ function causesOf(error: unknown): unknown[] {
     const { cause, errors } = error as { cause?: unknown; errors?: unknown };
     return [cause, ...(Array.isArray(errors) ? (errors as unknown[]).slice(0, maxErrors) : [])];
   } catch {
-    // A getter or a proxy that throws has nothing to say about its causes.
+    // A getter or proxy threw: treat the error as having no causes.
     return [];
   }
 }
