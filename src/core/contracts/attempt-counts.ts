@@ -33,7 +33,7 @@ export function addCounts(sum: AttemptCounts, counts: AttemptCounts): void {
   addBuckets(sum.run, counts.run);
 }
 
-/** Called ten thousand times for a few executors and hours, so it makes no lists. */
+/** A hot path (about 10,000 calls for a few executors over a few hours), so it allocates no arrays. */
 function addBuckets(sum: Buckets, buckets: Buckets): void {
   for (const bucket in buckets) {
     sum[bucket] = (sum[bucket] ?? 0) + buckets[bucket]!;
@@ -45,7 +45,7 @@ export function numbersOf({ started, succeeded, failed, retried, wait, run }: At
 }
 
 function quantilesOf(buckets: Buckets): Quantiles {
-  // Numbers as keys are in their order.
+  // Integer keys are enumerated in ascending order.
   const counts = Object.entries(buckets);
   const total = counts.reduce((sum, [, count]) => sum + count, 0);
   const quantile = (share: number) => {
@@ -57,7 +57,7 @@ function quantilesOf(buckets: Buckets): Quantiles {
   return Object.freeze({ p50: quantile(0.5), p95: quantile(0.95), p99: quantile(0.99) });
 }
 
-/** At most 2^¼ times too long or too short. */
+/** Returns the geometric midpoint of a bucket, which is off by a factor of at most 2^¼. */
 function middleOf(bucket: number): number {
   return bucket === 0 ? 0 : Number((2 ** ((bucket - 0.5) / 2)).toPrecision(3));
 }

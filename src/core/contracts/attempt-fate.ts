@@ -59,7 +59,7 @@ export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): J
 
   const { outcome } = settlement;
   const reached = outcome === 'rescheduled' || outcome === 'snoozed' ? 'queued' : outcome;
-  // The attempt is the same whether its job ended or was queued again; only the job tells.
+  // The attempt row looks the same whether the job finished or was requeued, so check the job too.
   const isOtherMove = hasRequeued(settlement, fate) === (reached !== 'queued');
 
   return hasWritten(settlement, fate.attempt) && !isOtherMove ? reached : null;
@@ -80,13 +80,13 @@ function hasWritten(settlement: Settlement, attempt: NonNullable<AttemptFate['at
   );
 }
 
-/** Whether the attempt left its job queued; null: the job has moved on since, nobody knows. */
+/** Whether the attempt left its job queued; null if that is unknown because the job has changed since. */
 function hasRequeued({ attempt }: AttemptRef, { job }: AttemptFate): boolean | null {
   if (job?.attemptCount !== attempt) {
     return null;
   }
   if (job.state === 'queued') {
-    // A retry clears the reason.
+    // An operator's `retry()` also queues the job, but clears its failure reason.
     return job.failureReason === null ? null : true;
   }
 

@@ -36,8 +36,8 @@ export interface Attempt extends AttemptRef {
   readonly trace: TraceContext | null;
   readonly startedAt: Micros;
   /**
-   * True if the job was queued by a recovery with the reason `lease_lapsed` or `instance_restart`, else absent. A store that sets
-   * this also obeys `maxSuspicion` of a claim; without it, jobs that crashed together aren't kept apart.
+   * True if the job was queued by a recovery with the reason `lease_lapsed` or `instance_restart`, else absent. A store
+   * that sets this also obeys `maxSuspicion` of a claim; without it, jobs that crashed together aren't kept apart.
    */
   readonly isAfterCrash?: boolean;
   /** The name of a field that a manual edit made unreadable. The attempt then fails without calling its handler. */

@@ -6,7 +6,7 @@ import type { Resurrection } from './job-store.ts';
 /** The part of an audit entry that describes an action on one target. */
 export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer' | 'details'>;
 
-/** What calls are given for a change, whatever it is. */
+/** The options that any operator action may have. */
 interface How extends DoneBy, Pick<Resurrection, 'repair'> {
   readonly at?: Micros | undefined;
   readonly budget?: unknown;
@@ -36,7 +36,7 @@ export function entryOf(actor: string, callId: string | null, note: AuditNote, a
   return Object.freeze({ id: timedId(at), at: dateOf(at), actor, ...note, callId });
 }
 
-/** The note of a bulk call, whose jobs have notes of their own. */
+/** Builds the audit note of a bulk call. Each job that the call changes gets its own note. */
 export function noteOfCall({ action, scope, details }: BulkCall): AuditNote {
   return { action, scope, target: null, answer: null, details };
 }

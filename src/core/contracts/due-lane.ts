@@ -10,10 +10,10 @@ export interface DueLane {
   readonly count: number;
 }
 
-/** Where something is due: in these lanes and no others, or wherever a look finds it. */
+/** The lanes that have due jobs, or `'anywhere'` if a poll query must find them. */
 export type DueLanes = 'anywhere' | readonly DueLane[];
 
-/** The lanes of new jobs; anywhere when some of them are due later, so that only a look can tell when. */
+/** Groups new jobs by lane. Returns `'anywhere'` if any has a `notBefore`: only a poll can tell when it is due. */
 export function dueLanesOf(
   jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'notBefore'>>,
 ): DueLanes {
@@ -27,7 +27,7 @@ export function dueLanesOf(
   );
 }
 
-/** Each lane once, with all its jobs. */
+/** Merges entries of the same lane, and sums their counts. */
 export function mergedLanes(lanes: readonly DueLane[]): DueLane[] {
   if (lanes.length < 2) {
     return [...lanes];

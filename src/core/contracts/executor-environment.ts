@@ -44,8 +44,8 @@ export interface ExecutorEnvironment<Em> {
   /**
    * Runs a handler with an EntityManager of its own, which is its request context too.
    *
-   * @param abandoned fires when the executor stops waiting for the handler, and `work` rejects. The handler's open transactions
-   *   are then rolled back. Absent if the attempt has no timeout
+   * @param abandoned fires when the executor stops waiting for the handler, and `work` rejects. The handler's open
+   *   transactions are then rolled back. Absent if the attempt has no timeout
    */
   run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T>;
 

@@ -2,10 +2,10 @@ import type { DueLanes } from './due-lane.ts';
 import { consoleLogger, type Logger } from '../basics/logger.ts';
 import type { StoreHint } from './store-hint.ts';
 
-/** `message`: outgoing messages were committed, or can be sent again. */
+/** A wake-up notification. `message`: outgoing messages were committed, or can be sent again. */
 export type Hint = StoreHint | { readonly kind: 'message' };
 
-/** The way to other processes and back. */
+/** Sends notifications to other processes, and listens for theirs. */
 export interface RemoteHints {
   send(hint: Hint): void;
   listen(): void;
@@ -16,30 +16,30 @@ export function dueHint(lanes: DueLanes): StoreHint {
   return lanes === 'anywhere' ? { kind: 'due' } : { kind: 'due', lanes };
 }
 
-/** What a store needs of it. */
+/** The part of `HintChannel` that a store uses. */
 export type Hints = Pick<HintChannel, 'reach' | 'subscribe' | 'send'>;
 
 export type HintListener = (hint: Hint) => void;
 
-/** Has an executor hear only what is meant for it. */
+/** Wraps an executor's listener so that it doesn't receive notifications about messages. */
 export function ofJobs(listener: (hint: StoreHint) => void): HintListener {
   return hint => hint.kind !== 'message' && listener(hint);
 }
 
-/** Passes hints from whoever commits to the executors of this process and, if it can, to those of other processes. */
+/** Delivers notifications after a commit to the executors of this process and, if possible, of other processes. */
 export class HintChannel {
   readonly #own = new Set<HintListener>();
   readonly #local: Set<HintListener>;
   readonly #logger: Logger;
   #remote: RemoteHints | null = null;
 
-  /** @param local shared by all channels of this process that should hear each other */
+  /** @param local the listeners shared by all channels of this process that should notify each other */
   constructor(logger: Logger = consoleLogger, local: Set<HintListener> = new Set()) {
     this.#logger = logger;
     this.#local = local;
   }
 
-  /** Whom it reaches. */
+  /** Whether notifications reach only this process, or all processes. */
   get reach(): 'local' | 'everywhere' {
     return this.#remote === null ? 'local' : 'everywhere';
   }
@@ -48,7 +48,7 @@ export class HintChannel {
     this.#remote = remote;
   }
 
-  /** Listens to other processes from the first subscriber to the last. */
+  /** Adds a listener. The channel listens to other processes for as long as it has a subscriber. */
   subscribe(listener: HintListener): () => Promise<void> {
     this.#own.add(listener);
     this.#local.add(listener);
@@ -63,19 +63,19 @@ export class HintChannel {
     };
   }
 
-  /** Listens only to what this process commits, so it opens no connection. @returns a function that ends this */
+  /** Listens only to this process's commits, so it opens no connection. @returns a function that unsubscribes */
   hear(listener: HintListener): () => void {
     this.#local.add(listener);
     return () => void this.#local.delete(listener);
   }
 
-  /** Never throws: it is called where the host's transaction has just committed, and can't fail any more. */
+  /** Never throws: it is called after the application's transaction has committed, which must not appear to fail. */
   send(hint: Hint): void {
     this.#tell(this.#local, hint);
     this.#remote?.send(hint);
   }
 
-  /** Passes on what another process said, only to this channel's own listeners: every other channel hears it, too. */
+  /** Delivers another process's notification to this channel's subscribers only: other channels get their own copy. */
   deliver(hint: Hint): void {
     this.#tell(this.#own, hint);
   }

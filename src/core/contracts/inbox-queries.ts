@@ -26,17 +26,17 @@ export type ReplayAnswer = 'resent' | 'waits_for_delivery' | 'not_dead_lettered'
 
 /** When an unfinished receipt counts as stuck. A receipt is due when its lease expires or its retry may start. */
 export interface StuckCriteria {
-  /** It has failed at least this often, */
+  /** A receipt is stuck if it has failed at least this often. */
   readonly failures: number;
-  /** or it was due before this time. */
+  /** A receipt is also stuck if it was due before this time. */
   readonly overdueBefore: Micros;
   /** Receipts that were due before this time are ignored. */
   readonly dueFrom: Micros;
 }
 
-/** What people's calls on received messages need from a database. */
+/** The queries behind the admin API for received messages. */
 export interface InboxQueries {
-  /** Those that have failed for good, the last one first. */
+  /** Lists dead-lettered messages, most recently failed first. */
   list(
     filter: InboxFilter,
     after: MessagePosition | null,
@@ -44,6 +44,6 @@ export interface InboxQueries {
   ): Promise<ReadonlyArray<{ readonly message: DeadLetteredMessage; readonly position: MessagePosition }>>;
   /** Returns the consumer of each stuck message. Only recent receipts are examined. */
   stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]>;
-  /** Has the next delivery of the message handled as if it were the first. */
+  /** Resets the message, so that its next delivery is handled like the first. */
   replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer>;
 }

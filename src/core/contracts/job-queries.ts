@@ -71,7 +71,7 @@ export interface JobFilter {
   readonly textIn?: readonly SearchedText[];
 }
 
-/** The conditions that only a store with `search` knows. */
+/** The filter conditions that only a store with `search` supports. */
 export const searchConditions = ['ids', 'idPrefix', 'metadata', 'text', 'textIn'] as const satisfies ReadonlyArray<
   keyof JobFilter
 >;

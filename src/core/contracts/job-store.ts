@@ -47,14 +47,14 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Extends the lease of an active executor, even if it has expired, and returns its running attempts. `lapsed`: it was
-   * declared dead or has no lease, and no longer owns any job. With `keepsLater`, a later stored expiry is kept, so that
-   * a renewal delayed by the network can't shorten the lease; a store may ignore that.
+   * declared dead or has no lease, and no longer owns any job. With `keepsLater`, a later stored expiry is kept, so
+   * that a renewal delayed by the network can't shorten the lease; a store may ignore that.
    */
   renew(executorId: string, leaseUntil: Micros, options?: { readonly keepsLater: boolean }): Promise<RenewAnswer>;
 
   /**
-   * Declares executors with an expired lease dead, each by exactly one caller. Then recovers at most `limit` attempts of
-   * dead, stopped or unknown executors, according to each job's `onInterrupt`, with the reason `lease_lapsed`. With
+   * Declares executors with an expired lease dead, each by exactly one caller. Then recovers at most `limit` attempts
+   * of dead, stopped or unknown executors, according to each job's `onInterrupt`, with the reason `lease_lapsed`. With
    * `horizon`, a store may also return `nextLapseAt`.
    */
   recoverLapsed(limit: number, horizon?: Micros): Promise<RecoverLapsedAnswer>;

@@ -1,8 +1,8 @@
 import type { Micros } from '../basics/time.ts';
 
-/** Where in a list a message stands. */
+/** The position of a message in a list, for keyset pagination. */
 export interface MessagePosition {
-  /** What the list is ordered by. */
+  /** The timestamp by which the list is sorted. */
   readonly at: Micros;
   readonly id: string;
   /** Empty for an outgoing message. */

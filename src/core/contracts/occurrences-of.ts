@@ -20,7 +20,7 @@ export function occurrencesOf(
     notBefore: occurrence === null ? null : dateOf(occurrence),
     uniqueKey: null,
     after: [],
-    // An occurrence comes from the clock, from no request.
+    // The schedule triggers an occurrence, so there is no request to trace.
     trace: null,
   }));
 }

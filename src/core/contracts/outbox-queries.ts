@@ -55,39 +55,41 @@ export interface OutboxCounts {
 
 /** The unsent messages, as far as bounded reads can tell. */
 export interface OutboxBacklog extends Pick<OutboxCounts, 'lagMs'> {
-  /** The age in ms of the oldest message that is next in line or being sent. Unlike `lagMs`, a retry doesn't reset it. */
+  /**
+   * The age in ms of the oldest message that is next in line or being sent. Unlike `lagMs`, a retry doesn't reset it.
+   */
   readonly oldestMs: number;
-  /** How many wait for a person. */
+  /** The number of messages that wait for an operator. */
   readonly stopped: number;
 }
 
-/** How a person changes messages. */
+/** An operator's bulk change to outgoing messages. */
 export interface OutboxChange extends DoneBy {
   readonly to: 'resent' | 'discarded';
-  /** The most messages to change. */
+  /** The maximum number of messages to change. */
   readonly limit: number;
 }
 
-/** What people's calls on outgoing messages need from a database. */
+/** The queries behind the admin API for outgoing messages. */
 export interface OutboxQueries {
-  /** The newest first. */
+  /** Lists matching messages, newest first. */
   list(
     filter: OutboxFilter,
     after: MessagePosition | null,
     limit: number,
   ): Promise<ReadonlyArray<{ readonly message: OutboxMessageSnapshot; readonly position: MessagePosition }>>;
-  /** With its content; null: there is none. */
+  /** Returns a message with its content, or null if there is none. */
   get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
   counts(): Promise<OutboxCounts>;
   /** How long the first due message has waited, in ms. */
   lagMs(): Promise<number>;
-  /** @param upTo how many messages of each state it reads */
+  /** @param upTo the maximum number of messages to read for each state */
   backlog(upTo: number): Promise<OutboxBacklog>;
-  /** How many match, and how many of these can be changed so. Without ids, only what can be changed matches. */
+  /** Counts the matching messages, and those of them that allow the change. Without `ids`, only the latter match. */
   changeable(
     filter: OutboxFilter,
     to: OutboxChange['to'],
   ): Promise<{ readonly matched: number; readonly affected: number }>;
-  /** Answers how many it has changed. */
+  /** Applies the change, and returns the number of changed messages. */
   change(filter: OutboxFilter, change: OutboxChange): Promise<number>;
 }

@@ -3,25 +3,25 @@ import type { FrozenMessage } from '../messages/message.ts';
 import type { StopCode } from '../messages/outbox-states.ts';
 import type { HintListener } from './hint-channel.ts';
 
-/** What a relay needs from a database. Like a `JobStore` it decides nothing, and all instants come from its `Clock`. */
+/** The storage contract of a relay. Like a `JobStore`, it makes no decisions and takes all times from its `Clock`. */
 export interface OutboxStore {
-  /** @throws SchemaMissingError where the table, or a column of it, is missing */
+  /** @throws SchemaMissingError if the table or one of its columns is missing */
   check(): Promise<void>;
-  /** Whether any message is due, be it behind another one of its key. */
+  /** Whether any message is due, even one that is blocked by an earlier message with the same key. */
   isAnyDue(): Promise<boolean>;
   /**
-   * Takes due messages under a new token, at most `limit`: those without a key, the longest due first, or the first
-   * unfinished one of each key, the keys in turns. A message that nobody settles is due again some time after
-   * `leaseUntil`.
+   * Claims at most `limit` due messages under a new fencing token: either messages without a key, longest due first, or
+   * the first unfinished message of each key, round-robin over the keys. A message that isn't settled becomes due again
+   * some time after `leaseUntil`.
    */
   claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages>;
-  /** Writes what became of messages, unless another relay has claimed them since. Answers the ids that it wrote. */
+  /** Writes the outcomes of messages, except those that another relay has claimed since. Returns the written ids. */
   settle(token: string, outcomes: readonly MessageOutcome[], onRefused?: OnRowRefused): Promise<ReadonlySet<string>>;
-  /** Deletes what was sent or discarded before an instant, at most `limit`. Answers how many. */
+  /** Deletes at most `limit` messages that were sent or discarded before this time, and returns how many. */
   prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number>;
-  /** What no relay has ever claimed: how many, and since when the first one has waited; null if there is none. */
+  /** Counts the messages that no relay has ever claimed, with the time since which the oldest waits; null if none. */
   neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null>;
-  /** Calls back when messages were committed. @returns a function that ends this */
+  /** Calls the listener after messages were committed. @returns a function that unsubscribes */
   subscribe(listener: HintListener): () => Promise<void>;
 }
 
@@ -29,7 +29,7 @@ export interface OutboxStore {
 export type OnRowRefused = (id: string, error: unknown) => void;
 
 export interface MessageClaimRequest {
-  /** Whether it is for messages with a key. */
+  /** Whether to claim messages with an ordering key, rather than those without. */
   readonly isOrdered: boolean;
   readonly limit: number;
   readonly leaseMs: number;
@@ -44,21 +44,21 @@ export interface ClaimedMessages {
 }
 
 export interface StoredMessage extends FrozenMessage {
-  /** How often sending has begun, this time included. */
+  /** The number of sends started, including this one. */
   readonly sendCount: number;
   readonly failureCount: number;
   readonly createdAt: Micros;
-  /** Whether its last failure was that the lease of a relay expired. */
+  /** Whether its last failure was the expiry of a relay's lease. */
   readonly wasAbandoned: boolean;
 }
 
-/** What became of a message. `wasSent`: whether the receiver may have it; if not, this time doesn't count. */
+/** The outcome of a claimed message. `wasSent`: whether the receiver may have it; if not, the send isn't counted. */
 export type MessageOutcome = { readonly id: string } & (
   | { readonly state: 'sent'; readonly receipt: string | null }
   | {
       readonly state: 'pending';
       readonly nextSendAt: Micros;
-      /** Null: it didn't fail. */
+      /** Null if the send didn't fail. */
       readonly error: string | null;
       readonly wasSent: boolean;
     }

@@ -1,7 +1,7 @@
 import type { RunningAttempt } from './attempt.ts';
 import type { RecoverAnswer, Recovered } from './job-store.ts';
 
-/** What was recovered of what was to be. */
+/** Pairs attempts with the results of `recover`, and keeps those that were recovered. */
 export function recoveredOf(attempts: readonly RunningAttempt[], answers: readonly RecoverAnswer[]): Recovered[] {
   return attempts.flatMap((attempt, index) => {
     const state = answers[index]!;

@@ -8,25 +8,27 @@ import { microsOf, type Micros } from '../basics/time.ts';
  */
 export type Missed = 'one' | 'none' | { readonly upTo: number };
 
-/** An occurrence for which nobody has looked until then was missed. */
+/** An occurrence counts as missed if no executor checked for it within this time. */
 const missedAfterMicros: Micros = 60_000_000;
 const maxMissed = 1000;
 
 /**
- * When a recurring job is due: a cron expression, read in a time zone. Five fields, or six with seconds first; where both day
- * fields are restricted either may match, as cron has always done. A fixed time, whose seconds, minutes and hours are numbers, lists
- * or ranges, falls on the first instant after a gap of that day, and comes once in an hour that comes twice. With `*` or a step in
- * one of them, what the clock skips is left out and what comes twice comes twice.
+ * The schedule of a recurring job: a cron expression in a time zone. It has five fields, or six with seconds first. If
+ * both day fields are restricted, either may match, as in standard cron.
+ *
+ * Daylight saving time: a fixed time (seconds, minutes and hours are numbers, lists or ranges) that is skipped fires at
+ * the first instant after the gap, and fires once in a repeated hour. With `*` or a step in one of those fields,
+ * skipped times don't fire and repeated times fire twice.
  */
 export class Schedule {
   readonly #cron: Cron;
 
-  /** @throws InvalidOptionError for an expression or a zone that can't be read, and for one that never comes */
+  /** @throws InvalidOptionError for an invalid expression or time zone, or an expression that never matches */
   constructor(cron: string, timeZone: string) {
     this.#cron = parsed(cron, timeZone);
   }
 
-  /** The first occurrence later than this instant; null: there is none. */
+  /** Returns the first occurrence after this time, or null if there is none. */
   next(after: Micros): Micros | null {
     // croner strips milliseconds, so an instant inside a second would count its own second as passed.
     const run = this.#cron.nextRun(new Date(Math.floor(after / 1000)));
@@ -34,19 +36,18 @@ export class Schedule {
     return run === null ? null : microsOf(run);
   }
 
-  /** The next so many. */
+  /** Returns the next `count` occurrences after this time. */
   occurrences(after: Micros, count: number): Micros[] {
     return this.#cron.nextRuns(count, new Date(Math.floor(after / 1000))).map(microsOf);
   }
 
   /**
-   * What to fire now, given the stored next occurrence: which occurrences get a job, the earliest first, and which one is next. The
-   * latest is never skipped unless it was missed and `missed` is `'none'`.
-   *
-   * @param since when somebody began to look. What has come since, or less than a minute before, wasn't missed, however long the
-   *   others that are due take
-   * @param last the latest occurrence that was fired. It is later than now after a clock that was ahead has fired it, and isn't
-   *   fired again when its time comes
+   * Given the stored next occurrence, returns the occurrences that get a job now, earliest first, and the new next
+   * occurrence. The latest one is skipped only if it was missed and `missed` is `'none'`.
+   * @param since when the caller began to check for due recurring jobs. An occurrence after that, or less than a minute
+   *   before, isn't missed, however long the other due recurring jobs take
+   * @param last the latest occurrence that was fired. It is in the future if a fast clock fired it, and doesn't fire
+   *   again when its time comes
    */
   plan(
     nextFireAt: Micros,
@@ -62,17 +63,17 @@ export class Schedule {
     const fired = last === null || last < nextFireAt ? [] : this.#past(nextFireAt, last, count);
     const isNew = (run: Micros) => fired.at(-1) !== last || !fired.includes(run);
 
-    // A clock may have been set back since it was found due: the same occurrence must not come again.
+    // The clock may have been set back since the job was found due, and the same occurrence must not fire twice.
     return {
       fire: missed === 'none' && isMissed ? [] : past.filter(isNew),
       next: this.next(Math.max(now, nextFireAt)),
     };
   }
 
-  /** The latest so many occurrences from the stored one to now; the stored one at least. */
+  /** Returns the last `count` occurrences from the stored one up to now, or the stored one if there are none. */
   #past(nextFireAt: Micros, now: Micros, count: number): Micros[] {
     const runs: Micros[] = [];
-    // Earlier than the second after now. croner strips milliseconds here as well, and would count that second itself.
+    // Search back from the next whole second: croner strips milliseconds here too, and would skip the current one.
     let run = this.#previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
     while (run !== null && run >= nextFireAt && runs.length < count) {
       runs.push(run);
@@ -82,7 +83,7 @@ export class Schedule {
     return runs.length === 0 ? [nextFireAt] : runs.reverse();
   }
 
-  /** The last occurrence earlier than this whole second. */
+  /** Returns the last occurrence before `before`, which is a whole second. */
   #previous(before: Micros): Micros | null {
     const [run] = this.#cron.previousRuns(1, new Date(before / 1000));
 
@@ -116,7 +117,8 @@ function parsed(cron: string, timeZone: string): Cron {
   }
 
   try {
-    // Without the rule croner takes `30 2,14 * * *` for a pattern, which comes twice in autumn and not at all in spring.
+    // Without `fixedTimeRule`, croner treats `30 2,14 * * *` as an interval, so 02:30 would fire twice when daylight
+    // saving time ends, and not at all when it begins.
     const options = { timezone: timeZone, paused: true, fixedTimeRule: 'no-wildcard' } as const;
     const schedule = new Cron(cron, options);
     if (new Cron(thinned(cron), options).nextRun() !== null) {
@@ -129,12 +131,13 @@ function parsed(cron: string, timeZone: string): Cron {
   throw new InvalidOptionError('cron', 'match at least one date', cron);
 }
 
-/** Minutes that come in each half of an hour: all of them, or a step below an hour. */
+/** Matches a minutes field that fires in both halves of an hour: `*`, or a step below 60. */
 const inBothHalves = /^\*(\/[1-5]?\d)?$/;
 
 /**
- * Comes if and only if the expression does, as clocks change by half hours; and tells a thousand times sooner of one that has every
- * second of an hour that is always skipped. A step stays a step: it is what makes a time that goes on of a fixed one.
+ * Returns a sparser expression that has an occurrence if and only if the original does, because clocks change by
+ * multiples of 30 minutes. It rejects an expression for every second of an always skipped hour about 1,000 times
+ * faster. A step stays a step, because that distinguishes an interval from a fixed time.
  */
 function thinned(cron: string): string {
   const fields = cron.trim().split(/\s+/);

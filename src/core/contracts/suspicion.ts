@@ -1,17 +1,16 @@
 import type { FailureReason } from '../job/failure-reason.ts';
 
 /**
- * How much a job's history suggests that it kills its process, and how little it can afford another crash, in rising order.
- *
+ * How likely a job is to crash its process, and how little it can afford another crash, in ascending order.
  * - `none`: its previous attempt didn't end in a crash.
- * - `crashed_once`: it did, for the first time, and the job has a start to spare after the next one.
- * - `crashed_again`: it did, and an earlier attempt was interrupted too. The job has a start to spare.
- * - `last_start`: it did, and the next start is the job's last.
+ * - `crashed_once`: it did, for the first time, and the job has an attempt to spare after the next one.
+ * - `crashed_again`: it did, and an earlier attempt was interrupted too. The job has an attempt to spare.
+ * - `last_start`: it did, and the next attempt is the job's last.
  */
 export const suspicions = ['none', 'crashed_once', 'crashed_again', 'last_start'] as const;
 export type Suspicion = (typeof suspicions)[number];
 
-/** A job as it is before a start. */
+/** The state of a job before its next attempt. */
 export interface CrashHistory {
   readonly isAfterCrash: boolean;
   readonly attemptCount: number;
@@ -36,7 +35,10 @@ export function suspicionOf(job: CrashHistory): Suspicion {
   return interruptionsOf(job) > 1 ? 'crashed_again' : 'crashed_once';
 }
 
-/** The starts that neither failed nor were given back. A snooze and a resurrection give starts back by raising `attemptLimit`. */
+/**
+ * Counts interrupted attempts: those that neither failed nor were refunded. A snooze and a resurrection refund attempts
+ * by raising `attemptLimit`.
+ */
 export function interruptionsOf({ attemptCount, attemptLimit, maxAttempts, failureCount }: CrashHistory): number {
   return attemptCount - (attemptLimit - maxAttempts) - failureCount;
 }

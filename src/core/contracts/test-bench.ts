@@ -8,32 +8,31 @@ import type { JobStore } from './job-store.ts';
 import type { StoreHint } from './store-hint.ts';
 
 /**
- * Where `Jobs` lets the testing kit take hold of it. A registered symbol, so that an ESM and a CommonJS copy of this
- * package know each other's.
+ * The key under which `Jobs` exposes its internals to the testing kit. It is a registered symbol, so that the ESM and
+ * CommonJS copies of this package share it.
  */
 export const testBench: unique symbol = Symbol.for('mikro-orm-jobs.testing') as never;
 
-/** What the testing kit works on. `Em` is what a test may have a transaction in. */
+/** The internals that the testing kit uses. `Em` is the type of the EntityManager that holds a test's transaction. */
 export interface TestBench<Em> {
-  /** The clock of these jobs. */
+  /** The clock of this instance, which a test can freeze. */
   readonly clock: SettableClock;
   readonly logger: Logger;
-  /** Calls the listener for everything that this process commits. @returns a function that ends this */
+  /** Calls the listener with the notifications of this process's commits. @returns a function that unsubscribes */
   hear(listener: (hint: StoreHint) => void): () => unknown;
   /**
-   * A place on connections of its own, or in the open transaction of `em`, whose pending changes are flushed first.
-   *
-   * @throws AmbientTransactionError without `em`, inside a transaction
-   * @throws TransactionRequiredError, EntityManagerMismatchError for an `em` that can't be worked in
+   * Returns stores that use their own connections, or the open transaction of `em`, which is flushed first.
+   * @throws AmbientTransactionError if called without `em` inside a transaction
+   * @throws TransactionRequiredError, EntityManagerMismatchError if `em` has no usable transaction
    */
   place(em: Em | undefined): Promise<TestPlace>;
-  /** Jobs with their payloads, the oldest first, as they are seen from `em`. */
+  /** Lists the jobs that are visible to `em`, with their payloads, oldest first. */
   staged(em: Em, definition: { readonly name: string; readonly version: string } | null): Promise<StagedText[]>;
 }
 
-/** Where jobs are run. */
+/** The stores and environment with which the testing kit runs jobs. */
 export interface TestPlace {
-  /** A new one each time: a store remembers its last claims for a while, which never ends if the clock stands still. */
+  /** Creates a new store each time: a store caches its last claims briefly, and a frozen clock never expires them. */
   store(): JobStore;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
@@ -42,6 +41,6 @@ export interface TestPlace {
 
 export interface StagedText {
   readonly job: JobSnapshot;
-  /** What would be run: an operator's repair where there is one. */
+  /** The payload that would run: the repaired one if there is one, otherwise the submitted one. */
   readonly payload: string;
 }

@@ -68,24 +68,24 @@ export interface NotServed {
 }
 
 export interface WaitingFacts {
-  /** Those that haven't succeeded. */
+  /** The parents that haven't succeeded. */
   readonly parents: readonly AwaitedParent[];
-  /** Undefined: the queue has the defaults. */
+  /** Undefined if the queue has the default settings. */
   readonly settings: QueueSettings | undefined;
-  /** What the queue runs; counted only under a cap. */
+  /** The number of running jobs in the queue; counted only if it has a concurrency limit. */
   readonly running: number;
-  /** The active ones. */
+  /** The active executors. */
   readonly executors: readonly ExecutorSnapshot[];
   readonly now: Micros;
 }
 
-/** What holds a job back, however few others there are; null: nothing does, and its turn decides. */
+/** Returns the reason that blocks a job regardless of the backlog; null if it only waits for its turn. */
 export function obstacleFor(
   job: JobSnapshot,
   { parents, settings, running, executors, now }: WaitingFacts,
 ): WaitingReason | null {
   if (job.state === 'awaiting') {
-    // Without any, it is about to be queued.
+    // If all parents have succeeded, the job is about to be queued.
     return parents.length > 0 ? { reason: 'parents', parents } : { reason: 'about_to_start' };
   }
   if (job.state !== 'queued') {
@@ -111,7 +111,7 @@ export function obstacleFor(
   return running >= maxRunning ? { reason: 'cap_reached', queue: job.queue, maxRunning, running } : null;
 }
 
-/** Whose turn it is, when nothing else holds a job back. */
+/** Returns the waiting reason of a job that nothing blocks, from the jobs ahead of it and its executors' load. */
 export function turnFor(job: JobSnapshot, before: BoundedCount, servers: readonly ExecutorSnapshot[]): WaitingReason {
   const hindrances = hindrancesFor(job, servers);
   const areStalled = servers.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
@@ -144,8 +144,8 @@ function hindrancesFor(job: JobSnapshot, servers: readonly ExecutorSnapshot[]): 
 }
 
 /**
- * Whether the due jobs of a lane come before a job if they are more urgent: only what all its executors take is sure to. A pause or a cap
- * may hold those of other queues back.
+ * Returns a predicate for the lanes whose more urgent due jobs are certain to start before this job. All of the job's
+ * executors must handle the lane, and it must not be in another queue that is paused or has a concurrency limit.
  */
 export function isBeforeIn(
   job: Pick<JobSnapshot, 'queue'>,
@@ -159,7 +159,7 @@ export function isBeforeIn(
   return lane => servers.every(server => serves(server, lane)) && !heldBack.some(({ name }) => name === lane.queue);
 }
 
-/** The executors that take a job. One whose lease has ended doesn't, even while nobody has declared it dead. */
+/** Returns the executors that handle a job, except those whose lease has expired, even if not yet declared dead. */
 export function serversOf(
   job: Pick<JobSnapshot, 'queue' | 'name' | 'version'>,
   executors: readonly ExecutorSnapshot[],

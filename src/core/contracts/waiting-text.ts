@@ -2,7 +2,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
 
-/** A few sentences for people: why a job doesn't run, and what to do about it. */
+/** Explains in a few sentences why a job isn't running, and what to do about it. */
 export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
   if (job === null) {
     return (
@@ -110,7 +110,7 @@ function notServedText({ missing, lapsed }: NotServed, { queue, name, version }:
     : `${what} "${first.name}" on ${first.host} handled such jobs until its lease expired: check whether its process is still running.`;
 }
 
-/** The first few. */
+/** Lists the first three parents, and counts the rest. */
 function namesOf(parents: ReadonlyArray<{ readonly id: string; readonly state: string | null }>): string {
   const named = parents.slice(0, 3).map(({ id, state }) => `"${id}" (${state ?? 'deleted'})`);
   return parents.length > named.length
