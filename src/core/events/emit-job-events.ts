@@ -12,10 +12,10 @@ import type {
   RetryAnswer,
 } from '../contracts/job-store.ts';
 
-/** Sends events at once, or after the commit of the transaction that they belong to. */
+/** Emits events immediately, or after the commit of the transaction that they belong to. */
 export type EventEmitter = Pick<EventStream, 'isHeard' | 'emit'>;
 
-/** Sends an event for each new job. To be called after the commit. */
+/** Emits `job_staged` for each new job. Call it after the commit. */
 export function tellStaged(events: EventStream, jobs: readonly JobSnapshot[]): void {
   if (events.isHeard) {
     for (const { scope, id, name, version, queue, state } of jobs) {
@@ -24,7 +24,7 @@ export function tellStaged(events: EventStream, jobs: readonly JobSnapshot[]): v
   }
 }
 
-/** Cancels a job, and sends the event. */
+/** Cancels a job, and emits `cancel_requested`. */
 export async function cancelAndTell(
   store: Pick<JobStore, 'cancel'>,
   events: EventEmitter,
@@ -37,7 +37,7 @@ export async function cancelAndTell(
   return answer;
 }
 
-/** Sends the event, if the answer says that something was done; so do the next two. */
+/** Emits the event only if the store's result shows that the call took effect, like the other `tell…` functions. */
 export function tellCancelled(
   events: EventEmitter,
   { scope, id }: JobKey,
@@ -49,7 +49,7 @@ export function tellCancelled(
   }
 }
 
-/** Queues a finished job again, and sends the event. */
+/** Requeues a finished job, and emits `job_retried`. */
 export async function retryAndTell(
   store: Pick<JobStore, 'retry'>,
   events: EventEmitter,
@@ -73,7 +73,7 @@ export function tellRetried(
   }
 }
 
-/** The same with a fresh budget. */
+/** Requeues a finished job with a fresh set of attempts, and emits `job_resurrected`. */
 export async function resurrectAndTell(
   store: Pick<JobStore, 'resurrect'>,
   events: EventEmitter,
@@ -97,7 +97,7 @@ export function tellResurrected(
   }
 }
 
-/** Lets a job have succeeded, and tells of it; not of one that had succeeded before. */
+/** Marks a job as succeeded, and emits `job_marked_succeeded` unless it had already succeeded. */
 export async function markSucceededAndTell(
   store: Pick<JobStore, 'markSucceeded'>,
   events: EventEmitter,
@@ -123,12 +123,12 @@ export function isBack(answer: RetryAnswer | null): answer is 'queued' | 'awaiti
   return answer === 'queued' || answer === 'awaiting';
 }
 
-/** A job that waited for parents, with what has become of it. */
+/** A job that waited for its parents, with its new state. */
 export interface ResolvedJob extends EventJob {
   readonly state: 'queued' | 'cancelled';
 }
 
-/** Sends an event for each job that no longer waits for its parents. To be called after the commit. */
+/** Returns a function that emits `job_resolved` for jobs that stopped awaiting. Call that after the commit. */
 export function resolvedTeller(events: EventStream): (jobs: readonly ResolvedJob[]) => void {
   return jobs => {
     if (events.isHeard) {

@@ -2,8 +2,8 @@ import type { JobsEvent } from './events.ts';
 import type { Logger } from '../basics/logger.ts';
 
 /**
- * Logs what an operator should read. What happens to every job is not logged, except how a job ended that needs a
- * person, and the first error that a handler throws for it: its retries may take long, and look like a job that does nothing.
+ * Logs the events that an operator should see. Per-job events are logged only if the job ended in a state that needs an
+ * operator, or for its first handler error: the retries may take long, and the job would seem idle meanwhile.
  */
 export function logEvent(logger: Logger, event: JobsEvent): void {
   switch (event.event) {

@@ -7,7 +7,9 @@ import { errorKind, type Problems } from './problems.ts';
 /** A loop that recovers sooner, such as after one broken connection, is not reported as a problem. */
 const persistentAfterMs = 1000;
 
-/** Emits one event when a loop starts to fail and one when it recovers, and reports a persistent failure as a problem. */
+/**
+ * Emits one event when a loop starts to fail and one when it recovers, and reports a persistent failure as a problem.
+ */
 export class LoopHealth {
   readonly #loop: ExecutorLoop;
   readonly #events: Pick<EventStream, 'emit'>;

@@ -54,7 +54,7 @@ export class MessagingProblems {
   }
 }
 
-/** Tells these problems from an executor's own, beside which they are stored. */
+/** Distinguishes the problems of consumers and relays from an executor's own, with which they are stored. */
 export function isMessagingProblem({ code }: ExecutorProblem): boolean {
   return /^(consumer|relay)_/.test(code);
 }

@@ -13,7 +13,9 @@ export class Problems {
     return [...this.#messages].map(([code, message]) => ({ code, message }));
   }
 
-  /** Every new message is written to the database and shown by `health()`, so it contains no timings and no job data. */
+  /**
+   * Every new message is written to the database and shown by `health()`, so it contains no timings and no job data.
+   */
   report(code: string, message: string): void {
     if (this.#messages.get(code) !== message) {
       this.#messages.set(code, message);
