@@ -2,8 +2,9 @@ import type { SettableClock } from '../basics/settable-clock.ts';
 import { checkedSubmission, delayedFrom, type Submission } from './submission.ts';
 
 /**
- * What a host's submissions go through before they are stored. `create()` counts a relative delay from the wall clock; while the
- * clock stands still for a test, it counts from there, once: the same submission stays the same request.
+ * Returns the function that validates submissions before they are stored. `create()` computes a `delay` from the wall
+ * clock; while a test has frozen the clock, it is recomputed from the frozen time. The result is cached, so that
+ * resubmitting the same submission is still the same request.
  */
 export function acceptedBy(clock: SettableClock): (value: unknown) => Submission {
   const delayed = new WeakMap<Submission, Submission>();

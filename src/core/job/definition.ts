@@ -120,9 +120,9 @@ export function defineJob(options?: DefinitionOptions<string> & { readonly schem
   return definitionOf(options, checkedSchema(schema));
 }
 
-/** @throws InvalidOptionError for what `defineJob` didn't make */
+/** @throws InvalidOptionError unless the value was created by `defineJob` */
 export function checkDefinition(definition: AnyDefinition): void {
-  // A schema has a `parse` as well.
+  // `parse` alone isn't enough: a schema has that method too.
   if (typeof definition?.parse !== 'function' || typeof definition.createFromJson !== 'function') {
     throw new InvalidOptionError('definition', 'be created by `defineJob`', definition);
   }

@@ -1,9 +1,9 @@
-/** Where `JSON.stringify` is in a value, for messages: `lines[1].price`. */
+/** Tracks the path of the value that `JSON.stringify` is visiting, for error messages: `lines[1].price`. */
 export class JsonPlace {
   readonly #keys: string[] = [];
   readonly #values: unknown[] = [];
 
-  /** To be called with all that a replacer gets, in that order. */
+  /** Call it from the replacer for every value, in order, with the replacer's `this` as `holder`. */
   enter(holder: unknown, key: string, value: unknown): void {
     while (this.#values.length > 0 && this.#values.at(-1) !== holder) {
       this.#keys.pop();

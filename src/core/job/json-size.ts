@@ -1,8 +1,8 @@
 import { types } from 'node:util';
 
 /**
- * Tracks a lower bound of the size of the text that `JSON.stringify` is writing. It lets a replacer stop at the limit, before an
- * oversize value has cost time and memory.
+ * Tracks a lower bound of the size of the text that `JSON.stringify` is writing. It lets a replacer stop at the limit,
+ * before an oversize value has cost time and memory.
  */
 export class JsonSize {
   readonly #maxBytes: number;
@@ -25,7 +25,9 @@ export class JsonSize {
   }
 }
 
-/** `Buffer#toJSON` builds an array of all bytes before the replacer is called, so a Buffer is measured from its holder. */
+/**
+ * `Buffer#toJSON` builds an array of all bytes before the replacer is called, so a Buffer is measured from its holder.
+ */
 export function bufferBytes(value: unknown): number {
   const isBuffer = typeof value === 'object' && types.isUint8Array(value);
   return isBuffer && (value as Buffer).toJSON === (Buffer.prototype as Buffer).toJSON ? value.length : 0;
@@ -36,7 +38,7 @@ function leastBytesOfMembers(holder: object, maxBytes: number): number {
     return holder.length;
   }
 
-  // Descriptors, so that a getter still runs only once.
+  // Read property descriptors, so that a getter still runs only once.
   const bytesOf = (key: string | number) => bufferBytes(Object.getOwnPropertyDescriptor(holder, key)?.value);
   if (!Array.isArray(holder)) {
     return Object.keys(holder).reduce((sum, key) => sum + bytesOf(key), 0);

@@ -14,14 +14,17 @@ export function checkedKeep(keep: unknown): Keep {
   return keep;
 }
 
-/** The identity that a caller gave ends with the job, so that isn't left to a default. */
+/**
+ * Resolves the `keep` option. Deleting a job ends the deduplication of its id, so a job with an explicit `id` doesn't
+ * inherit `'nothing'` from its definition.
+ */
 export function keepOf(chosen: Keep | undefined, byDefault: Keep, id: string | undefined): Keep {
   if (chosen !== undefined) return checkedKeep(chosen);
 
   return byDefault === 'nothing' && id !== undefined ? 'job' : byDefault;
 }
 
-/** A job that won't remain can't be a parent: once it is gone, it would count as cancelled. */
+/** A job with `keep: 'nothing'` can't be a parent: once deleted, it would count as cancelled. */
 export function parentWontRemain(parentId: string): InvalidSubmissionError {
   return new InvalidSubmissionError('after', `name jobs that are kept; "${parentId}" has \`keep: 'nothing'\``);
 }

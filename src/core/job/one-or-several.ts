@@ -3,9 +3,8 @@ import type { StageResult } from './snapshot.ts';
 import type { Submission } from './submission.ts';
 
 /**
- * One submission or several; one is answered by one.
- *
- * @param args what the call was given
+ * Stores one submission or an array of them, and returns one result or an array to match.
+ * @param args the arguments of `stage()` or `submit()`
  */
 export async function oneOrSeveral(
   [given, ...others]: readonly unknown[],

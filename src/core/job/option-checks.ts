@@ -6,7 +6,7 @@ import { instantOf, type Micros } from '../basics/time.ts';
 
 const maxReasonBytes = 1024;
 
-/** @throws InvalidOptionError unless it is an integer from `min` to `max`; NaN, infinities and text are none */
+/** @throws InvalidOptionError unless the value is an integer from `min` to `max` */
 export function checkedInteger(option: string, value: number, min: number, max: number): number {
   if (!Number.isInteger(value) || value < min || value > max) {
     const rule = `be an integer from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`;
@@ -16,12 +16,12 @@ export function checkedInteger(option: string, value: number, min: number, max: 
   return value;
 }
 
-/** @throws InvalidOptionError unless it is text of 1 to 255 characters that every database keeps as it is */
+/** @throws InvalidOptionError unless the value is a well-formed string of 1 to 255 characters without NUL */
 export function checkedText(option: string, value: string): string {
   return asOption(option, value, text => checkedName(option, text));
 }
 
-/** @throws InvalidOptionError unless it is a Date that a column can hold */
+/** @throws InvalidOptionError unless the value is a Date that a timestamp column can hold */
 export function checkedInstant(option: string, value: Date): Micros {
   const instant = instantOf(value);
   if (instant === null) {
@@ -31,7 +31,7 @@ export function checkedInstant(option: string, value: Date): Micros {
   return instant;
 }
 
-/** Why a job is cancelled, for people. @throws InvalidOptionError */
+/** Validates the free-text reason of a cancellation. @throws InvalidOptionError */
 export function checkedReason(reason: string | undefined): string | undefined {
   if (
     reason !== undefined &&
@@ -43,7 +43,7 @@ export function checkedReason(reason: string | undefined): string | undefined {
   return reason;
 }
 
-/** By the rule for what a handler returns; null: none. @throws InvalidOptionError */
+/** Validates a result reference like a handler's return value; null means none. @throws InvalidOptionError */
 export function checkedResultRef(resultRef: string | null | undefined): string | null {
   if (resultRef !== undefined && resultRef !== null && !isResultRef(resultRef)) {
     throw new InvalidOptionError('resultRef', `be ${resultRefRule}`, resultRef);
@@ -52,7 +52,7 @@ export function checkedResultRef(resultRef: string | null | undefined): string |
   return resultRef ?? null;
 }
 
-/** What a submission is checked by, for an option or an argument: the mistake is then the option's. */
+/** Applies a submission check to an option or argument, and rethrows its error as `InvalidOptionError`. */
 export function asOption<V, T>(option: string, value: V, check: (value: V) => T): T {
   try {
     return check(value);

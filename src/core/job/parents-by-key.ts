@@ -3,7 +3,7 @@ import { refuseCircle } from './refuse-circle.ts';
 import type { Matched } from './snapshot.ts';
 import type { Submission } from './submission.ts';
 
-/** A submission, and the job that it was answered with. */
+/** A submission, and the job that it created or matched. */
 interface Answered {
   readonly submission: Submission;
   readonly job: JobKey;
@@ -11,10 +11,9 @@ interface Answered {
 }
 
 /**
- * What the new jobs of a call wait for, if the unique key of another job of the call was taken: for the job that holds the key,
- * instead of the one that was not stored. Empty if none was.
- *
- * @throws InvalidSubmissionError if the holder is of the same call and would wait for its child
+ * Returns the parent ids of each new job of a call. A parent that was deduplicated by its unique key, and so not
+ * stored, is replaced by the job that holds the key. The map is empty if no submission was deduplicated that way.
+ * @throws InvalidSubmissionError if the replacement creates a dependency cycle within the call
  */
 export function parentsByKey(answered: readonly Answered[]): ReadonlyMap<Submission, readonly string[]> {
   const holders = new Map(

@@ -7,25 +7,25 @@ import { bufferBytes, JsonSize } from './json-size.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
 const maxPayloadBytes = 1_000_000;
-/** `JSON.stringify` is recursive, and gets somewhat further where the call stack has room. */
+/** `JSON.stringify` is recursive. It may handle somewhat deeper values, depending on the free call stack. */
 const maxDepth = 1000;
 
 /** Throws for a value that JSON would change or lose. */
 type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPlace) => void;
 
 /**
- * The JSON text of a payload. Refused, beside what `jsonText` refuses, is what JSON would silently make null or `{}` of: undefined,
- * functions and symbols in a list, Maps, promises and the like. As members of an object the former are left out.
+ * Serializes a payload. Rejects what `jsonText` rejects, and values that JSON would silently turn into null or `{}`:
+ * Maps, promises and the like, and undefined, functions and symbols in an array. As object properties, those three are
+ * omitted.
  */
 export function payloadText(value: unknown): string {
   return jsonText(value, maxPayloadBytes, refuseLost) ?? refuseOversize();
 }
 
 /**
- * The JSON text of a value, written once: getters and `toJSON` run at this call and at no other. What is no JSON at the top
- * (undefined, a function, a symbol) is refused, and so are NaN and invalid Dates anywhere inside.
- *
- * @returns null if the text would have more than `maxBytes`
+ * Serializes a value in one pass, so getters and `toJSON` run only during this call. Rejects undefined, a function or a
+ * symbol at the top level, and NaN or an invalid Date anywhere.
+ * @returns null if the JSON would exceed `maxBytes`
  */
 export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refuseChanged): string | null {
   if (bufferBytes(value) > maxBytes) {
@@ -77,9 +77,9 @@ function refuseOversize(): never {
   );
 }
 
-/** Raw JSON text, kept byte for byte, so that numbers beyond 2^53 survive. */
+/** Validates a raw JSON string and returns it unchanged, so that numbers beyond 2^53 are preserved. */
 export function checkedJson(json: unknown): string {
-  // Before parsing, which takes many times the text's size in memory.
+  // Check the size first: parsing takes many times the string's size in memory.
   if (typeof json === 'string' && (json.length > maxPayloadBytes || byteLength(json) > maxPayloadBytes)) {
     refuseOversize();
   }
@@ -97,9 +97,8 @@ export function checkedJson(json: unknown): string {
 }
 
 /**
- * Refuses at submission what the handler could not be given: the schema sees the text parsed back, as it will then.
- *
- * @param payload what the text was made of
+ * Validates a payload at submission. The schema receives the parsed JSON, as it will before the handler runs.
+ * @param payload the value before serialization
  */
 export function checkAgainstSchema(text: string, schema: StandardSchema | undefined, payload?: unknown): void {
   if (schema === undefined) {
@@ -129,7 +128,7 @@ export function checkAgainstSchema(text: string, schema: StandardSchema | undefi
   }
 }
 
-/** What the handler gets: the stored text parsed, and what the schema makes of it. @throws PayloadInvalidError */
+/** Parses a stored payload, and returns the schema's output for the handler. @throws PayloadInvalidError */
 export function parsePayload(text: string, schema: StandardSchema | undefined): unknown {
   let result;
   try {
@@ -156,7 +155,7 @@ function validate(text: string, schema: StandardSchema) {
   return schema['~standard'].validate(JSON.parse(text));
 }
 
-/** By what it can do: a promise of another realm is no `Promise` of ours. */
+/** Checks for `then`, because `instanceof` fails for a promise from another realm. */
 function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
   return typeof (value as Partial<Promise<T>>).then === 'function';
 }
@@ -166,7 +165,7 @@ function refuseChanged(holder: unknown, key: string, value: unknown, place: Json
   if (typeof plain === 'number' && !Number.isFinite(plain)) {
     throw new InvalidSubmissionError('payload', `contain only finite numbers; ${String(place)} is ${plain}`);
   }
-  // An invalid Date becomes null, and a schema that coerces makes 1970 of it.
+  // An invalid Date serializes as null, which a coercing schema turns into 1970.
   if (value === null && types.isDate(Object.getOwnPropertyDescriptor(holder, key)?.value)) {
     throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(place)} is an invalid Date`);
   }
@@ -190,7 +189,7 @@ function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPla
   refuseChanged(holder, key, value, place);
 }
 
-/** JSON writes them as an empty object, or as one of indexes. */
+/** Types that JSON serializes as an empty object, or as an object keyed by index. */
 const withoutJson: ReadonlyArray<(value: unknown) => boolean> = [
   types.isMap,
   types.isSet,

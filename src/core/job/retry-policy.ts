@@ -47,7 +47,7 @@ export function resolveRetryPolicy(policy: RetryPolicy | false = {}): ResolvedRe
   return Object.freeze(resolved);
 }
 
-/** A policy as it was stored. @throws InvalidOptionError, or a TypeError, if it is none */
+/** Validates a retry policy read from the database. @throws InvalidOptionError or TypeError if it is invalid */
 export function storedRetryPolicy(stored: unknown): ResolvedRetryPolicy | false {
   if (stored === false) {
     return false;
@@ -67,13 +67,12 @@ export function storedRetryPolicy(stored: unknown): ResolvedRetryPolicy | false 
 }
 
 /**
- * The delay before the next start, in ms, after so many recorded failures. Finite, never above the cap, and without jitter
- * never shorter than the one before, for any number of failures.
- *
- * @param random a number from 0 (inclusive) to 1, such as `Math.random()` gives
+ * Returns the backoff in ms after `failures` recorded failures. For any number of failures it is finite, at most the
+ * cap and, without jitter, never shorter than the previous one.
+ * @param random a number from 0 (inclusive) to 1, as from `Math.random()`
  */
 export function retryDelayMs(policy: ResolvedRetryPolicy, failures: number, random: number): number {
-  // Infinity after a thousand failures is fine, the cap is a number; Infinity times a base of 0 would be none.
+  // The power overflows after about 1,000 failures. Clamp it, because Infinity times a base of 0 is NaN.
   const growth = Math.min(policy.factor ** Math.max(0, failures - 1), Number.MAX_VALUE);
   const exponential = Math.min(policy.baseMs * growth, policy.capMs);
   const spread = exponential * policy.jitter * (2 * random - 1);

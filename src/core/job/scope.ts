@@ -3,8 +3,8 @@ import { sha256 } from '../basics/sha256.ts';
 import { isStorable } from '../basics/text.ts';
 
 /**
- * The scope as the key holds it: lower-case hex SHA-256 of its UTF-8 bytes. So no collation, trimming or case folding of
- * a database can make two scopes one.
+ * Returns the scope as it is stored in a job's key: the SHA-256 of its UTF-8 bytes, in lower-case hex. Hashing keeps a
+ * database's collation, trimming or case folding from merging two scopes.
  */
 export function scopeHash(scope: string): string {
   const known = hashes.get(scope);
@@ -21,11 +21,11 @@ export function scopeHash(scope: string): string {
   return hash;
 }
 
-/** Every statement hashes the scopes of its jobs, which are few: a tenant's, or one for all. */
+/** A cache: every statement hashes the scopes of its jobs, and there are few, such as one per tenant. */
 const hashes = new Map<string, string>();
 const maxHashes = 1000;
 
-/** @throws InvalidSubmissionError for text that has no exact UTF-8: two such scopes would share one hash */
+/** @throws InvalidSubmissionError for NUL or ill-formed UTF-16; two ill-formed scopes could share one hash */
 export function checkedScope(scope: string): string {
   if (typeof scope !== 'string' || !isStorable(scope)) {
     throw new InvalidSubmissionError('scope', 'be a well-formed string without NUL', { got: scope });

@@ -19,17 +19,17 @@ export interface StandardIssue {
   readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined;
 }
 
-/** `unknown` for a schema that doesn't say its types, as the standard allows. */
+/** `unknown` if the schema doesn't declare its types, which the standard allows. */
 export type SchemaInput<S> = SchemaTypes<S> extends { readonly input: infer I } ? I : unknown;
 export type SchemaOutput<S> = SchemaTypes<S> extends { readonly output: infer O } ? O : unknown;
 type SchemaTypes<S> = S extends { readonly '~standard': { readonly types?: infer T } } ? NonNullable<T> : unknown;
 
-/** `path.to.field: message; …`, at most five of them. */
+/** Formats the first five issues as `path.to.field: message; …`. */
 export function describeIssues(issues: readonly StandardIssue[]): string {
   return issues.slice(0, 5).map(describe).join('; ');
 }
 
-/** What the value has where the issue is. */
+/** Returns the part of `value` at the issue's path. */
 export function valueAt(value: unknown, { path = [] }: StandardIssue): unknown {
   return path.map(keyOf).reduce((inner, key) => (inner as Record<PropertyKey, unknown> | undefined)?.[key], value);
 }

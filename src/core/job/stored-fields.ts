@@ -2,17 +2,17 @@ import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { storedRetryPolicy, type ResolvedRetryPolicy } from './retry-policy.ts';
 
 export interface StoredFields {
-  /** Null: there is none, or it can't be read. */
+  /** Null if the job has no metadata, or it is unreadable. */
   readonly metadata: Readonly<Record<string, string>> | null;
-  /** Null: as the definition says, or it can't be read. */
+  /** Null if the definition's policy applies, or the stored one is unreadable. */
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
-  /** The first field whose stored text can't be read. Left out: all can. */
+  /** The first column that couldn't be parsed; absent if all could. */
   readonly unreadable?: string;
 }
 
 export const noLabels: Readonly<Record<string, string>> = Object.freeze({});
 
-/** Never throws: people edit rows and make mistakes, and those must cost no other job. */
+/** Parses a job's JSON columns. Never throws, so that a bad manual edit of one row can't affect other jobs. */
 export function storedFieldsOf(metadataText: unknown, retryPolicyText: unknown): StoredFields {
   const metadata = readStored(metadataText, labelsOf);
   const retryPolicy = readStored(retryPolicyText, storedRetryPolicy);
@@ -22,19 +22,19 @@ export function storedFieldsOf(metadataText: unknown, retryPolicyText: unknown):
   return unreadable === null ? fields : { ...fields, unreadable };
 }
 
-/** What is stored as metadata; empty where there is none, or nothing that can be read. */
+/** Parses stored metadata. Returns an empty object if it is missing or unreadable. */
 export function storedMetadataOf(text: unknown): Readonly<Record<string, string>> {
   return readStored(text, labelsOf) ?? noLabels;
 }
 
-/** @throws PayloadInvalidError naming the field that can't be read, if there is one */
+/** @throws PayloadInvalidError naming the unreadable field, if there is one */
 export function refuseUnreadable({ unreadable }: Pick<StoredFields, 'unreadable'>): void {
   if (unreadable !== undefined) {
     throw new PayloadInvalidError(`The stored ${unreadable} could not be read.`);
   }
 }
 
-/** Null: there is no text; undefined: it can't be read. */
+/** Parses and validates a JSON column. Returns null if it has no string, and undefined if it is invalid. */
 export function readStored<T>(text: unknown, read: (value: unknown) => T): T | null | undefined {
   if (typeof text !== 'string') {
     return null;

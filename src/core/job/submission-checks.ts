@@ -5,7 +5,7 @@ import { byteLength, isStorable, storable } from '../basics/text.ts';
 
 const maxMetadataBytes = 65_536;
 
-/** Names, versions, queues and keys: 1 to `max` characters that every database keeps as they are. */
+/** Validates a name, version, queue or key: 1 to `max` characters that every database stores unchanged. */
 export function checkedName(field: string, value: unknown, max = 255): string {
   if (typeof value !== 'string' || value.length === 0 || value.length > max || !isStorable(value)) {
     throw new InvalidSubmissionError(field, `be a well-formed string of 1 to ${max} characters without NUL`, {
@@ -25,7 +25,7 @@ export function checkedPriority(priority: unknown): number {
 }
 
 export function checkedMaxAttempts(maxAttempts: unknown): number {
-  // Snoozing and resurrecting raise the limit, so a million leaves room in a 32-bit column.
+  // Snoozing and resurrecting raise the attempt limit, so leave headroom in its 32-bit column.
   if (!Number.isInteger(maxAttempts) || (maxAttempts as number) < 1 || (maxAttempts as number) > 1_000_000) {
     throw new InvalidSubmissionError('maxAttempts', 'be an integer from 1 to 1,000,000', { got: maxAttempts });
   }
@@ -54,7 +54,7 @@ export function checkedId(id: unknown): string {
   return id;
 }
 
-/** An option that is wrong in a submission is the submission's error, with the field's name. */
+/** Runs an option check, and rethrows its error as an `InvalidSubmissionError` that names the field. */
 export function asSubmission<T>(field: string, resolve: () => T): T {
   try {
     return resolve();
@@ -67,7 +67,7 @@ export function asSubmission<T>(field: string, resolve: () => T): T {
 }
 
 export function checkedMetadata(metadata: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  // The entries of an array or a Map are not labels.
+  // Reject iterables such as an array or a Map, whose entries aren't metadata.
   const isRecord = typeof metadata === 'object' && metadata !== null && !(Symbol.iterator in metadata);
   const copy = isRecord ? Object.freeze(Object.fromEntries(Object.entries(metadata))) : null;
 

@@ -111,7 +111,7 @@ export interface Submission<Name extends string = string> extends JobKey {
   readonly trace: TraceContext | null;
 }
 
-/** What a definition gives every submission of its own. */
+/** The defaults that a definition applies to its submissions. */
 export interface SubmissionDefaults<Name extends string = string> {
   readonly name: Name;
   readonly version: string;
@@ -128,8 +128,8 @@ const madeId = Symbol.for('mikro-orm-jobs.submission.madeId');
 const delayMs = Symbol.for('mikro-orm-jobs.submission.delayMs');
 const notBeforeMs = Symbol.for('mikro-orm-jobs.submission.notBeforeMs');
 /**
- * Gives each reader a new Date, because even a frozen one can be set. One getter for all submissions: with one each, V8
- * would give every submission a shape of its own, and reading them would be slow.
+ * Returns a new Date on each read, because even a frozen Date is mutable. All submissions share this getter: with one
+ * each, V8 would give every submission its own hidden class, which makes property access slow.
  */
 const notBeforeOnRead = {
   enumerable: true,
@@ -142,7 +142,7 @@ const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
   'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
 
-/** @throws InvalidSubmissionError naming the field and the rule, before anything is sent */
+/** @throws InvalidSubmissionError naming the field and the rule, before any SQL */
 export function createSubmission<Name extends string>(
   defaults: SubmissionDefaults<Name>,
   payload: string,
@@ -150,7 +150,7 @@ export function createSubmission<Name extends string>(
   now: Micros,
 ): Submission<Name> {
   checkOptions(options);
-  // Defaults stand in for what is left out, never for null: a tenant that is null must not share the scope ''.
+  // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
   const { scope = '', queue = defaults.queue, priority = defaults.priority } = options;
   const { maxAttempts = defaults.maxAttempts, onInterrupt = defaults.onInterrupt } = options;
   const { id, retry, timeout, uniqueKey, metadata, after = [], trace } = options;
@@ -190,7 +190,7 @@ export function createSubmission<Name extends string>(
   return Object.freeze(submission) as Submission<Name>;
 }
 
-/** The same request, with its relative delay counted from this instant. */
+/** Returns the submission with its `delay`, if it has one, counted from `now`. */
 export function delayedFrom(submission: Submission, now: Micros): Submission {
   const delay = (submission as unknown as Record<symbol, number | undefined>)[delayMs];
   if (delay === undefined) {
@@ -203,12 +203,12 @@ export function delayedFrom(submission: Submission, now: Micros): Submission {
   ) as Submission;
 }
 
-/** Whether its id was generated, so that no other submission has it. */
+/** Whether the submission's id was generated, so that no other submission has it. */
 export function hasIdOfItsOwn(submission: Submission): boolean {
   return (submission as unknown as Record<symbol, unknown>)[madeId] === true;
 }
 
-/** The same request with this trace context. */
+/** Returns a copy of the submission with this trace context. */
 export function withTrace(submission: Submission, trace: TraceContext): Submission {
   const properties = Object.getOwnPropertyDescriptors(submission);
   return Object.freeze(
@@ -216,7 +216,7 @@ export function withTrace(submission: Submission, trace: TraceContext): Submissi
   );
 }
 
-/** @throws InvalidSubmissionError for anything that `definition.create()` didn't make */
+/** @throws InvalidSubmissionError unless the value was created by a job definition */
 export function checkedSubmission(value: unknown): Submission {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, brand)) {
     throw new InvalidSubmissionError('submission', 'be created by `definition.create()` or `createFromJson()`', {
@@ -246,7 +246,7 @@ function checkedPayload(payload: string): string {
   return payload;
 }
 
-/** In ms; null: at once. */
+/** Returns the earliest start time in epoch ms; null for immediately. */
 function notBeforeOf(options: SubmissionOptions & Identity, now: Micros): number | null {
   const { notBefore } = options;
   const delay = delayMsOf(options);

@@ -16,8 +16,8 @@ const parentForm = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{1
 const stateForm = /^[\x20-\x7e\t]+$/;
 
 /**
- * What of a value is a trace context; null: nothing. It never throws, since a broken header must not cost a job: a parent that is none
- * drops the whole, a state that is none is left out.
+ * Extracts a valid trace context, or returns null. Never throws, because a malformed header must not fail a job: an
+ * invalid `traceParent` drops the whole context, and an invalid `traceState` is omitted.
  */
 export function traceContextOf(value: unknown): TraceContext | null {
   const { traceParent } = fieldsOf(value);
@@ -48,7 +48,7 @@ function fieldsOf(value: unknown) {
   return (value ?? {}) as { readonly [field: string]: unknown };
 }
 
-/** Later versions may say more at the end; the first one says exactly this. */
+/** Validates a `traceparent`. Version 00 has exactly 55 characters; later versions may append fields. */
 function isParent(parent: string): boolean {
   return (
     parent.length <= maxParentLength && parentForm.test(parent) && (parent.length === 55 || !parent.startsWith('00'))

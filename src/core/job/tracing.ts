@@ -17,7 +17,10 @@ interface HasBaggage {
   baggage?(): string | undefined;
 }
 
-/** Gives submissions the trace context of the call that submits them. A hook that throws costs no job, and is logged once. */
+/**
+ * Adds the caller's trace context to submissions. If the hook throws, the job is enqueued without a context, and the
+ * first such error is logged.
+ */
 export class Tracing {
   readonly #hook: TraceHook | undefined;
   readonly #logger: Logger;
@@ -36,7 +39,7 @@ export class Tracing {
     this.#telemetry = telemetry;
   }
 
-  /** What a submission was made with goes first. */
+  /** Adds the current trace context to the submissions that have none of their own. */
   applied(submissions: readonly Submission[]): readonly Submission[] {
     const trace = submissions.some(submission => submission.trace === null) ? this.#current().trace : null;
 
@@ -45,7 +48,7 @@ export class Tracing {
       : submissions.map(submission => (submission.trace === null ? withTrace(submission, trace) : submission));
   }
 
-  /** The same for the options of an outgoing message, which carries baggage even outside a trace. */
+  /** Like `applied`, for the options of an outgoing message, which carries baggage even outside a trace. */
   appliedTo<O extends MessageTrace>(options?: O): O | undefined {
     if (options?.traceParent !== undefined) {
       return options;
