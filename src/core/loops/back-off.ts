@@ -1,4 +1,4 @@
-/** Delays that double from one failure to the next, up to a limit, and begin anew after a success. */
+/** Exponential backoff: the delay doubles with each failure, up to a limit, and is reset after a success. */
 export class BackOff {
   readonly #firstMs: number;
   readonly #longestMs: number;
@@ -9,7 +9,7 @@ export class BackOff {
     this.#longestMs = longestMs;
   }
 
-  /** How many there were since the last success. */
+  /** The number of failures since the last success. */
   get failures(): number {
     return this.#failures;
   }

@@ -17,7 +17,7 @@ export class ClockJumpGuard {
   readonly #monotonic: Clock;
   /** The accepted difference between the two clocks. */
   #offset: Micros;
-  /** By the monotonic clock. */
+  /** When the suspension began, by the monotonic clock. */
   #suspendedAt: Micros | null = null;
 
   constructor(clock: Clock, logger: Logger, monotonic: Clock = uptime) {
@@ -49,7 +49,7 @@ export class ClockJumpGuard {
     return null;
   }
 
-  /** A test's clock moves only when it is told to, and is moved ahead in order to see things expire. */
+  /** Detects a frozen test clock. Tests advance it to make rows expire, which must not suspend pruning. */
   async #standsStill(): Promise<boolean> {
     // Several samples, because the test may move it again during one.
     for (let sample = 0; sample < 5; sample++) {

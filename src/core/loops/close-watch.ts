@@ -1,7 +1,7 @@
 import type { Logger } from '../basics/logger.ts';
 
 export interface CloseWatchParts {
-  /** Has the ORM wait for the listener before it closes; answers a function that takes it back. */
+  /** Registers a listener that the ORM awaits before it closes. Returns a function that removes the listener. */
   readonly beforeClose: ((listener: () => Promise<void>) => () => void) | undefined;
   readonly logger: Logger;
   readonly what: 'an executor' | 'a relay';
@@ -9,7 +9,7 @@ export interface CloseWatchParts {
   readonly stop: () => Promise<void>;
 }
 
-/** Stops what runs on an ORM when a host closes that too early. */
+/** Stops an executor or relay if the application closes its ORM while it is still running. */
 export class CloseWatch {
   readonly #parts: CloseWatchParts;
   #unwatch: (() => void) | undefined;
@@ -22,7 +22,7 @@ export class CloseWatch {
     this.#unwatch ??= this.#parts.beforeClose?.(() => this.#stopFirst());
   }
 
-  /** What was stopped may have been started again since. */
+  /** Removes the listener after a stop, unless the executor or relay has been restarted since. */
   endUnlessStarted(): void {
     if (!this.#parts.isStarted()) {
       this.#unwatch?.();

@@ -7,7 +7,7 @@ export const reservedConnections = 2;
 
 /** The pool that a budget divides. */
 export interface BudgetedPool {
-  /** Null: unknown, and then nothing is limited. `'single'`: a database with one connection and no pool to enlarge. */
+  /** The pool size. Null: unknown, so nothing is limited. `'single'`: the database has one connection and no pool. */
   readonly size: () => Promise<number | 'single' | null>;
   /** Whether the calling code is part of a running job handler that uses this pool. */
   readonly isInHandler: () => boolean;
@@ -47,13 +47,14 @@ export interface PermitRequest {
 }
 
 /**
- * Divides a connection pool between job handlers and message callbacks, so that two connections stay free for lease renewals. Each
- * handler and callback counts as one connection, as it may open a transaction at any time. Explicit executor concurrency is set
- * aside first. Of the rest, handlers and callbacks leave each other a quarter of the budget. Callbacks borrow the idle slots of an
- * explicit executor without a backlog, and it gets them back as those callbacks end.
+ * Divides a connection pool between job handlers and message callbacks, so that two connections stay free for lease
+ * renewals. Each handler and callback counts as one connection, as it may open a transaction at any time. Explicit
+ * executor concurrency is set aside first. Of the rest, handlers and callbacks leave each other a quarter of the
+ * budget. Callbacks borrow the idle slots of an explicit executor without a backlog, and it gets them back as those
+ * callbacks end.
  *
- * Callbacks, and each executor, can always run one, so nobody waits forever for another's long work. Executors aren't limited until
- * the first message is consumed.
+ * Callbacks, and each executor, can always run one, so nobody waits forever for another's long work. Executors aren't
+ * limited until the first message is consumed.
  */
 export class ConnectionBudget {
   readonly #pool: BudgetedPool;
@@ -90,8 +91,8 @@ export class ConnectionBudget {
   }
 
   /**
-   * Runs a message's callback once it has a permit. Inside a handler or another callback it runs at once, on its caller's
-   * connection: the caller may hold the last permit.
+   * Runs a message's callback once it has a permit. Inside a handler or another callback it runs at once, on its
+   * caller's connection: the caller may hold the last permit.
    *
    * @throws the signal's reason if it is aborted before `callback` starts
    */
@@ -188,14 +189,14 @@ export class ConnectionBudget {
     return this.#leftBeside(this.#keptForHandlers(this.#defaultHandlers, size), size);
   }
 
-  /** What one side may use while the other one has `taken` connections. */
+  /** The connections available to one side (handlers or callbacks) while the other side holds `taken`. */
   #leftBeside(taken: number, size: number): number {
     const explicit = this.#explicitHandlers;
     // If explicit concurrency alone exceeds the budget, holding the others back to one can't protect the renewals.
     return Math.max(size - explicit - taken, explicit > size ? quarterOf(size) : 1);
   }
 
-  /** The pool size at which so many callbacks can run at any time. */
+  /** The pool size that allows this many callbacks to run at any time. */
   #neededWith(callbacks: number): number {
     const handlers = this.#keptForHandlers(
       this.#sum(executor => (executor.isExplicit ? 0 : 1)),

@@ -1,14 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 
-// Taken when loaded: a host's tests may stop the timers of Node, not our calls.
+// Captured at load time, so that fake timers in an application's tests don't block this library's calls.
 const nextTick = process.nextTick.bind(process);
 
 /** Resolves in the next turn of the event loop. */
 export const nextTurn = setImmediate;
 
-/** Resolves when everything that was ready to go on has gone on. */
+/** Resolves once the pending microtasks have run. */
 export async function settledTurn(): Promise<void> {
   await Promise.resolve();
-  // With timers that were stopped before this was loaded, as jest's `enableGlobally` does, only the second one comes.
+  // If fake timers were installed before this module loaded (Jest's `enableGlobally`), only `nextTurn()` resolves.
   await Promise.race([new Promise<void>(resolve => nextTick(resolve)), nextTurn()]);
 }

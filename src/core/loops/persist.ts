@@ -4,7 +4,10 @@ import { sleep } from './sleep.ts';
 const firstDelayMs = 100;
 const longestDelayMs = 5000;
 
-/** Tries until it works or the budget is over, at least once. @throws the last error */
+/**
+ * Retries `action` with backoff until it succeeds or `budget` is aborted. It runs at least once.
+ * @throws the last error
+ */
 export async function persist<T>(action: () => Promise<T>, budget: AbortSignal): Promise<T> {
   const backOff = new BackOff(firstDelayMs, longestDelayMs);
 

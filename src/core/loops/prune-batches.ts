@@ -38,7 +38,9 @@ export class PruneBatches {
   }
 }
 
-/** PostgreSQL's `statement_timeout`, node-postgres's `query_timeout` or Knex's. Not a wait for a connection or a lock. */
+/**
+ * PostgreSQL's `statement_timeout`, node-postgres's `query_timeout` or Knex's. Not a wait for a connection or a lock.
+ */
 export function isStatementTimeout(error: unknown): boolean {
   const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };
   return code === '57014' || /(statement|query( read)?) timeout/i.test(String(message));

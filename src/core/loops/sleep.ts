@@ -1,8 +1,8 @@
 import { longestTimerMs } from '../basics/duration.ts';
 
 /**
- * Resolves after so many ms (null: never), when the signal is aborted, or when what `onWake` was given is called. Timer and
- * listener are gone by then.
+ * Resolves after `ms` (null: no timeout), when the signal is aborted, or when the function passed to `onWake` is
+ * called. The timer and the abort listener are removed before it resolves.
  */
 export function sleep(ms: number | null, signal: AbortSignal, onWake?: (wake: () => void) => void): Promise<void> {
   if (signal.aborted) {
@@ -22,7 +22,7 @@ export function sleep(ms: number | null, signal: AbortSignal, onWake?: (wake: ()
   });
 }
 
-/** Whether the promise settled within so many ms. The timer is gone either way. */
+/** Returns whether the promise settles within `ms`. Leaves no timer behind. */
 export async function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
   const settled = new AbortController();
   const watched = promise.then(

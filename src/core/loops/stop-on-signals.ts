@@ -3,7 +3,7 @@ import { uptime } from '../basics/clock.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { msBetween, type Micros } from '../basics/time.ts';
 
-/** What runs until a signal stops it. */
+/** An executor or relay that a process signal stops. */
 interface Stoppable {
   stop(): Promise<void>;
 }
@@ -17,20 +17,20 @@ interface Shutdown {
   fatal: NodeJS.Signals | null;
 }
 
-/** One listener a signal for all executors and relays of the process: how it ends is decided once. */
+/** All executors and relays of the process share one listener per signal, so the exit is decided only once. */
 const stoppables = new Map<NodeJS.Signals, Set<Stoppable>>();
 let shutdown: Shutdown | null = null;
-/** A terminal and a wrapper such as npm both deliver one Ctrl-C. A person's second one comes later than this. */
+/** A terminal and a wrapper such as npm both deliver the same Ctrl-C. A deliberate second one comes later. */
 const duplicateWithinMs = 1000;
-/** Nobody can listen for these. */
+/** Signals that a process can't handle. */
 const deaf: readonly NodeJS.Signals[] = ['SIGKILL', 'SIGSTOP'];
 /** The signals used for a shutdown that `signal-exit` listens for. */
 const signalExitSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
 
-/** @returns takes it back */
+/** Stops the executor or relay on any of these signals. @returns a function that undoes the registration */
 export function stopOnSignals(executor: Stoppable, signals: readonly NodeJS.Signals[]): () => void {
   const checked = checkedSignals(signals);
-  // One entry a call, so that taking one back leaves the others.
+  // Each call gets its own entry, so that undoing one registration leaves the others.
   const entry: Stoppable = { stop: () => executor.stop() };
   checked.forEach(signal => add(signal, entry));
 
@@ -41,7 +41,7 @@ function add(signal: NodeJS.Signals, entry: Stoppable): void {
   const others = stoppables.get(signal);
   if (others === undefined) {
     stoppables.set(signal, new Set([entry]));
-    // In front, to see listeners of the host's that are called once.
+    // Prepend, so that the application's `once` listeners are still registered when ours counts them.
     process.prependListener(signal, onSignal);
   } else {
     others.add(entry);
@@ -56,7 +56,10 @@ function remove(signal: NodeJS.Signals, entry: Stoppable): void {
   }
 }
 
-/** Supervisors signal a whole process group and wrappers forward the signal too, so a repeated one doesn't end the drain. */
+/**
+ * Supervisors signal a whole process group and wrappers forward the signal too, so a repeated one doesn't end the
+ * drain.
+ */
 function onSignal(signal: NodeJS.Signals): void {
   const current = (shutdown ??= { beganAt: uptime.now(), signals: new Set(), pending: 0, fatal: null });
   // If the application listens too, it decides how the process ends.
@@ -94,15 +97,16 @@ function exit(signal: NodeJS.Signals): void {
     process.emit(signal, signal);
   }
 
-  // `signal-exit` raises the signal again, which the first process of a container ignores. The exit code is the one a shell reports.
+  // `signal-exit` raises the signal again, which PID 1 in a container ignores. The exit code is the one that a shell
+  // reports.
   if (!isLeftToSignalExit || process.pid === 1) {
     process.exit(128 + constants.signals[signal]);
   }
 }
 
 /**
- * The package `signal-exit` (used by execa, ora and others) ends the process only if nobody else listens, so its listeners don't
- * count as the application's. Versions 3 and 4 each publish how many copies are loaded.
+ * The package `signal-exit` (used by execa, ora and others) ends the process only if nobody else listens, so its
+ * listeners don't count as the application's. Versions 3 and 4 each publish how many copies are loaded.
  */
 function signalExitListeners(signal: NodeJS.Signals): number {
   const emitters = [

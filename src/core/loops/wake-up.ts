@@ -1,27 +1,27 @@
 import { sleep } from './sleep.ts';
 
-/** Something to sleep on until somebody notifies. A notification that comes before the sleep is kept, and ends it at once. */
+/** Lets a loop sleep until it is notified. A notification before `wait()` is kept, and ends that wait immediately. */
 export class WakeUp {
   #isPending = false;
   #wake: (() => void) | null = null;
 
-  /** Only sets a flag and resolves the sleeper's promise: what follows runs in the sleeper's async context, not in the caller's. */
+  /** Only sets a flag and resolves a promise, so the waiter resumes in its own async context, not the caller's. */
   notify(): void {
     this.#isPending = true;
     this.#wake?.();
   }
 
-  /** Whether there was a notification since the last clearing. */
+  /** Whether `notify()` was called since the last `clear()`. */
   get isPending(): boolean {
     return this.#isPending;
   }
 
-  /** Forgets what was notified so far. Whoever is about to look calls it first, so that nothing is missed in between. */
+  /** Discards the pending notification. Call it before polling, so that a notification during the poll isn't lost. */
   clear(): void {
     this.#isPending = false;
   }
 
-  /** Resolves when notified, when the signal is aborted, or after so many ms (null: no limit). One sleeper at a time. */
+  /** Resolves on a notification, on abort, or after `ms` (null: no timeout). Supports one waiter at a time. */
   async wait(ms: number | null, signal: AbortSignal): Promise<void> {
     if (!this.#isPending) {
       await sleep(ms, signal, wake => (this.#wake = wake));
