@@ -39,7 +39,7 @@ export interface OutboxOptions {
   readonly sendBefore?: Date | null;
 }
 
-/** A delivery whose message was checked: what identifies it, and what its contract says. */
+/** A validated delivery: the message id and consumer that identify it, and the fields that a redelivery must match. */
 export interface Delivery {
   readonly messageId: string;
   readonly consumer: string;
@@ -49,7 +49,7 @@ export interface Delivery {
   readonly contentHash: string;
 }
 
-/** A message whose document was written; nothing that happens to the caller's objects changes it. */
+/** A serialized outgoing message. Later changes to the caller's objects don't affect it. */
 export interface FrozenMessage {
   readonly id: string;
   readonly name: string;
@@ -130,7 +130,7 @@ export function checkedDelivery(message: Message, consumer: string): Delivery {
   });
 }
 
-/** Writes the document, once. @throws InvalidMessageError */
+/** Validates a message and serializes its document, once. @throws InvalidMessageError */
 export function freezeMessage(message: Message, options: OutboxOptions = {}): FrozenMessage {
   const { id, name, version, content } = checkedMessage(message);
   const {
@@ -163,8 +163,8 @@ export function freezeMessage(message: Message, options: OutboxOptions = {}): Fr
 }
 
 /**
- * How two messages of one id differ; none: they are the same. The correlation and trace of a message are not compared:
- * they say who added it, and the same message may be added again by another run.
+ * Returns the differences between two outgoing messages with the same id; empty if they are the same. Correlation id
+ * and trace context aren't compared: they describe the caller, and another run may add the same message again.
  */
 export function outboxDifferences(
   stored: Pick<FrozenMessage, 'name' | 'version' | 'destination' | 'documentSha256'>,
@@ -178,7 +178,7 @@ export function outboxDifferences(
     : differences;
 }
 
-/** How a delivery differs from the receipt of the same message; none: it is a redelivery. */
+/** Returns the differences between a delivery and the inbox receipt with its id; empty for a redelivery. */
 export function inboxDifferences(
   stored: Pick<Delivery, 'name' | 'version' | 'contentHash'>,
   given: Pick<Delivery, 'name' | 'version' | 'contentHash'>,
@@ -278,7 +278,7 @@ function shown(value: string | null | undefined): string {
   return value == null ? 'none' : `'${value.slice(0, 100)}'`;
 }
 
-/** The content that a document was written with; null where it isn't one of ours. */
+/** Extracts the content from a message document; null if the document isn't in this library's format. */
 export function contentOf(document: string): string | null {
   try {
     const { content } = JSON.parse(document) as Partial<Message>;
