@@ -4,7 +4,10 @@ import type { JobsTelemetry } from './telemetry.ts';
 
 type Store<T> = (submissions: readonly Submission[]) => Promise<T>;
 
-/** Has a telemetry measure what is stored. Without one it is the same function: then nothing is made or awaited for a job. */
+/**
+ * Wraps `store` in the `send` telemetry hook. Without telemetry it returns `store` itself, which adds no allocation or
+ * await per job.
+ */
 export function measured<T>(
   telemetry: JobsTelemetry | undefined,
   operation: 'stage' | 'submit',
@@ -15,7 +18,7 @@ export function measured<T>(
     : submissions => telemetry.send(operation, submissions, () => store(submissions));
 }
 
-/** Runs loops outside of all requests, and of their traces. */
+/** Returns a function that runs background loops outside any request context and trace. */
 export function detachedBy(telemetry: JobsTelemetry | undefined): <T>(work: () => T) => T {
   return telemetry === undefined ? outside : work => outside(() => telemetry.detached(work));
 }

@@ -22,7 +22,9 @@ export interface MeasuredJobs {
   messageLagMs(): Promise<number>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
   problems?(): Promise<readonly string[]>;
-  /** Calls `listener` when a consumer or relay starts, stops or reports a change. `isActive`: one of them is started. */
+  /**
+   * Calls `listener` when a consumer or relay starts, stops or reports a change. `isActive`: one of them is started.
+   */
   onMessaging?(listener: (isActive: boolean) => void): void;
 }
 
