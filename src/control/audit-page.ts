@@ -25,7 +25,7 @@ const knownFields: ReadonlyArray<keyof AuditFilter> = [
   'actors', 'actions', 'scope', 'targets', 'callId', 'from', 'before',
 ]; // prettier-ignore
 
-/** One page, and where the next one begins. */
+/** Reads one page of the audit trail, with the cursor of the next. */
 export async function auditPage(
   store: AuditQueries,
   filter: AuditFilter,

@@ -5,7 +5,7 @@ import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import { tellResurrected, tellRetried, type EventEmitter } from '../core/events/emit-job-events.ts';
 
-/** Brings back a job with those that were cancelled because of it, and tells of each. */
+/** Requeues a job and the descendants that were cancelled because of it, and emits an event for each. */
 export async function bringFamilyBack(
   store: JobStore,
   events: EventEmitter,
@@ -25,8 +25,8 @@ export async function bringFamilyBack(
 }
 
 /**
- * Lets a job run again or succeed by itself, and tells of the children that stay cancelled: the answer has no place for them. They
- * are counted before, so that nothing was changed if that fails.
+ * Runs a call that requeues a job, or marks it as succeeded, without its children. The call's result can't report
+ * children that stay cancelled, so an event does. They are counted first, so that a failed count changes nothing.
  */
 export async function bringBackAlone<Answer extends string>(
   store: JobQueries,

@@ -1,12 +1,12 @@
 import type { BulkOptions } from './bulk.ts';
 import type { AuditAction, AuditQueries, DoneBy } from '../core/contracts/audit-queries.ts';
 
-/** Who does a bulk call. Asked before each batch; the first time, the call is noted. */
+/** Returns the actor and call id of a bulk call. Called before each batch; the first call writes the audit entry. */
 export type BulkDoer = () => Promise<DoneBy>;
 
 /**
- * @param given the filter
- * @param options read when the call begins to change something: only then they are checked
+ * @param given the filter of the bulk call
+ * @param options read only when the call begins to change something, because they aren't validated until then
  */
 export function bulkDoer(
   store: Pick<AuditQueries, 'noteCall'>,

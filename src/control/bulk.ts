@@ -31,15 +31,14 @@ export interface BulkAnswer {
 }
 
 const maxBulk = 1000;
-/** On SQLite, nothing else happens in the process while a batch is written. */
+/** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
 export const bulkBatch = 250;
 export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'preview', 'actor', 'onProgress'];
 
 /**
- * Changes what matches, choosing the newest, until so many are changed or there are no more. Each write checks the filter again, so
- * a job that has left it since its page was read stays unchanged.
- *
- * @param isOpen whether a job, as it was read, can be changed; the others are passed over
+ * Changes matching jobs in batches, newest first, until `limit` are changed or none is left. Each write checks the
+ * filter again, so a job that stopped matching after its page was read stays unchanged.
+ * @param isOpen whether a job, as it was read, can be changed; other jobs are skipped
  */
 export async function bulk(
   store: ListedQueries,
@@ -58,7 +57,7 @@ export async function bulk(
       preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
     soFar.affected += affected;
     onProgress?.({ ...soFar });
-    // On SQLite no statement gives way to timers.
+    // SQLite is synchronous: yield to the event loop between batches.
     await nextTurn();
 
     return unchanged;
@@ -69,7 +68,7 @@ export async function bulk(
     const next = page.slice(0, limit - soFar.affected);
     const open = next.map(({ job }) => job).filter(isOpen);
     soFar.matched += next.length;
-    // The oldest first: a job that is brought back may find its parent back already.
+    // Oldest first within a batch, so that a parent is requeued before its children.
     left.unshift(await act(open.map(({ scope, id }) => ({ scope, id })).reverse()));
 
     page = page.slice(next.length);
@@ -78,7 +77,7 @@ export async function bulk(
     }
   }
 
-  // Older batches may have brought back what these wait for.
+  // Try the unchanged jobs again: a later batch, of older jobs, may have requeued their parents.
   const again = left.length > 1 && soFar.affected > 0 ? left.flat() : [];
   while (again.length > 0 && soFar.affected < limit) {
     await act(again.splice(0, Math.min(bulkBatch, limit - soFar.affected)));

@@ -8,7 +8,7 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { activeStates } from '../core/job/states.ts';
 import type { ControlStores } from './with-stores.ts';
 
-/** Cancels what matches, hasn't finished and isn't cancelled yet. */
+/** Cancels matching jobs that haven't finished and have no cancel request yet. */
 export async function cancelAll(
   { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
   filter: JobFilter,

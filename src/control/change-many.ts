@@ -21,7 +21,7 @@ export type ChangeMany = (
   onlyIf: JobFilter,
 ) => Promise<{
   readonly affected: number;
-  /** Those that might be changed later, because of others. */
+  /** The unchanged jobs that a change to other jobs, such as their parents, may still unblock. */
   readonly unchanged: readonly JobKey[];
 }>;
 
@@ -39,7 +39,7 @@ export function cancelMany(
   });
 }
 
-/** Deletes them. Whoever waits for one of them, or holds it, keeps it. */
+/** Deletes finished jobs, except parents of awaiting jobs and jobs that another transaction has locked. */
 export function purgeMany(store: JobStore, states: readonly FinishedState[], doer: BulkDoer): ChangeMany {
   return async (keys, onlyIf) => ({
     affected: await store.purge(keys, states, { ...(await doer()), onlyIf }),
@@ -65,7 +65,10 @@ export function resurrectMany(store: JobStore, events: EventEmitter, doer: BulkD
   });
 }
 
-/** Each with the children that were cancelled because of it, one after the other; those that have none together. */
+/**
+ * Requeues jobs with the descendants that were cancelled because of them, one job at a time. Jobs without such children
+ * are requeued in one batch.
+ */
 export function returnFamilies(
   store: JobStore & Pick<JobQueries, 'areParents' | 'cancelledChildren'>,
   events: EventEmitter,
@@ -91,7 +94,7 @@ export function returnFamilies(
       }
     }
 
-    // One that came before its parent has come back with it.
+    // A job listed before its parent may have been requeued with that parent.
     const alone = childless.filter(isLeft);
     if (alone.length > 0) {
       const unchanged = new Set((await returnTogether(alone, onlyIf)).unchanged);
@@ -104,7 +107,7 @@ export function returnFamilies(
 }
 
 interface Change<Answer> {
-  /** Undefined: the store can't. */
+  /** The batch operation. Returns undefined if the store doesn't implement it. */
   readonly together: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]> | undefined;
   readonly alone: (key: JobKey, by: DoneBy & Conditional) => Promise<Answer>;
   readonly isChanged: (answer: Answer) => boolean;

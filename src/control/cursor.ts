@@ -5,12 +5,12 @@ import type { JobFilter, ListPosition } from '../core/contracts/job-queries.ts';
 import type { JobOrder, SearchPosition } from '../core/contracts/operator-queries.ts';
 import { isStorable } from '../core/basics/text.ts';
 
-/** Where a page ended, as opaque text; it may travel through a URL. */
+/** Encodes the position at which a page ended as an opaque, URL-safe cursor. */
 export function cursorOf({ createdAt, scope, id }: ListPosition): string {
   return encoded([createdAt, scope, id]);
 }
 
-/** @throws InvalidOptionError for text that is no cursor of ours */
+/** @throws InvalidOptionError for an invalid cursor */
 export function positionOf(cursor: string): ListPosition {
   const [createdAt, scope, id, ...rest] = decoded(cursor);
   if (isInstant(createdAt) && isText(scope) && isText(id) && rest.length === 0) {
@@ -20,12 +20,12 @@ export function positionOf(cursor: string): ListPosition {
   throw refused(cursor);
 }
 
-/** The same where keys are the order. */
+/** Like `cursorOf`, for lists that are sorted by key. */
 export function keyCursorOf({ scope, id }: JobKey): string {
   return encoded([scope, id]);
 }
 
-/** @throws InvalidOptionError for text that is no cursor of ours */
+/** @throws InvalidOptionError for an invalid cursor */
 export function keyOfCursor(cursor: string): JobKey {
   const [scope, id, ...rest] = decoded(cursor);
   if (isText(scope) && isText(id) && rest.length === 0) {
@@ -35,7 +35,10 @@ export function keyOfCursor(cursor: string): JobKey {
   throw refused(cursor);
 }
 
-/** Where a search ended. The cursor says of which one: in another order or with another filter, jobs would be left out. */
+/**
+ * Encodes the position at which a search ended. The cursor includes a hash of the order and filter, because using it
+ * with different ones would skip jobs.
+ */
 export function searchCursorOf(
   { at, createdAt, scopeHash, id }: SearchPosition,
   order: JobOrder,
@@ -44,7 +47,7 @@ export function searchCursorOf(
   return encoded([searchName(order, filter), at, createdAt, scopeHash, id]);
 }
 
-/** @throws InvalidOptionError for text that is no cursor of ours, or that of another search */
+/** @throws InvalidOptionError for an invalid cursor, or one from a different search */
 export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFilter): SearchPosition {
   const [name, at, createdAt, scopeHash, id, ...rest] = decoded(cursor);
   if (isInstant(at) && isInstant(createdAt) && isText(scopeHash) && isText(id) && rest.length === 0) {
@@ -56,7 +59,7 @@ export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFil
   throw refused(cursor);
 }
 
-/** Without the instants: "since yesterday" is another one with each page, and leaves nothing out. */
+/** Hashes the order and filter, except Dates: "since yesterday" changes with each page, but skips no jobs. */
 function searchName(order: JobOrder, filter: JobFilter): string {
   const conditions = Object.entries(filter)
     .filter(([, value]) => value !== undefined && !(value instanceof Date))
@@ -69,7 +72,7 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** The same for a list in another order, and for labels. */
+/** Normalizes an array or a metadata object, so that the order of its entries doesn't affect the hash. */
 function sorted(value: object): string[] {
   return (Array.isArray(value) ? value : Object.entries(value)).map(item => JSON.stringify(item)).sort();
 }
@@ -95,7 +98,7 @@ function isInstant(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 
-/** It came through a URL: what no database could compare must not reach one. */
+/** A cursor is untrusted input from a URL, so strings that a database can't compare must not reach a query. */
 function isText(value: unknown): value is string {
   return typeof value === 'string' && isStorable(value);
 }

@@ -43,7 +43,7 @@ export type DeadState = (typeof deadStates)[number];
 
 const maxExamples = 5;
 const lookedAtOnce = 250;
-/** As many as groups are made of by default, so that the first page has what was counted. */
+/** Equals the default `newest` of `groups()`, so that the first page covers the jobs that were counted. */
 const lookedAtForPage = 1000;
 
 /** What the jobs of a group have in common. */
@@ -55,7 +55,7 @@ type Traits = readonly [
   pattern: string | null,
 ];
 
-/** Looks at so many of those that match, the last ones that ended. */
+/** Groups the `newest` most recently finished jobs that match the filter. */
 export async function groupsOf(store: ListedQueries, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
   const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
   const found = store.searchBriefly?.(filter, request) ?? store.search?.(filter, request);
@@ -65,7 +65,7 @@ export async function groupsOf(store: ListedQueries, filter: JobFilter, newest: 
   return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
 }
 
-/** @param jobs the last one that ended first */
+/** @param jobs most recently finished first */
 function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   const byTraits = new Map<string, BriefJob[]>();
   const patternOf = remembering(errorPattern);
@@ -99,14 +99,14 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   return Object.freeze(groups.sort((a, b) => b.count - a.count));
 }
 
-/** The dead letters of one group, as a filter and a store that leaves out what the filter can't. */
+/** Selects the dead letters of one group: a filter, and a store wrapper for the conditions that it can't express. */
 export interface GroupedJobs {
   readonly filter: JobFilter;
   readonly pattern: string | null;
   readonly in: (store: ListedQueries) => ListedQueries;
 }
 
-/** @throws InvalidOptionError for text that names no group */
+/** @throws InvalidOptionError if `id` isn't a valid group id */
 export function jobsOfGroup(id: string): GroupedJobs {
   const [traits, last] = parsed(id);
   const [state, name, , reason, pattern] = JSON.parse(traits) as Traits;
@@ -118,7 +118,7 @@ export function jobsOfGroup(id: string): GroupedJobs {
       states: [state],
       names: [name],
       ...(reason !== null && { reasons: [reason] }),
-      // Instants of people have no microseconds.
+      // The bound is exclusive, and `last` is truncated to milliseconds.
       finishedBefore: new Date(last + 1),
     },
     in: store => ({
@@ -143,7 +143,10 @@ export function jobsOfGroup(id: string): GroupedJobs {
   };
 }
 
-/** Where other errors stand between those of the group, a page looks further, and says how far if it isn't full. */
+/**
+ * Reads a page of a group's jobs. If jobs with other errors are interleaved, it scans further, and sets `searchedTo` if
+ * the page still isn't full.
+ */
 async function pageOfMembers(
   search: (limit: number) => Promise<SearchAnswer>,
   isMember: (job: JobSnapshot) => boolean,
@@ -156,7 +159,7 @@ async function pageOfMembers(
 
   const far = near.next === null ? near : await search(lookedAtForPage);
   const tooMany = far.jobs.filter(isMember)[limit];
-  // Only a search can say where the next page begins.
+  // Only the store can produce the next position, so search again up to the first surplus member.
   const { jobs, next, searchedTo } = tooMany === undefined ? far : await search(far.jobs.indexOf(tooMany));
   const members = jobs.filter(isMember);
 
@@ -170,7 +173,7 @@ function traitsOf(job: BriefJob & { readonly lastError?: string | null }, patter
   return [state as DeadState, name, version, failureReason, message === null ? null : patternOf(message)];
 }
 
-/** Most errors of one cause have the same text. */
+/** Memoizes `patternOf`, because most errors with the same cause have the same message. */
 function remembering(patternOf: (message: string) => string): (message: string) => string {
   const known = new Map<string, string>();
 

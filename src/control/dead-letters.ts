@@ -82,7 +82,7 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
   purge(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
 }
 
-/** @param scope whose they are; left out: those of all scopes */
+/** @param scope restricts the calls to one scope; omit it for all scopes */
 export function deadLettersOf(withStores: WithStores, scope?: string): DeadLetters {
   const on = <T>(
     operation: keyof DeadLetters,
@@ -149,11 +149,11 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
   });
 }
 
-/** What a call works on. */
+/** The stores and filter that a dead-letter call uses. */
 interface Found extends Pick<ControlStores, 'jobs' | 'events'> {
-  /** Where it finds its jobs. */
+  /** The queries that list its jobs, restricted to the group if there is one. */
   readonly listed: ListedQueries;
-  /** The filter, as the audit trail has it. */
+  /** The filter to record in the audit trail. */
   readonly noted: object;
 }
 
@@ -175,7 +175,7 @@ const ownFields = [
   'group',
 ] as const satisfies ReadonlyArray<keyof DeadLetterFilter>;
 
-/** @throws InvalidOptionError for a field that is none, so that a typo doesn't widen what is changed */
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen the change */
 function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilter {
   checkKnown(filter, [...(scope === undefined ? ['scope'] : []), ...filterFieldsInScope, ...ownFields]);
   for (const [short, long] of [
@@ -199,7 +199,7 @@ function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilte
   });
 }
 
-/** @throws InvalidOptionError for what the group says itself */
+/** @throws InvalidOptionError if the filter sets a field that the group determines */
 function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
   for (const field of saidByGroup) {
     if (filter[field] !== undefined) {

@@ -1,13 +1,13 @@
-/** How much of a message is compared. */
+/** The number of leading characters of a message that are compared. */
 const comparedLength = 300;
 const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
 const wordWithDigits = /[\p{L}\p{N}]*\p{N}[\p{L}\p{N}]*/gu;
-/** `10.0.0.7:5432` is one number for people. */
+/** Matches adjacent placeholders, so that `10.0.0.7:5432` counts as one number. */
 const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
-/** A shorter word with one number in it is a name, such as `S3Error`. */
+/** A word up to this length with a single number in it counts as a name, such as `S3Error`. */
 const longestName = 15;
 
-/** What the errors of one cause have in common: a message without its numbers and ids. `connect ECONNREFUSED …` */
+/** Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. */
 export function errorPattern(message: string): string {
   return message
     .slice(0, comparedLength)

@@ -27,22 +27,26 @@ export interface Health {
   readonly checks: {
     /** Whether the database responded within `timeout`. */
     readonly storage: HealthCheck;
-    /** Whether all tables and columns exist, and whether the executors and relays of this process have their privileges. */
+    /**
+     * Whether all tables and columns exist, and whether the executors and relays of this process have their privileges.
+     */
     readonly schema: HealthCheck;
-    /** `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job. */
+    /**
+     * `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job.
+     */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
     /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
     /**
-     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a consumer or relay reports.
-     * `lagMs` is how long the first due outgoing message has waited, even if a message in `review` with the same key
-     * blocks it.
+     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a consumer or relay
+     * reports. `lagMs` is how long the first due outgoing message has waited, even if a message in `review` with the
+     * same key blocks it.
      */
     readonly messages: HealthCheck & { readonly lagMs: number };
   };
   /**
-   * The codes of everything that needs attention, as the CLI and the dashboard show it; absent if nothing does. It includes
-   * failed jobs, which don't change `status`. `admin.overview()` has the details.
+   * The codes of everything that needs attention, as the CLI and the dashboard show it; absent if nothing does. It
+   * includes failed jobs, which don't change `status`. `admin.overview()` has the details.
    */
   readonly problems?: ReadonlyArray<Problem['code']>;
 }
@@ -114,7 +118,7 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
   };
 }
 
-/** The texts hold no names or errors, because the NestJS health indicator shows them in public. */
+/** The summaries contain no names or errors, because the NestJS health indicator exposes them publicly. */
 const summaries: Readonly<
   Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
 > = {
@@ -165,7 +169,7 @@ function down(storage: HealthCheck, schema: HealthCheck): Health {
   };
 }
 
-/** @throws when it takes longer; nobody waits for it then */
+/** @throws if `work` takes longer than `ms`; its signal is then aborted, and it is no longer awaited */
 async function within<T>(ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> {
   const late = new AbortController();
   const isLate = new Promise<never>((_, reject) => {

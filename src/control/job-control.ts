@@ -128,7 +128,7 @@ export interface RepairOptions extends ActorOption {
   readonly queue?: string;
 }
 
-/** What calls on single jobs need. */
+/** The stores that calls on single jobs use. */
 type JobStores = Pick<ControlStores, 'jobs' | 'events'>;
 
 export function jobControlOf(scope: string, withStores: WithStores<JobStores>): JobControl {

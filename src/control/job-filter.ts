@@ -15,7 +15,7 @@ const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsIn
 const maxIds = 1000;
 const maxTextLength = 1000;
 
-/** @throws InvalidOptionError for a field that is none, so that a typo doesn't widen what is cancelled */
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen a cancellation */
 export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilter {
   checkKnown(filter, fields);
   checkList(filter, 'states', jobStates);
@@ -39,8 +39,8 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
 }
 
 /**
- * The filter for a store that reads it. One without `search` may be older than some conditions, and would change jobs that don't match.
- *
+ * Checks that the store supports the filter. A store without `search` may predate the search conditions, and by
+ * ignoring them would change jobs that don't match.
  * @throws InvalidOptionError
  */
 export function readableBy(store: Pick<JobQueries, 'search'>, filter: JobFilter): JobFilter {
@@ -71,7 +71,7 @@ function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void
   }
 }
 
-/** None at all would match every job: then a value was forgotten. */
+/** Rejects empty metadata: it would match every job, and suggests a forgotten value. */
 function checkLabels(metadata: Readonly<Record<string, string>>): void {
   if (Object.keys(asOption('metadata', metadata, checkedMetadata)).length === 0) {
     throw new InvalidOptionError('metadata', 'have at least one key', metadata);
@@ -89,7 +89,7 @@ export function isListOf<T>(known: readonly T[], values: unknown): values is rea
   return Array.isArray(values) && values.every(value => known.includes(value as T));
 }
 
-/** A database would refuse, or read as another name, what can be none. */
+/** Rejects invalid names, which a database would refuse or read as different names. */
 function checkNames(field: 'queues' | 'names', values: readonly string[] | undefined): void {
   if (values !== undefined && !Array.isArray(values)) {
     throw new InvalidOptionError(field, 'be an array of strings', values);

@@ -51,7 +51,7 @@ const maxLimit = 200;
 const maxExamined = 1_000_000;
 const knownPageOptions: ReadonlyArray<keyof PageOptions> = ['cursor', 'limit', 'order', 'examine'];
 
-/** One page, and where the next one begins. */
+/** Reads one page of jobs, with the cursor of the next. */
 export async function listPage(store: ListedQueries, filter: JobFilter, options: PageOptions): Promise<JobPage> {
   const { limit = defaultLimit, order, examine } = checkKnown(options, knownPageOptions);
   checkedInteger('limit', limit, 1, maxLimit);
@@ -107,7 +107,7 @@ async function searchPage(
   });
 }
 
-/** Only some jobs have ended, or are due: asking for others by that is a mistake. */
+/** Restricts the filter to the states for which the order is defined. Asking for another state is an error. */
 function inOrder(filter: JobFilter, order: JobOrder): JobFilter {
   const states: readonly JobState[] | null = { created: null, ended: finishedStates, due: ['queued'] as const }[order];
   if (states === null) {

@@ -15,7 +15,7 @@ const maxValues = 1000;
 
 type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }>;
 
-/** One page of messages, and where the next one begins. */
+/** Reads one page of messages, with the cursor of the next. */
 export async function messagePage<S>(
   options: MessagePageOptions,
   list: (after: MessagePosition | null, limit: number) => Promise<Listed<S>>,
@@ -47,7 +47,7 @@ function cursorOf({ at, id, consumer }: MessagePosition): string {
   return Buffer.from(JSON.stringify([at, id, consumer]), 'utf8').toString('base64url');
 }
 
-/** @throws InvalidOptionError for text that is no cursor of ours */
+/** @throws InvalidOptionError for an invalid cursor */
 function positionOf(cursor: string): MessagePosition {
   try {
     const [at, id, consumer, ...rest] = JSON.parse(Buffer.from(cursor, 'base64url').toString('utf8')) as unknown[];

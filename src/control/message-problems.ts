@@ -21,7 +21,10 @@ export interface MessageLimits {
   readonly failedSince: Date;
 }
 
-/** A receipt whose message never returns stays unfinished, so `failedSince` ends its report, as for a dead letter. */
+/**
+ * A receipt whose message is never redelivered stays unfinished. As for a dead letter, `failedSince` limits how long it
+ * is reported.
+ */
 export function stuckCriteria({ maxMessageLagMs, failedSince }: MessageLimits, nowMs: number): StuckCriteria {
   return {
     failures: 3,
@@ -30,7 +33,7 @@ export function stuckCriteria({ maxMessageLagMs, failedSince }: MessageLimits, n
   };
 }
 
-/** The rules of the overview for messages, the most serious first. */
+/** Returns the overview's message problems, most serious first. */
 export function messageProblems(facts: MessageFacts, { maxMessageLagMs }: MessageLimits): Problem[] {
   const { outbox, stuck, deadLettered } = facts;
   const ageMs = Math.max(outbox.lagMs, outbox.oldestMs);

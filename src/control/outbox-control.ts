@@ -121,7 +121,7 @@ async function inBatches(
     if (changed === 0 || (changed < most && soFar >= expected)) {
       break;
     }
-    // On SQLite no statement gives way to timers.
+    // SQLite is synchronous: yield to the event loop between batches.
     await nextTurn();
   }
 
@@ -131,7 +131,7 @@ async function inBatches(
 const knownOfChanges: ReadonlyArray<keyof OutboxFilter> = ['ids', 'reasons', 'names', 'destinations', 'keys', 'createdFrom', 'createdBefore']; // prettier-ignore
 const knownFields: ReadonlyArray<keyof OutboxFilter> = ['states', ...knownOfChanges];
 
-/** @throws InvalidOptionError for a field that is none, so that a typo doesn't widen what is changed */
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen the change */
 function checkedFilter(filter: OutboxFilter, known: readonly string[]): OutboxFilter {
   const { ids, states, reasons, names, destinations, keys, createdFrom, createdBefore } = checkKnown(filter, known);
   checkedList('states', states, outboxStates);

@@ -67,7 +67,9 @@ const dayMs = 86_400_000;
 /** Long enough for a restart of the only executor. */
 const recurringGraceMs = 60_000;
 const stalledAfterMs = 300_000;
-/** A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long. */
+/**
+ * A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long.
+ */
 const idleAfterMs = 60_000;
 
 export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
@@ -90,7 +92,8 @@ export function limitsOf({ maxLag, maxMessageLag = '5m', failedSince }: Overview
 }
 
 /**
- * Decides what needs attention, for `health()`, the CLI and the dashboard alike. No read grows with the number of jobs or messages.
+ * Decides what needs attention, for `health()`, the CLI and the dashboard alike. No read grows with the number of jobs
+ * or messages.
  *
  * @param late once it is aborted no further statement is sent, because the application may be closing its ORM
  */
@@ -137,7 +140,7 @@ async function readFacts(
   };
   const readIfGranted = <T>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
 
-  // Before the reads: a lease that is renewed while they run must not look expired.
+  // Read the clock first, so that a lease that is renewed during the queries doesn't look expired.
   const nowMs = msOf(clock.now());
   const executors = await read(() => jobs.executors({ onlyActive: true }));
   const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
@@ -209,7 +212,7 @@ function orphanedJobs({ orphans }: Facts): Problem[] {
   return orphans > 0 ? [{ code: 'jobs_orphaned', ...countOf(orphans), affectsHealth: true }] : [];
 }
 
-/** Where `maxLag` says how long jobs may wait, only that limit changes the health status. */
+/** If a queue has a `maxLag`, only that limit affects the health status, not its unserved jobs. */
 function unservedJobs({ lanes, executors, lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
   const unserved = lanes.filter(lane => !executors.some(executor => serves(executor, lane)));
   const unpaused = new Set(lag.filter(({ isPaused }) => !isPaused).map(({ queue }) => queue));

@@ -5,7 +5,9 @@ import type { DeadLetterGroup } from './dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */
 export type Problem = ProblemDetails & {
-  /** Whether `health()` reports it in its `status`. False for failed jobs, and for unserved jobs that aren't overdue. */
+  /**
+   * Whether `health()` reports it in its `status`. False for failed jobs, and for unserved jobs that aren't overdue.
+   */
   readonly affectsHealth: boolean;
 };
 
@@ -24,7 +26,10 @@ type ProblemDetails =
   | { readonly code: 'recurring_overdue'; readonly scope: string; readonly id: string; readonly overdueMs: number }
   /** The first due job has waited for longer than `maxLag`. */
   | { readonly code: 'queue_late'; readonly queue: string; readonly lagMs: number }
-  /** Jobs have been due for more than five minutes although their executors run nothing. Only for queues without `maxLag`. */
+  /**
+   * Jobs have been due for more than five minutes although their executors run nothing. Only for queues without
+   * `maxLag`.
+   */
   | { readonly code: 'queue_stalled'; readonly queue: string; readonly lagMs: number }
   /** Jobs have failed or were interrupted since `failedSince`. `isMore`: there are more than were grouped. */
   | { readonly code: 'jobs_failed'; readonly groups: readonly DeadLetterGroup[]; readonly isMore: boolean }

@@ -7,13 +7,13 @@ import { finishedStates } from '../core/job/states.ts';
 import type { ControlStores } from './with-stores.ts';
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
-  /** Where the jobs are found. @default jobs */
+  /** The queries that list the jobs. @default jobs */
   readonly listed?: ListedQueries;
-  /** The filter, as the audit trail has it. @default the filter */
+  /** The filter to record in the audit trail. @default the filter */
   readonly noted?: object;
 }
 
-/** Deletes what matches and has finished. @param eventFor what is told when something was deleted */
+/** Deletes matching finished jobs. @param eventFor builds the event that is emitted if any were deleted */
 export async function purgeFinished(
   { jobs, events, listed = jobs, noted }: PurgeParts,
   filter: JobFilter,

@@ -26,8 +26,8 @@ export interface QueueLoad {
  */
 export interface QueueControl {
   /**
-   * No more jobs of the queue are claimed. Running jobs continue, and a claim that is under way still starts its jobs, so
-   * handlers can begin shortly after this resolves.
+   * No more jobs of the queue are claimed. Running jobs continue, and a claim that is under way still starts its jobs,
+   * so handlers can begin shortly after this resolves.
    */
   pause(name: string, options?: ActorOption): Promise<QueueLoad & void>;
   /** Resumes a paused queue. */
@@ -62,7 +62,7 @@ export function queueControlOf(withStores: WithStores): QueueControl {
   });
 }
 
-/** State by state: each has an index of its own, and all of them together are looked for in the whole table. */
+/** Counts one state at a time: each has its own index, whereas a query for all of them scans the whole table. */
 async function loadOf(jobs: JobQueries, queue: string): Promise<QueueLoad & void> {
   const counts: JobCount[] = [];
   for (const state of activeStates) {
@@ -81,7 +81,10 @@ export function checkedActor(actor: string | undefined): string | null {
   return actor === undefined ? null : checkedText('actor', actor);
 }
 
-/** `ids.map(recurring.pause)` passes an index. @throws InvalidOptionError */
+/**
+ * Validates `actor`. Ignores a number, since `ids.map(recurring.pause)` passes an index.
+ * @throws InvalidOptionError
+ */
 export function doneBy(options: ActorOption | number = {}): ActorOption {
   const { actor } = typeof options === 'number' ? {} : checkKnown(options, ['actor']);
   checkedActor(actor);

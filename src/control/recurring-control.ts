@@ -126,7 +126,7 @@ export function recurringControlOf(scope: string, withStores: WithStores, clock:
   });
 }
 
-/** Read again when it was changed since: the next occurrence belongs to the cron and the time zone that are stored. */
+/** Retries if the schedule changed concurrently: the next occurrence must match the stored cron and time zone. */
 async function resume(store: RecurringStore, key: JobKey, clock: Clock, by: DoneBy): Promise<boolean> {
   for (;;) {
     const job = await store.getRecurring(key);

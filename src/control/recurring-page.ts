@@ -30,7 +30,7 @@ export interface RecurringPage {
 const defaultLimit = 50;
 const maxLimit = 200;
 
-/** Recurring jobs of all scopes, and where the next page begins. */
+/** Reads one page of the recurring jobs of all scopes, with the cursor of the next. */
 export async function recurringPage(
   store: RecurringStore,
   options: RecurringPageOptions,

@@ -75,7 +75,7 @@ export function recurringSnapshotOf(job: RecurringJob, now: Micros, count: numbe
   });
 }
 
-/** None of an expression that can't be read any more: reading the others must go on. */
+/** Returns no occurrences for an expression that can no longer be parsed, so that it doesn't fail a whole list. */
 function upcoming({ cron, timeZone, nextFireAt }: RecurringJob, now: Micros, count: number): Micros[] {
   if (nextFireAt === null || count === 0) {
     return [];

@@ -26,7 +26,7 @@ const periodMs = 300_000;
 const defaultMs = 3 * 3_600_000;
 const maxMs = 8 * 86_400_000;
 
-/** Sums what executors have counted. */
+/** Aggregates the counters that executors have stored. */
 export async function statisticsOf(
   store: StatisticsQueries,
   options: StatisticsOptions,
@@ -54,7 +54,7 @@ function summed(counted: readonly PeriodCounts[], first: Micros, end: Micros): S
   for (const { since, definitions: counts } of counted) {
     for (const each of counts) {
       const { queue, name, version } = each;
-      // No name is empty or has a NUL.
+      // The key is unambiguous, because no name is empty or contains NUL.
       const key = [queue, name, version].join('\0');
       const known = definitions.get(key) ?? { queue, name, version, ...noCounts() };
       definitions.set(key, known);

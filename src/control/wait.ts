@@ -26,8 +26,7 @@ const firstPauseMs = 20;
 const longestPauseMs = 500;
 
 /**
- * Waits until a job has ended, by looking at it again and again: for scripts and tests, not for requests.
- *
+ * Polls until a job has finished. For scripts and tests, not for requests.
  * @throws WaitTimeoutError
  */
 export async function waitForEnd(jobs: ControlStores['jobs'], key: JobKey, timeout: Duration): Promise<JobSnapshot> {
@@ -55,7 +54,10 @@ export async function waitForEnd(jobs: ControlStores['jobs'], key: JobKey, timeo
   }
 }
 
-/** Of any other job, that it is gone says only that somebody has deleted it. One that has left since the last look is such a job. */
+/**
+ * Whether the job is deleted on success (`keep: 'nothing'`); any other job disappears only if somebody deletes it. A
+ * job that has disappeared since the last poll counts as deleted on success.
+ */
 async function leavesOnSuccess(jobs: ControlStores['jobs'], key: JobKey): Promise<boolean> {
   const details = await jobs.details?.(key);
   return details === null || details?.keep === 'nothing';

@@ -14,7 +14,7 @@ export type WhyWaiting = WaitingReason & {
 
 type Stores = Pick<ControlStores, 'jobs' | 'queues'>;
 
-/** More than anybody wants to know exactly. */
+/** Counting stops here, because the exact size of a larger backlog isn't useful. */
 const maxCount = 10_000;
 
 export async function whyWaiting(stores: Stores, key: JobKey, clock: Clock): Promise<WhyWaiting> {
@@ -24,7 +24,7 @@ export async function whyWaiting(stores: Stores, key: JobKey, clock: Clock): Pro
   return Object.freeze({ ...found, text: waitingText(found, key, job) });
 }
 
-/** Reads only what the job's state asks for; the others before it last, as they cost most. */
+/** Runs only the queries that the job's state requires. Counting the jobs ahead costs most, so it comes last. */
 async function reasonFor(
   { jobs, queues }: Stores,
   key: JobKey,

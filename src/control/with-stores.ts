@@ -9,14 +9,14 @@ import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { EventEmitter } from '../core/events/emit-job-events.ts';
 import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 
-/** What people's calls read and change, and where they tell of it. */
+/** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
 export interface ControlStores {
   readonly jobs: JobStore & JobQueries & Required<LaneQueries>;
   readonly queues: QueueStore;
   readonly recurring: RecurringStore;
   readonly events: EventEmitter;
   readonly logger: Logger;
-  /** The remaining members are absent in memory, which has neither messages nor a schema. */
+  /** This and the following members are absent for the memory store, which has neither messages nor a schema. */
   readonly outbox?: OutboxQueries;
   readonly inbox?: InboxQueries;
   readonly messagingProblems?: Pick<MessagingProblems, 'current'>;
@@ -25,8 +25,7 @@ export interface ControlStores {
 }
 
 /**
- * Runs a call on the stores that it needs, or throws if it may not be made here. Errors name the operation.
- *
+ * Runs an admin call with its stores, or throws if it isn't allowed in this context. Errors name the operation.
  * @throws AmbientTransactionError before any SQL
  */
 export type WithStores<S extends Partial<ControlStores> = ControlStores> = <T>(

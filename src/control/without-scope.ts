@@ -1,6 +1,6 @@
 import type { Control, JobsById } from './control.ts';
 
-/** Each makes a call on the scope `''`. A record, so that none can be forgotten. */
+/** The methods that delegate to the scope `''`. It is a record so that the compiler reports a missing one. */
 const calls: Readonly<Record<keyof JobsById, true>> = {
   get: true,
   attempts: true,
@@ -27,5 +27,5 @@ for (const name of Object.keys(calls) as Array<keyof JobsById>) {
   });
 }
 
-/** Gives a class with `scope()` the calls on single jobs, for applications without scopes. */
+/** A base class that adds the single-job methods to a class with `scope()`, for applications without scopes. */
 export const WithoutScope = Calls as new () => JobsById;
