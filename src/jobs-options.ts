@@ -86,7 +86,7 @@ export const knownJobsOptions: ReadonlyArray<keyof JobsOptions<EntityManager>> =
   'unitOfWork',
 ]; // prettier-ignore
 
-/** Defaults and checks. @throws InvalidOptionError naming what can't be */
+/** Validates the options and applies defaults. @throws InvalidOptionError naming the invalid option */
 export function checkedOptions<Em extends EntityManager>(options: JobsOptions<Em>) {
   if (typeof (options as Partial<JobsOptions<Em>['orm']> | undefined)?.em?.getContext === 'function') {
     throw new InvalidOptionError('orm', 'be passed as an option: `new Jobs({ orm })`', undefined);
@@ -119,7 +119,7 @@ export function checkedOptions<Em extends EntityManager>(options: JobsOptions<Em
   };
 }
 
-/** The list itself, which a host may fill until its handlers run. */
+/** Returns the array itself, not a copy, because the application may add to it until its handlers run. */
 function checkedContext(context: readonly EntityManager[], own: EntityManager): readonly EntityManager[] {
   const isEntityManager = (em: Partial<EntityManager> | null) => typeof em?.getContext === 'function';
   if (!(context instanceof Array) || !context.every(isEntityManager)) {
@@ -133,7 +133,7 @@ function checkedContext(context: readonly EntityManager[], own: EntityManager): 
   return context;
 }
 
-/** Undefined: unless a pooler stands in between. */
+/** Undefined means: prepare statements unless a pooler is detected. */
 function checkedPreparedStatements(preparedStatements: unknown): boolean | undefined {
   if (preparedStatements !== undefined && typeof preparedStatements !== 'boolean') {
     throw new InvalidOptionError('preparedStatements', 'be true or false', preparedStatements);

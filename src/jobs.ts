@@ -147,7 +147,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     this.#executorHost = {
       store: stores.jobs,
       recurring: stores.recurring,
-      // A handler may wait for it beside an open begin() of its own.
+      // Uses an acquire timeout, because a handler may await `job.once()` while its own `begin()` is open.
       idempotency: adapter.storesFor('job.once()').idempotency,
       environment,
       clock,
@@ -281,7 +281,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     return this.#relays.some(({ isStarted }) => isStarted);
   }
 
-  /** For people's calls: each waits only so long for a connection, and none may be made inside a transaction. */
+  /** Runs admin calls: each has a connection acquire timeout, and throws inside a transaction. */
   #withStores(more = ''): WithStores<ControlStores & { readonly inbox: InboxQueries; readonly outbox: OutboxQueries }> {
     return async (operation, work) => {
       this.#refuseTransaction(operation, `Call it before or after the transaction.${more}`);
