@@ -1,6 +1,6 @@
 import type { Message } from '../core/messages/message.ts';
 
-/** An internal option of `consume()`. The symbols are registered, as a transport may be loaded in the other module format. */
+/** An internal option of `consume()`. Uses `Symbol.for`, as a transport may be loaded in the other module format. */
 export const brokerCall: unique symbol = Symbol.for('mikro-orm-jobs.brokerCall');
 /** The property under which a `UnitOfWork` offers its `InboxAccess`. */
 export const inboxAccess: unique symbol = Symbol.for('mikro-orm-jobs.inboxAccess');

@@ -62,7 +62,7 @@ export class BrokerInbox<Em extends EntityManager> {
     try {
       const options = { trace, [brokerCall]: call };
       const consumed = await this.#jobs.unitOfWork.consume(message, consumer, work, options);
-      // A wrapper that drops the options can't tell a repeated failure from a new one.
+      // If a wrapper dropped the options, repeated failures can't be detected, so each one counts as new.
       return consumed.outcome === 'failed'
         ? { ...consumed, isNewFailure: isNewFailure || inbox === undefined }
         : consumed;
@@ -85,8 +85,9 @@ export class BrokerInbox<Em extends EntityManager> {
   }
 
   /**
-   * Lists a message that the broker is about to discard in `jobs.inbox`, until it is processed or replayed. It can still
-   * be tried. False: it isn't listed yet, and the next `attempt()` with this object lists it first.
+   * Lists a message that the broker is about to discard in `jobs.inbox`, until it is processed or replayed. It can
+   * still be retried. Returns false if it isn't listed yet; the next `attempt()` with this message object lists it
+   * first.
    */
   async markDiscarded(message: Message): Promise<boolean> {
     const inbox = this.#inboxes.get(message) ?? this.#ownInbox();

@@ -9,29 +9,29 @@ import type { OutboxOptions } from '../core/messages/message.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './options.ts';
 
-/** What a unit of work is made of; `Jobs` puts it together. */
+/** The dependencies of a unit of work, provided by `Jobs`. */
 export interface UnitOfWorkDependencies<Em> {
   readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'newestOfKeys'>;
   readonly session: OwnSession;
   readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long each call waits for a connection. */
   readonly connectionLimit: Omit<ConnectionLimit, 'operation'>;
-  /** An EntityManager of the host's ORM with nothing in it: no transaction, no context, the host's subscribers and filters. */
+  /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
   fork(): Em;
-  /** Runs work where it finds the further ORMs that it may use. */
+  /** Runs `work` in the async context that provides the additional ORMs that it may use. */
   inContext<T>(work: () => T): T;
   /** @throws AmbientTransactionError when called inside a transaction of that ORM */
   refuseAmbientTransaction(operation: string): void;
   /** `jobs.stage()`: one submission or several, in the EntityManager's transaction. */
   stage(em: Em, ...given: readonly unknown[]): Promise<StageResult | StageResult[]>;
-  /** The options of an outgoing message, with the current trace context unless they have one. @default as they are */
+  /** Adds the current trace context to an outgoing message's options, unless they have one. @default no change */
   traced?(options?: OutboxOptions): OutboxOptions | undefined;
-  /** Tells relays that messages were committed. */
+  /** Notifies relays that messages were committed. */
   tellMessages(): void;
-  /** Resolves after so many ms, rejects when the signal is aborted before. */
+  /** Resolves after `ms`, or rejects if the signal is aborted first. */
   delay(ms: number, signal: AbortSignal): Promise<void>;
   readonly clock: Clock;
-  /** From 0 (inclusive) to 1. */
+  /** Returns a random number from 0 (inclusive) to 1. */
   random(): number;
   readonly logger: Logger;
   /** @default none */

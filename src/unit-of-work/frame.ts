@@ -8,7 +8,7 @@ import type { Unit } from './unit.ts';
 
 type Stage<Em> = UnitOfWorkDependencies<Em>['stage'];
 
-/** One execute, outermost or nested: the unit that its work is given, usable until that work has ended. */
+/** One `execute()` call, outermost or nested. Owns the `unit` argument, which is usable until the callback ends. */
 export class Frame<Em extends EntityManager> {
   readonly signal: AbortSignal;
   readonly unit: Unit<Em>;
@@ -28,7 +28,7 @@ export class Frame<Em extends EntityManager> {
     return this.#running.hasEnded;
   }
 
-  /** Runs a nested execute, which fails this one when it fails. One at a time. */
+  /** Runs a nested `execute()`, one at a time. If it fails, the whole unit is rolled back. */
   join<T>(signal: AbortSignal, work: (frame: Frame<Em>) => Promise<T>): Promise<T> {
     return this.#attempt('unitOfWork.execute()', async () => {
       if (this.#nested !== null) {
@@ -101,11 +101,11 @@ export class Frame<Em extends EntityManager> {
   }
 }
 
-/** What is held in memory until the commit can't follow a savepoint that is rolled back. */
+/** Throws inside a savepoint, because state buffered in memory until the commit can't be rolled back with it. */
 function refuseSavepoint(em: EntityManager, what: string): void {
   const ambient = TransactionContext.getEntityManager(em.name) as EntityManager | undefined;
 
-  // Two ORMs may have one name.
+  // Compare the drivers too, because two ORMs may share a context name.
   if (ambient !== undefined && ambient !== em && ambient.getDriver() === em.getDriver()) {
     throw new EntityManagerMismatchError(
       `${what} was called inside \`em.transactional()\`, but can't be rolled back with that savepoint. Call ` +

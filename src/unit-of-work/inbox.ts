@@ -26,7 +26,7 @@ import { takeOverReceipt } from '../adapter/sql/messages/take-over-receipt.ts';
 interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash'> {
   readonly state: InboxState;
   readonly lastError: string | null;
-  /** PostgreSQL's driver gives a bigint as text. */
+  /** The PostgreSQL driver returns a bigint as a string. */
   readonly busyUntil: number | string | null;
 }
 
@@ -39,7 +39,10 @@ type Lease = Pick<Receipt, 'token' | 'leaseUntil'>;
 
 const maxTries = 3;
 
-/** The receipts of messages. Each move is one conditional statement; all but the completion are outside of any transaction. */
+/**
+ * Reads and writes inbox receipts. Each state transition is one conditional statement, and all except `complete()` run
+ * outside any transaction.
+ */
 export class Inbox {
   readonly #session: Session;
   readonly #clock: Clock;
@@ -51,11 +54,13 @@ export class Inbox {
     this.#leaseMs = leaseMs;
   }
 
-  /** @throws MessageContractError when the id was received with another contract or content; the receipt is unchanged */
+  /**
+   * @throws MessageContractError when the id was received with another contract or content; the receipt is unchanged
+   */
   async acquire(delivery: Delivery): Promise<Acquired | Suspect> {
     const { read, tables } = this.#session;
 
-    // A row that is in the way of the insert and gone from the read was deleted in between.
+    // Retry if the row that blocked the insert was deleted before it could be read.
     for (let tries = 0; tries < maxTries; tries++) {
       const receipt = await this.#take(delivery);
       if (receipt !== null) {
@@ -71,7 +76,7 @@ export class Inbox {
     throw new MessageRefusedError(delivery.messageId, 'inbox');
   }
 
-  /** Call it only while no other suspect runs: if this try's lease expires too, the message is taken for the cause. */
+  /** Call it only while no other suspect runs: if this lease expires too, the crash is blamed on this message. */
   async takeOver(delivery: Delivery, maxFailures: number): Promise<Acquired> {
     const { write, tables } = this.#session;
     if (await this.#move(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {
@@ -87,7 +92,7 @@ export class Inbox {
       : { answer: 'acquired', receipt: receiptOf(delivery, lease, taken) };
   }
 
-  /** Until when the message is held now, or null: it is held no more. */
+  /** Renews the lease. Returns its new expiry, or null if it was lost. */
   async renew(receipt: Receipt): Promise<Micros | null> {
     const now = this.#clock.now();
     const until = this.#leaseFrom(now);
@@ -95,17 +100,17 @@ export class Inbox {
     return (await this.#move(renewReceipt(this.#session.tables, receipt, until, now))) ? until : null;
   }
 
-  /** In the transaction that holds what was done for the message, as its last statement. False: roll it back. */
+  /** Marks the message as processed, as the last statement of its transaction. On false, roll the transaction back. */
   complete(transaction: Session, receipt: Receipt): Promise<boolean> {
     return this.#move(completeReceipt(transaction.tables, receipt, this.#clock.now()), transaction);
   }
 
-  /** Counts a failure; without a next attempt the message is dead-lettered. False: the message is held no more. */
+  /** Counts a failure, and dead-letters the message if `nextAttemptAt` is null. Returns false if the lease was lost. */
   fail(receipt: Receipt, error: string, nextAttemptAt: Micros | null): Promise<boolean> {
     return this.#move(failReceipt(this.#session.tables, receipt, error, nextAttemptAt, this.#clock.now()));
   }
 
-  /** Lets go of the message, no failure. False: it was held no more. */
+  /** Releases the message without counting a failure. Returns false if the lease was lost. */
   postpone(receipt: Receipt, nextAttemptAt: Micros): Promise<boolean> {
     return this.#move(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
   }

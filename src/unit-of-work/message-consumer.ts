@@ -21,7 +21,7 @@ import type { UnitTransactions } from './unit-transactions.ts';
 import { verdictFor, type Verdict } from './verdict.ts';
 
 const operation = 'unitOfWork.consume()';
-/** When a suspect is due again that found another one running. */
+/** The retry delay of a suspect (a message that may have crashed a process) while another suspect is running. */
 const suspectRetryMs = 250;
 
 type Work<Em> = (unit: Unit<Em>) => Promise<void>;
@@ -33,7 +33,10 @@ interface Call<Em> {
   readonly broker: BrokerCall | undefined;
 }
 
-/** Takes a message, has it handled in a unit that ends with its receipt's completion, and takes down what became of it. */
+/**
+ * Implements `consume()`: acquires the message's receipt, runs the callback in a unit of work that completes the
+ * receipt, and records the outcome.
+ */
 export class MessageConsumer<Em extends EntityManager> {
   readonly access: InboxAccess = {
     probe: () => this.#inbox.probe(),
@@ -98,7 +101,7 @@ export class MessageConsumer<Em extends EntityManager> {
     return { outcome: 'aborted', reply: 'requeue' };
   }
 
-  /** The permit comes before the receipt, so that no lease runs while a message waits for a connection. */
+  /** Takes a connection permit before the receipt, so that no lease runs while a message waits for a connection. */
   async #withPermit(call: Call<Em>): Promise<Consumed> {
     const { budget, connectionLimit, logger } = this.#dependencies;
     const { delivery, broker } = call;
@@ -108,7 +111,7 @@ export class MessageConsumer<Em extends EntityManager> {
       concurrency: broker?.concurrency ?? null,
       signal,
       logger,
-      // A broker consumer bounds its own waiting messages, and would take a timeout for an outage.
+      // A broker consumer bounds its own waiting messages, and would mistake a timeout for an outage.
       limitWait: broker === undefined ? wait => begunWithin({ ...connectionLimit, operation }, wait) : undefined,
     };
 
@@ -182,7 +185,7 @@ export class MessageConsumer<Em extends EntityManager> {
 
       return { outcome: 'processed', reply: 'ack' };
     } catch (error) {
-      // Failed, the delivery still holds its message until that is taken down; lost, it writes nothing any more.
+      // After a failure, the lease is kept until the failure is recorded. After a lost lease, nothing is written.
       return keeper.signal.aborted || error instanceof MessageLostError
         ? lost
         : await this.#afterFailure(receipt, error, hasBegun, signal);
@@ -203,7 +206,7 @@ export class MessageConsumer<Em extends EntityManager> {
       },
       receipt,
     );
-    // Work's transaction has SQLite's only connection: a renewal would wait for its end, and then renew nothing.
+    // On SQLite, the callback's transaction holds the only connection, so a renewal would block until it is too late.
     if (!this.#dependencies.dialect.hasOneWriter) {
       keeper.start();
     }
@@ -213,7 +216,7 @@ export class MessageConsumer<Em extends EntityManager> {
 
   async #afterFailure(receipt: Receipt, error: unknown, hasBegun: boolean, signal: AbortSignal): Promise<Consumed> {
     const now = this.#dependencies.clock.now();
-    // Work that never ran, as there was no connection for it, says nothing about its message.
+    // If the callback never ran, as when no connection was available, no failure counts against the message.
     const verdict: Verdict | Released =
       signal.aborted || !hasBegun
         ? { kind: 'released', nextAttemptAt: now }
@@ -236,7 +239,7 @@ export class MessageConsumer<Em extends EntityManager> {
     }
   }
 
-  /** False: the message is held no more. */
+  /** Stores the verdict. Returns false if the lease was lost. */
   async #record(receipt: Receipt, verdict: Verdict | Released, error: unknown): Promise<boolean> {
     try {
       switch (verdict.kind) {

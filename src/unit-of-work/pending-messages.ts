@@ -5,7 +5,7 @@ import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 
-/** The messages that one unit has added and not written yet. */
+/** Buffers a unit's outbox messages until its commit. */
 export class PendingMessages {
   readonly #clock: CreationClock;
   readonly #dialect: Pick<SqlDialect, 'newestOfKeys'>;
@@ -34,7 +34,7 @@ export class PendingMessages {
     this.#messages = new Map();
   }
 
-  /** Answers whether there was anything to write. @throws MessageContractError for an id that is stored differently */
+  /** Returns whether there were any messages. @throws MessageContractError if a different stored message has the id */
   async write(session: Session): Promise<boolean> {
     const messages = [...this.#messages.values()];
     this.drop();

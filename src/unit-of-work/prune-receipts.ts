@@ -4,7 +4,7 @@ import { PruneBatches } from '../core/loops/prune-batches.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { deleteReceipts } from '../adapter/sql/messages/delete-receipts.ts';
 
-/** @returns how many it has deleted */
+/** Deletes processed receipts in batches. @returns how many were deleted */
 export async function pruneReceipts({ write, tables }: Session, before: Micros): Promise<number> {
   const batches = new PruneBatches();
   let deleted = 0;
@@ -16,7 +16,7 @@ export async function pruneReceipts({ write, tables }: Session, before: Micros):
   };
 
   while (await batches.next(prune)) {
-    // SQLite's statements don't yield to timers.
+    // SQLite is synchronous: yield to the event loop so that timers can fire.
     await nextTurn();
   }
   return deleted;

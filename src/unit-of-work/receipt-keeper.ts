@@ -7,13 +7,13 @@ import type { Receipt } from '../adapter/sql/messages/receipt.ts';
 interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 'clock' | 'delay'> {
   readonly logger: Logger;
   readonly leaseMs: number;
-  /** Until when the message is held now, or null: it is held no more. */
+  /** Renews the lease. Returns its new expiry, or null if it was lost. */
   renew(receipt: Receipt): Promise<Micros | null>;
 }
 
 /**
- * Renews one receipt every third of its lease, beside work and never awaited by it. A renewal that fails is tried again;
- * the message is lost when a renewal says so, or when the lease's time is over without one.
+ * Renews a receipt's lease in the background, every third of its duration. A failed renewal is retried. The message is
+ * lost when a renewal reports that, or when the lease expires.
  */
 export class ReceiptKeeper {
   readonly #dependencies: ReceiptKeeperDependencies;
@@ -38,7 +38,7 @@ export class ReceiptKeeper {
     this.#loop = this.#run();
   }
 
-  /** Begins no more renewals and declares nothing lost any more; doesn't wait. */
+  /** Stops renewing the lease and watching its expiry, without waiting for a renewal in flight. */
   stop(): void {
     this.#stopped.abort();
   }
@@ -51,7 +51,7 @@ export class ReceiptKeeper {
 
   async #run(): Promise<void> {
     while (await this.#nextTurn()) {
-      // A renewal that hangs doesn't hold the message: the end of the lease is watched beside it.
+      // A renewal may hang, so watch for the lease's expiry concurrently.
       const lapse = new AbortController();
       const renewal = this.#renew();
       const lapsed = this.#lapsed(AbortSignal.any([lapse.signal, this.#stopped.signal]));

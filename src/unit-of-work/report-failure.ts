@@ -6,8 +6,8 @@ import type { BrokerCall } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 
 /**
- * Logs a first failure, a different error, a lost lease and a dead letter: a direct caller of `consume()` often reads only
- * `reply`. A broker consumer logs them itself, with its queue.
+ * Logs a first failure, a different error, a lost lease and a dead letter: a direct caller of `consume()` often reads
+ * only `reply`. A broker consumer logs them itself, with its queue.
  *
  * @param lastError the receipt's error before this try
  */
@@ -42,7 +42,7 @@ export function reportFailure(
   }
 }
 
-/** A process that crashed logged nothing. Call it before the callback, which may crash this one too. */
+/** Logs a takeover, which the crashed process couldn't. Call it before the callback, which may crash this one too. */
 export function reportTakeover({ messageId, consumer, failureCount }: Receipt, logger: Logger): void {
   logger.warn(
     { event: 'message_recovered', messageId, consumer, failures: failureCount },

@@ -7,12 +7,10 @@ import { UnitControlError, UnitRolledBackError } from './errors.ts';
 import type { PendingMessages } from './pending-messages.ts';
 import { TransactionGuard } from './transaction-guard.ts';
 
-/**
- * Writes what belongs to the transaction and has to come last. Answers whether it sent a statement; rejects to roll back.
- */
+/** The last write of a transaction. Resolves with whether it sent a statement; rejects to roll back. */
 export type LastWrite = (transaction: Session) => Promise<boolean>;
 
-/** One transaction, from its begin to its end; the executes that join it share this. */
+/** The state of one unit's transaction, shared by the outermost `execute()` and all nested calls. */
 export class RunningUnit<Em extends EntityManager> {
   readonly em: Em;
   readonly #signal: AbortSignal;
@@ -28,7 +26,7 @@ export class RunningUnit<Em extends EntityManager> {
   #isComplete = false;
   #hasMessages = false;
 
-  /** @param session sends in the transaction */
+  /** @param session runs statements in the transaction */
   constructor(em: Em, signal: AbortSignal, session: Session, messages: PendingMessages, lastWrite: LastWrite) {
     if (!em.isInTransaction()) {
       throw new TransactionRequiredError('A unit of work', 'transactions are disabled in this ORM.');
@@ -49,7 +47,7 @@ export class RunningUnit<Em extends EntityManager> {
     return this.#phase === 'working';
   }
 
-  /** Whether jobs and messages can still be added: also by hooks of the last flush. */
+  /** Whether jobs and messages can still be added. This includes the hooks of the final flush. */
   get isOpen(): boolean {
     return this.#phase === 'working' || this.#phase === 'saving';
   }
@@ -58,12 +56,12 @@ export class RunningUnit<Em extends EntityManager> {
     return this.#phase === 'ended';
   }
 
-  /** Whether work has returned, with nothing against the commit. */
+  /** Whether the callback has returned and nothing had forced a rollback by then. */
   get hasReturned(): boolean {
     return this.#hasReturned;
   }
 
-  /** Whether everything was written, and only the COMMIT was left to do. */
+  /** Whether all writes succeeded, so that only the COMMIT remained. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -73,7 +71,7 @@ export class RunningUnit<Em extends EntityManager> {
     return this.#hasMessages;
   }
 
-  /** Makes the unit rollback-only, whatever becomes of the error; the first one is the cause. */
+  /** Marks the unit rollback-only, even if the error is caught. The first error is kept as the cause. */
   fail(cause: unknown): void {
     this.#failure ??= { cause };
   }
@@ -82,7 +80,7 @@ export class RunningUnit<Em extends EntityManager> {
     this.#messages.add(message, options);
   }
 
-  /** Makes a call of work's part of the unit: it is waited for, and its failure fails the unit, awaited by work or not. */
+  /** Tracks a call by the callback. The commit waits for it and its failure fails the unit, even if not awaited. */
   attempt<T>(call: () => Promise<T>): Promise<T> {
     const result = this.#attempt(call);
     const settled = result.then(nothing, nothing).finally(() => this.#calls.delete(settled));
@@ -91,7 +89,7 @@ export class RunningUnit<Em extends EntityManager> {
     return result;
   }
 
-  /** Runs work; when it resolves, the EntityManager may be flushed and the transaction committed. */
+  /** Runs the callback. Once this resolves, the EntityManager may be flushed and the transaction committed. */
   async work<T>(work: () => Promise<T>): Promise<T> {
     try {
       const result = await work();
@@ -105,7 +103,7 @@ export class RunningUnit<Em extends EntityManager> {
     }
   }
 
-  /** The end of the transaction, after the flush: nothing but the COMMIT comes after it. */
+  /** Runs the last statements of the transaction, between the flush and the COMMIT. */
   async beforeCommit(): Promise<void> {
     await this.#callsEnd();
     if (this.#guard.hasFailedFlush) {
@@ -115,8 +113,8 @@ export class RunningUnit<Em extends EntityManager> {
     this.#phase = 'committing';
 
     this.#hasMessages = await this.#messages.write(this.#session);
-    // PostgreSQL turns the COMMIT of a transaction with a swallowed error into a rollback, and says so to nobody: a
-    // statement of ours has to succeed after the last one of work's.
+    // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
+    // statement must succeed after the callback's last one.
     if (!(await this.#lastWrite(this.#session)) && !this.#hasMessages) {
       await this.#session.read(sql`select 1`);
     }
@@ -125,7 +123,7 @@ export class RunningUnit<Em extends EntityManager> {
     this.#isComplete = true;
   }
 
-  /** After the transaction's end. */
+  /** Cleans up after the commit or rollback. */
   end(isCommitted: boolean): void {
     this.#phase = 'ended';
     this.#messages.drop();

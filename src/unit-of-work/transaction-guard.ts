@@ -4,17 +4,17 @@ import { UnitControlError } from './errors.ts';
 
 interface GuardedUnit {
   readonly em: EntityManager;
-  /** Whether work still runs: until it has returned or thrown, the transaction doesn't end. */
+  /** Whether the callback is still running. The transaction must not end until it has returned or thrown. */
   readonly isWorking: boolean;
   /** Makes the unit rollback-only. */
   fail(cause: unknown): void;
-  /** The last statements of the transaction. Rejects to roll it back. */
+  /** Runs the last statements of the transaction. Rejects to roll it back. */
   beforeCommit(): Promise<void>;
 }
 
 /**
- * Listens to the events of one unit's EntityManager, so that nothing but its unit of work ends its transaction, whichever way
- * the EntityManager was reached (the global one resolves to it). Savepoints and other EntityManagers are none of its business.
+ * An event subscriber that lets only the unit of work end its transaction, even if the callback uses the global
+ * EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are ignored.
  */
 export class TransactionGuard implements EventSubscriber {
   readonly #unit: GuardedUnit;
@@ -24,7 +24,7 @@ export class TransactionGuard implements EventSubscriber {
     this.#unit = unit;
   }
 
-  /** A flush that began and didn't end well: the database refused something, or a hook did. */
+  /** Whether a flush began but never completed, because the database or a hook threw. */
   get hasFailedFlush(): boolean {
     return this.#openFlushes > 0;
   }
@@ -41,7 +41,7 @@ export class TransactionGuard implements EventSubscriber {
     }
   }
 
-  /** A second transaction under one EntityManager; on SQLite it would wait for the first forever. */
+  /** Rejects a second transaction on the same EntityManager. On SQLite, it would wait for the first forever. */
   beforeTransactionStart({ em }: TransactionEventArgs): void {
     if (em === this.#unit.em) {
       this.#refuse('em.begin()');

@@ -121,7 +121,7 @@ export class UnitOfWork<Em extends EntityManager> {
   }
 }
 
-/** Before anything is written: a receipt would be held until its lease lapses. */
+/** Checked before any write, so that an invalid call doesn't hold a receipt until its lease expires. */
 function checkWork(work: unknown): void {
   if (typeof work !== 'function') {
     throw new InvalidOptionError('work', 'be a function', work);

@@ -12,7 +12,7 @@ import type { Unit } from './unit.ts';
 
 type Work<Em, T> = (unit: Unit<Em>) => Promise<T>;
 
-/** Opens the transactions of units, and knows which one the code that runs now belongs to. */
+/** Opens the transactions of units, and tracks the current unit in the async context. */
 export class UnitTransactions<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #creationClock: CreationClock;
@@ -23,7 +23,7 @@ export class UnitTransactions<Em extends EntityManager> {
     this.#creationClock = new CreationClock(dependencies.clock);
   }
 
-  /** Inside of a unit's work joins it, elsewhere opens a transaction. */
+  /** Joins the current unit if called from its callback; otherwise opens a transaction. */
   joinOrOpen<T>(operation: string, work: Work<Em, T>, signal: AbortSignal | undefined): Promise<T> {
     const outer = this.#frames.getStore();
 
@@ -59,7 +59,8 @@ export class UnitTransactions<Em extends EntityManager> {
           async em => {
             begun();
             await begin(em, signal);
-            // Work may turn its EntityManager to a tenant's tables: receipts and outgoing messages stay where they are looked for.
+            // Resolve the tables now: the callback may switch to a tenant's schema, but receipts and outbox messages
+            // must stay where they are read.
             const tables = await session.locatedTables(session.inTransaction(em).read);
             unit = new RunningUnit(
               em as unknown as Em,
@@ -96,12 +97,12 @@ export class UnitTransactions<Em extends EntityManager> {
 
 const nothingMore = async (): Promise<boolean> => false;
 
-/** PostgreSQL's answer to every statement after one that failed. */
+/** Whether this is PostgreSQL's `in_failed_sql_transaction`, raised by every statement after a failed one. */
 function isAbortedTransaction(error: unknown): boolean {
   return (error as { code?: unknown } | null)?.code === '25P02';
 }
 
-/** Aborted with the first of these signals. */
+/** Returns a signal that is aborted as soon as any of these is. */
 export function allOf(...signals: ReadonlyArray<AbortSignal | undefined>): AbortSignal {
   return AbortSignal.any(signals.filter(signal => signal !== undefined));
 }

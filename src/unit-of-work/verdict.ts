@@ -3,13 +3,13 @@ import { retryDelayMs } from '../core/job/retry-policy.ts';
 import { latestInstant, microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
 
-/** What a failure of work means for its message. */
+/** The effect of a callback's error on its message. */
 export type Verdict =
   { readonly kind: 'failed' | 'snoozed'; readonly nextAttemptAt: Micros } | { readonly kind: 'dead_lettered' };
 
 const hourInMs = 3_600_000;
 
-/** Pure; the inbox only applies it. @param random from 0 (inclusive) to 1 */
+/** Decides between snooze, retry and dead letter. A pure function. @param random from 0 (inclusive) to 1 */
 export function verdictFor(
   error: unknown,
   failuresBefore: number,
