@@ -1,7 +1,9 @@
 /** A slow transport delivers duplicates in every call that times out, so the size falls in few, large steps. */
 export const timeoutDivisor = 8;
 
-/** The number of messages per call. It adapts to the transport, so that a call takes about half of `timeout` at most. */
+/**
+ * The number of messages per call. It adapts to the transport, so that a call takes about half of `timeout` at most.
+ */
 export class BatchSize {
   readonly #max: number;
   readonly #targetMs: number;
@@ -17,7 +19,7 @@ export class BatchSize {
     return this.#current;
   }
 
-  /** A call of this size was too slow, although the transport works. */
+  /** Shrinks the batch after a call of this size was too slow although the transport works. */
   tooSlow(size: number): void {
     this.#current = Math.min(this.#current, Math.ceil(size / timeoutDivisor));
   }

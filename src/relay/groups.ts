@@ -1,6 +1,6 @@
 import { slicesOf } from '../core/basics/slices.ts';
 
-/** By how much each failure makes a group smaller: after four, a message of any batch goes alone. */
+/** Each failure divides the group size by this factor. After four, a message is sent alone at any batch size. */
 const shrinkage = 6;
 
 /**

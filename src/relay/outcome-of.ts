@@ -17,7 +17,7 @@ export interface Judging {
   readonly random: () => number;
 }
 
-/** What becomes of a message after its sending. */
+/** Maps the result of a send to the message's next state. */
 export function outcomeOf(message: StoredMessage, delivery: Delivery, judging: Judging): MessageOutcome {
   const { id, createdAt } = message;
   const { now } = judging;
@@ -31,7 +31,7 @@ export function outcomeOf(message: StoredMessage, delivery: Delivery, judging: J
       return failed(message, delivery.error, judging);
     case 'unknown':
     case 'unsent':
-      // Keeps its place. A clock that was ahead must not hold it up.
+      // Keep the message's position in the outbox. `createdAt` may come from a clock that was ahead, so cap it at now.
       return {
         id,
         state: 'pending',

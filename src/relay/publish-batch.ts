@@ -5,8 +5,8 @@ import { isConnectionError } from './connection-error.ts';
 import type { Rejections } from './rejections.ts';
 
 /**
- * What is known of a message after a send. `unknown`: the receiver may have it, and it isn't to blame. `unsent`: it was
- * never passed to the transport.
+ * The result of sending one message. `unknown`: it may have been delivered, and the failure doesn't count against it.
+ * `unsent`: it was never passed to the transport.
  */
 export type Delivery =
   | { readonly was: 'taken'; readonly receipt: string | null }
@@ -33,7 +33,7 @@ export interface BatchParts {
   ) => Promise<{ readonly answers: readonly PublishAnswer[]; readonly elapsedMs: number } | Rejection>;
   /** Whether there is time for another call. */
   readonly mayCall: () => boolean;
-  /** Whether the rejection of a single message counts as its failure, although nothing shows that the transport works. */
+  /** Whether a rejected single-message call counts against the message even without proof that the transport works. */
   readonly isOwnFailure: (error: unknown) => boolean;
   /** Whether the transport returns refusals as results, so that a rejection means that a destination is down. */
   readonly rejectsOnlyInOutage: boolean;
@@ -46,8 +46,8 @@ export interface BatchParts {
 type Group = readonly OutgoingMessage[];
 
 /**
- * Sends a batch. If the transport rejects it, a single message probes the transport. If the probe is rejected too, it is
- * an outage. Otherwise the batch was too large or contains a bad message, and is sent in smaller and smaller parts.
+ * Sends a batch. If the transport rejects it, a single message probes the transport. If the probe is rejected too, it
+ * is an outage. Otherwise the batch was too large or contains a bad message, and is sent in smaller and smaller parts.
  */
 export async function publishBatch(messages: Group, parts: BatchParts): Promise<Published> {
   const batch = new Batch(messages, parts);

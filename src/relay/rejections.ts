@@ -8,7 +8,7 @@ interface Entry {
 }
 
 /**
- * Remembers which messages were in rejected calls. This tells a bad message from an outage: in an outage no call
+ * Remembers which messages were in rejected calls, to distinguish a bad message from an outage: in an outage, no call
  * succeeds between two rejections of a message.
  */
 export class Rejections {
@@ -68,7 +68,7 @@ export class Rejections {
     return (this.#entries.get(id)?.successes ?? Infinity) < this.#successes;
   }
 
-  /** The next failure needs new evidence, or an outage would count against a message that once was a suspect. */
+  /** Resets the evidence after a failure was counted, so that a later outage doesn't count against this message. */
   blamed({ id }: Identified): void {
     this.#entries.set(id, { successes: this.#successes, maxGroup: 1 });
   }

@@ -6,10 +6,10 @@ import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
-/** What a relay works on; `Jobs` puts it together. */
+/** The dependencies of a relay, provided by `Jobs`. */
 export interface RelayHost {
   readonly store: OutboxStore;
-  /** @throws AmbientTransactionError inside a transaction, whose dead context the loops would inherit */
+  /** @throws AmbientTransactionError inside a transaction, whose async context the loops would keep after it ends */
   readonly refuseTransaction: () => void;
   readonly beforeClose: CloseWatchParts['beforeClose'];
   readonly clock: Clock;

@@ -44,7 +44,7 @@ export class RelayLoop {
     this.#sender = new Sender(host, options);
   }
 
-  /** Messages may be due. */
+  /** Signals that messages may be due. */
   wake(): void {
     this.#woken.notify();
   }
@@ -73,7 +73,7 @@ export class RelayLoop {
     }
   }
 
-  /** Null: nothing is due. */
+  /** Returns null if no message is due. */
   async #claim(): Promise<ClaimedMessages | null> {
     const { ids: except } = this.#skipped;
     const limit = this.#claimSize();
@@ -144,7 +144,7 @@ export class RelayLoop {
     }
 
     if (outage === null) {
-      // On SQLite, statements don't yield to timers.
+      // SQLite is synchronous: yield to the event loop so that timers can fire.
       await nextTurn();
     } else {
       this.#status.failed('transport', outage.error);
@@ -164,8 +164,8 @@ export class RelayLoop {
   }
 
   /**
-   * Retries for as long as the database is down, also after the lease: the token fences a late write, whereas giving up
-   * would resend the messages and count a failure for each. A stop allows two seconds.
+   * Stores the outcomes. Retries while the database is down, even after the lease: the token fences a late write,
+   * whereas giving up would resend the messages and count a failure for each. A shutdown allows two more seconds.
    */
   async #write(
     { token, leaseUntil }: ClaimedMessages,
@@ -192,7 +192,7 @@ export class RelayLoop {
         await delay(lastTryMs / maxRetriesInStop);
       } else {
         await sleep(backOff.next(), stopping);
-        // If only these outcomes can't be written, they must not stop the relay for good.
+        // If the database accepts other writes, give up on these outcomes so that they don't block the relay forever.
         isLastTry = clock.now() >= leaseUntil && (await this.#isWritable(token));
       }
     }

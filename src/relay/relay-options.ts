@@ -9,7 +9,8 @@ export interface RelayOptions {
   /** The transport that publishes the messages, such as `rabbitmq({ … })`. */
   readonly transport: Transport;
   /**
-   * The maximum number of messages per `publish()` call, 1 to 1,000. The relay sends fewer while calls exceed `timeout`.
+   * The maximum number of messages per `publish()` call, 1 to 1,000. The relay sends fewer while calls exceed
+   * `timeout`.
    * @default 500
    */
   readonly batchSize?: number;
@@ -40,12 +41,12 @@ export interface RelayOptions {
   readonly pollInterval?: Duration;
 }
 
-/** The same with defaults, in milliseconds. */
+/** The relay options with defaults applied and durations in milliseconds. */
 export interface ResolvedRelayOptions {
   readonly transport: Transport;
   readonly batchSize: number;
   readonly timeoutMs: number;
-  /** No call outlives it, so it is never renewed. */
+  /** The lease of a claim. No call outlives it, so it is never renewed. */
   readonly leaseMs: number;
   readonly retry: ResolvedRetryPolicy;
   readonly maxFailures: number;

@@ -40,7 +40,7 @@ export class RelayStatus {
     this.#parts[part].health.worked();
   }
 
-  /** Counts a database that doesn't answer as failing, which no error would tell. */
+  /** Awaits a statement, and reports the database as failing while it hangs, because a hang raises no error. */
   async awaitDatabase<T>(statement: Promise<T>): Promise<T> {
     let wasSilent = false;
     const timer = setInterval(() => {
@@ -55,7 +55,7 @@ export class RelayStatus {
     return result;
   }
 
-  /** A relay that crashed logged nothing. Call it before the transport, which may crash this one too. */
+  /** Logs messages abandoned by a crashed relay. Call it before the transport, which may crash this one too. */
   claimed(messages: readonly StoredMessage[]): void {
     const count = messages.filter(({ wasAbandoned }) => wasAbandoned).length;
     if (count > 0 && this.#isNew('messages_recovered')) {
@@ -76,7 +76,7 @@ export class RelayStatus {
     }
   }
 
-  /** No message is waiting for the transport, whatever its state. */
+  /** Clears the transport's problem, because no message is waiting for it. */
   idle(): void {
     this.#parts.transport.problems.clear('relay_failing');
   }

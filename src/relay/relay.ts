@@ -13,7 +13,7 @@ import { RelayStatus } from './relay-status.ts';
 
 const day: Micros = 86_400_000_000;
 const pruneEveryMs = 600_000;
-/** What a stop has after the last call: two seconds to write the outcomes, and the rest to close the transport. */
+/** The shutdown time after the last call: two seconds to write the outcomes, and the rest to close the transport. */
 const lastWorkMs = 5000;
 
 /**
@@ -122,7 +122,7 @@ export class Relay {
     }
   }
 
-  /** They may have been sent by other means. */
+  /** Warns about messages that have been pending for over a day, which may have been sent by other means. */
   async #warnOfOldMessages(): Promise<void> {
     const { store, clock, logger } = this.#host;
     const old = await store.neverClaimed(clock.now() - day);
@@ -139,7 +139,7 @@ export class Relay {
   }
 }
 
-/** A relay from its start to its stop. */
+/** One run of a relay, from start to stop. */
 class StartedRelay {
   readonly #host: RelayHost;
   readonly #options: ResolvedRelayOptions;
@@ -153,7 +153,7 @@ class StartedRelay {
     this.#options = options;
     this.#status = new RelayStatus(host);
     const loop = new RelayLoop(host, options, this.#status);
-    // A hint comes from whoever committed: what it sets off must not run in the context of a host's transaction.
+    // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
     this.#unsubscribe = host.store.subscribe(({ kind }) => {
       if (kind === 'message' || kind === 'missed') {
         outside(() => loop.wake());
@@ -180,7 +180,7 @@ class StartedRelay {
     }
   }
 
-  /** Deletes what has been kept long enough: every ten minutes, or at once while there is more. */
+  /** Deletes messages past their retention period every ten minutes, or continuously while there is a backlog. */
   async #prune(stopping: AbortSignal): Promise<void> {
     const { store, clock, logger } = this.#host;
     const [clockGuard, batches] = [new ClockJumpGuard(clock, logger), new PruneBatches()];

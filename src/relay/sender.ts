@@ -78,7 +78,7 @@ export class Sender {
       random,
     });
     if (outage !== null) {
-      // Small batches of hanging messages would pass for an outage forever.
+      // With small batches, messages that hang would be mistaken for an outage forever.
       this.#size.reset();
     }
 
@@ -97,7 +97,7 @@ export class Sender {
     return !this.#rejections.areSeveral && !isConnectionError(error) && !rejectsOnlyInOutage(this.#options.transport);
   }
 
-  /** A message that isn't to be sent any more; null: it is. */
+  /** Returns a `review` outcome if the message must not be sent, otherwise null. */
   #stopBefore({ id, sendDeadline, failureCount, document, documentSha256 }: StoredMessage): MessageOutcome | null {
     const stop = (stopCode: 'too_late' | 'failures_exhausted' | 'damaged') => {
       return { id, state: 'review', stopCode, error: null, wasSent: false } as const;
@@ -117,7 +117,7 @@ export class Sender {
     try {
       return { answers: await this.#traced(messages), elapsedMs: performance.now() - startedAt };
     } catch (error) {
-      // Not only our own timeout: a client's may be shorter.
+      // Half of `timeout` counts as slow, because the client's own timeout may be shorter than the relay's.
       return { error, isSlow: performance.now() - startedAt >= this.#options.timeoutMs / 2 };
     }
   }
@@ -149,7 +149,7 @@ export class Sender {
   }
 }
 
-/** A function that isn't async may throw. */
+/** Turns a synchronous throw into a rejection. */
 async function callOf<T>(call: () => Promise<T>): Promise<T> {
   return call();
 }
@@ -171,7 +171,7 @@ function checkedAnswers(answers: unknown, messages: readonly OutgoingMessage[]):
   return (answers as ReadonlyArray<PublishAnswer | null>).map(answer => answer ?? undefined);
 }
 
-/** Errors of another realm, as tests may have them, are no instances of ours. */
+/** Doesn't rely on `instanceof` alone, which fails for errors from another realm, as in test runners. */
 function isAnswer(answer: unknown): boolean {
   const isError = answer instanceof Error || Object.prototype.toString.call(answer) === '[object Error]';
   return answer === undefined || answer === null || typeof answer === 'string' || isError;

@@ -9,8 +9,8 @@ const longestUntriedDelayMs = 5000;
 const maxIds = 10_000;
 
 /**
- * The messages of claims in which no call succeeded. They keep their place in the outbox, so that its lag stays true,
- * and would fill every batch. Claims therefore take the messages behind them first.
+ * The messages of claims in which no call succeeded. They keep their position in the outbox, so that its lag stays
+ * accurate, and would fill every batch. Claims therefore take the messages behind them first.
  */
 export class SkippedMessages {
   readonly ids = new Set<string>();
@@ -39,7 +39,7 @@ export class SkippedMessages {
     return this.ids.size === 0 ? delayMs : Math.min(delayMs, longestUntriedDelayMs);
   }
 
-  /** The transport works. Messages that were skipped because of an outage go first again. */
+  /** Call when the transport works again. Messages that were skipped because of an outage go first again. */
   recovered(): void {
     if (this.#backOff.hasFailed) {
       this.#backOff.reset();

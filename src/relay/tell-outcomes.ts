@@ -2,7 +2,7 @@ import { dateOf, type Micros } from '../core/basics/time.ts';
 import type { MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 
-/** Sends the events for what was written: one for each destination that got messages, one for each message that didn't go. */
+/** Emits events for stored outcomes: one per destination for sent messages, and one per failed or stopped message. */
 export function tellOutcomes(
   events: EventStream,
   messages: readonly StoredMessage[],
