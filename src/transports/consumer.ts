@@ -96,7 +96,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#options = options;
     this.#status = new ConsumerStatus(source, messagingProblemsOf(jobs).reporter());
     this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, inbox: this.#inbox });
-    // Each try that waits for a connection listens to it.
+    // Every try that waits for a connection adds a listener to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
 
@@ -134,7 +134,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#status.close();
   }
 
-  /** A database that doesn't answer would hold up the end of a try forever. */
+  /** Waits for the running tries, with a deadline, because an unresponsive database would block them forever. */
   async #drain(): Promise<void> {
     const drained = this.#held.stop();
 
@@ -175,7 +175,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     return true;
   }
 
-  /** Null: the consumer was stopped, which doesn't wait for a connect. */
+  /** Reconnects with backoff. Returns null as soon as the consumer is stopped, even during a connect. */
   async #reopen(): Promise<Link | null> {
     const { signal } = this.#stopping;
 
@@ -256,7 +256,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
     return {
       message,
-      // A header may be a Buffer, which would differ from every other one.
+      // A header may be a Buffer, which would be compared by identity.
       key: key === null ? null : String(key),
       attempt: () => this.#inbox.attempt(message, work, trace),
     };

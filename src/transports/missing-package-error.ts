@@ -19,7 +19,7 @@ export async function clientOf<T>(packageName: string, load: () => Promise<T>): 
   try {
     return await load();
   } catch (error) {
-    // Whatever else is wrong with it says so itself.
+    // Other load errors are rethrown unchanged.
     const isMissing =
       /(Cannot find|could not be found|not found).*/i.test(String(error)) && String(error).includes(packageName);
     throw isMissing ? new MissingPackageError(packageName, { cause: error }) : error;

@@ -3,7 +3,7 @@ import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 /** The header in which a relay sends a message's `key`. */
 export const keyHeader = 'ordering-key';
 
-/** The message that a relay sent as this document. @throws InvalidMessageError */
+/** Parses the JSON document that a relay sends. @throws InvalidMessageError */
 export function readDocument(document: string): Message {
   let read: unknown;
   try {

@@ -14,7 +14,7 @@ export interface Source<Delivery> {
   readonly open: (intake: Intake<Delivery>) => Promise<Deliveries>;
 }
 
-/** The consumer as one connection sees it. */
+/** The consumer's interface for one broker connection. */
 export interface Intake<Delivery> {
   readonly concurrency: number;
   /** Aborted when the consumer stops. */

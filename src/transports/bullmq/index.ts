@@ -64,7 +64,7 @@ function woken(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** BullMQ checks `sizeLimit` before it adds any job, and doesn't say which job exceeds it. */
+/** Adds the jobs, and bisects on a `sizeLimit` error: BullMQ rejects the whole batch without identifying the job. */
 async function add(queue: BullmqOptions['queue'], messages: readonly OutgoingMessage[]): Promise<PublishAnswer[]> {
   try {
     await queue.addBulk(messages.map(jobOf));
@@ -97,7 +97,7 @@ function jobOf(message: OutgoingMessage) {
     opts: {
       // BullMQ refuses ids that are numbers or have a colon.
       jobId: sha256(id),
-      // As its own telemetry writes it.
+      // The format that BullMQ's own telemetry uses.
       ...(Object.keys(trace).length > 0 && { telemetry: { metadata: JSON.stringify(trace) } }),
     },
   };

@@ -47,7 +47,7 @@ export class ConsumerStatus {
     this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', { messageId, error });
   }
 
-  /** Only now is it a problem: a database that drops some connections causes many short pauses, and each report is a write. */
+  /** Reports only a pause that lasts: a flaky database causes many short pauses, and each report is a write. */
   stillPaused(): void {
     this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
   }

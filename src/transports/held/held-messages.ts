@@ -42,8 +42,8 @@ const maxHeld = 1000;
 const maxHeldChars = 64 * 2 ** 20;
 
 /**
- * The messages that a consumer has received and not finished. One that waits for a retry, its key or the database takes
- * no slot. A message outlives its delivery, so a redelivery takes the old position in its key.
+ * The messages that a consumer has received and not finished. A message that waits for a retry, its key or the database
+ * takes no slot. A message outlives its delivery, so a redelivery keeps its position among those of its key.
  */
 export class HeldMessages {
   readonly #concurrency: number;
@@ -95,7 +95,7 @@ export class HeldMessages {
     return this.#onIdle !== null;
   }
 
-  /** How many more deliveries to fetch. Waiting messages count only against the bound, not against `window`. */
+  /** How many more deliveries to fetch. Waiting messages count only against `maxHeld`, not against `window`. */
   room(window = Infinity): number {
     const wanted = Math.min(window, 2 * this.#concurrency);
     const { firstTries } = this.#slots;
@@ -185,7 +185,7 @@ export class HeldMessages {
     if (this.#outage.allowsTries) this.#slots.fill();
     this.#stall.setWaiting(this.#slots.hasReady && !this.isPaused);
 
-    // With every slot in use it is only a backlog. The margin keeps a consumer at its bound from logging each message.
+    // With all slots busy, this is just a backlog. The 10% hysteresis avoids a log entry per message at the limit.
     if (this.#load >= 1 && this.#slots.firstTries < this.#concurrency && !this.isPaused) {
       this.#status.full('consumer', 'too many messages wait for a retry or for their key', this.#weight);
     } else if (this.#load < 0.9) {

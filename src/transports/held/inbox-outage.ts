@@ -5,9 +5,9 @@ import type { ConsumerStatus } from './consumer-status.ts';
 const probeTimeoutMs = 30_000;
 
 /**
- * Pauses a consumer while its inbox is unreachable. A probe that succeeds only lets the held messages try again: a
- * database that is read-only or full may answer it, so the pause lasts until a try gets through. The held messages may
- * also fail for reasons of their own, so each such probe admits one new message.
+ * Pauses a consumer while its inbox is unreachable. A successful probe only lets the held messages retry: a read-only
+ * or full database may pass it, so the pause lasts until a try reaches the inbox. The held messages may also fail for
+ * reasons of their own, so each successful probe admits one new message.
  */
 export class InboxOutage {
   readonly #status: ConsumerStatus;
@@ -22,7 +22,7 @@ export class InboxOutage {
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> | null = null;
 
-  /** `probe` resolves with null if only a try can tell. */
+  /** @param probe resolves with null if the inbox can only be tested by trying a message */
   constructor(status: ConsumerStatus, probe: () => Promise<boolean | null>, onChange: () => void) {
     this.#status = status;
     this.#probe = probe;
@@ -45,12 +45,12 @@ export class InboxOutage {
     this.#wantsMessage = false;
   }
 
-  /** A try ended that says nothing about the database. It may have been the only one, so the probe's answer counts. */
+  /** Call when a try ended without testing the database. It may have been the only try, so the probe decides. */
   tryInconclusive(): void {
     if (this.#state === 'trying') this.end();
   }
 
-  /** The caller keeps the message ready, as its next try ends the pause. */
+  /** Pauses the consumer. The caller keeps the message ready, because its next try can end the pause. */
   tryFailed(messageId: string, error: unknown): void {
     this.#hasFailedTry = true;
     if (this.#state !== 'waiting') this.#wait(messageId, error);

@@ -4,7 +4,8 @@ import type { DeliveryHandle } from '../source.ts';
 
 /**
  * - `requeue`: return the message now, for the broker to redeliver after the delay.
- * - `wait_and_requeue`: hold it for the delay, then return it. The redelivery counts towards the queue's delivery limit.
+ * - `wait_and_requeue`: hold it for the delay, then return it. The redelivery counts towards the queue's delivery
+ *   limit.
  * - `wait`: hold it for the delay, then try it in place.
  */
 export interface NextTry {
@@ -15,12 +16,12 @@ export interface NextTry {
 const longestWaitMs = 600_000;
 const shortestPollMs = 250;
 
-/** How to retry a message. Only one without a key leaves the consumer, as it has no position to keep. */
+/** Decides how to retry a message. Only one without a key is requeued, as it has no position to keep. */
 export function nextTryFor(tried: Tried, hasKey: boolean, open: DeliveryHandle | undefined, polls: BackOff): NextTry {
   // Timers can fire a little early.
   const dueMs = 'retryAt' in tried ? Math.max(tried.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
   if (!hasKey && open === undefined) {
-    // The broker has it back already.
+    // The delivery has already been returned to the broker.
     return { kind: 'requeue', afterMs: 0 };
   }
   if (tried.outcome !== 'failed' && tried.outcome !== 'snoozed') {

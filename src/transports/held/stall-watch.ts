@@ -1,6 +1,6 @@
 import type { ConsumerStatus } from './consumer-status.ts';
 
-/** Callbacks have no timeout and report no progress, so only a long silence tells hung ones from slow ones. */
+/** Callbacks have no timeout or progress, so only a long silence distinguishes hung ones from slow ones. */
 const stalledAfterMs = 300_000;
 
 /** Reports a consumer whose messages wait for a slot while none of its tries ends. */

@@ -5,8 +5,9 @@ import type { Socket } from 'node:net';
 const channel = 'net.client.socket';
 
 /**
- * Destroys the sockets that `connect` opened, if it fails. When a server accepts the connection and stays silent, the client
- * times out but leaves its socket open, and offers no handle to it. Each retry would leak one, and keep the process alive.
+ * Destroys the sockets that `connect` opened, if it fails. When a server accepts the connection and stays silent, the
+ * client times out but leaves its socket open, and offers no handle to it. Each retry would leak one, and keep the
+ * process alive.
  */
 export async function closingOnFailure<T>(connect: () => Promise<T>): Promise<T> {
   const connecting = new AsyncLocalStorage<true>();

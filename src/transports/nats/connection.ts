@@ -33,7 +33,7 @@ export async function openJetStream({ connection }: ResolvedNatsOptions): Promis
     connect({
       ...connection,
       timeout: connection.timeout ?? connectTimeoutMs,
-      // The client's own reconnect would hide that messages in flight have an unknown fate.
+      // The client's own reconnect would hide that the outcome of messages in flight is unknown.
       reconnect: false,
       waitOnFirstConnect: false,
       noAsyncTraces: true,

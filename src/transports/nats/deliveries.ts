@@ -6,7 +6,7 @@ import type { OpenJetStream } from './connection.ts';
 import type { Durable } from './durable.ts';
 import { Puller } from './puller.ts';
 
-/** The deliveries of one connection. The server hears that each one is in progress until it is answered. */
+/** The deliveries of one connection. Each is reported to the server as in progress until it is answered. */
 export class JetStreamDeliveries implements Deliveries {
   readonly closed: Promise<Error | undefined>;
   readonly #open: OpenJetStream;
@@ -63,7 +63,7 @@ export class JetStreamDeliveries implements Deliveries {
       },
       isRedelivery: message.redelivered,
       canDelay: true,
-      // A held message is never redelivered, so holding it uses up nothing.
+      // A held message is never redelivered, so holding it doesn't count towards `max_deliver`.
       isNearLimit: false,
       isLast: this.#durable.isLastDelivery(message.info.deliveryCount),
       answer: answer => void (unanswered.delete(message) && this.#send(() => reply(message, answer))),

@@ -26,7 +26,7 @@ export function resolveNatsOptions(options: NatsOptions): ResolvedNatsOptions {
   return { connection, logger };
 }
 
-/** An InvalidOptionError holds the value that it refuses, and a misplaced URL or `pass` is a credential. */
+/** Checks the option names with the values removed: the error would hold a misplaced URL or `pass`, a credential. */
 function checkedWithoutValues(options: NatsOptions): NatsOptions {
   const redacted =
     typeof options === 'object' && options !== null

@@ -17,8 +17,8 @@ export interface PublishRequest {
 }
 
 /**
- * The publish requests of one connection. The client's `jetstream.publish()` takes the first reply for the stream's
- * confirmation, although any subscriber may reply, and it can't cancel a request.
+ * The publish requests of one connection. Replaces the client's `jetstream.publish()`, which can't cancel a request and
+ * treats the first reply as the stream's confirmation, although any subscriber may reply.
  */
 export class PublishRequests {
   readonly #open: OpenJetStream;
@@ -99,7 +99,7 @@ interface PubAck {
   readonly error?: { readonly description?: unknown; readonly err_code?: unknown } | null;
 }
 
-/** Null: the reply is a plain subscriber's, and the stream's may still follow. */
+/** Returns null for a plain subscriber's reply. The stream's reply may still follow. */
 function replyIn(message: Msg): PublishReply | null {
   if (message.data.length === 0 && message.headers?.code === 503) {
     return { kind: 'unheard' };

@@ -44,7 +44,7 @@ export class Publisher implements Transport {
   }
 }
 
-/** @throws if the fate of a message is unknown, or JetStream is down */
+/** @throws if the outcome of a message is unknown, or JetStream is down */
 async function publishAll(open: Publishing, messages: readonly OutgoingMessage[]): Promise<PublishAnswer[]> {
   const sent = messages.map(message => send(open, message));
   const lookUp = cachedLookup(open);
@@ -148,7 +148,7 @@ function isSubject(text: string): boolean {
   return !/\s/.test(text) && text.split('.').every(part => !['', '*', '>'].includes(part));
 }
 
-/** A header loses spaces at its ends, and then two ids could be the same. */
+/** Hashes IDs that aren't visible ASCII: header values are trimmed, so two IDs could otherwise collide. */
 function messageIdOf({ id }: OutgoingMessage): string {
   return /^[!-~]+$/.test(id) ? id : sha256(id);
 }

@@ -13,7 +13,7 @@ const retryMs = 500;
 const lastPullMs = 250;
 const roundTripMs = 1000;
 
-/** Pulls messages from a durable consumer while the intake has room, within the consumer's limits. */
+/** Pulls messages from a durable consumer while the intake has free capacity, within the consumer's limits. */
 export class Puller {
   readonly #durable: Durable;
   readonly #intake: Intake<JsMsg>;

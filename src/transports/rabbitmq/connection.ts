@@ -89,7 +89,7 @@ function timeoutError(ms: number): Error {
   return Object.assign(new Error(message), { code: 'ETIMEDOUT' });
 }
 
-/** Without the URL or the parser's error, which would put the password into the log. */
+/** Omits the URL and the parser's error, which would put the password into the log. */
 function invalidUrlError(): Error {
   return new InvalidOptionError('url', 'be a valid URL, with the user name and password percent-encoded', 'string');
 }

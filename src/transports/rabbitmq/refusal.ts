@@ -8,7 +8,7 @@ export interface Refusal {
   readonly appliesTo: (publication: Publication) => boolean;
 }
 
-/** Null if the error would have hit any message, as that of a missing exchange does. */
+/** Returns null if the error would affect any message, as with a missing exchange. */
 export function refusalOf(error: unknown): Refusal | null {
   const text = String(error);
   const maxSize = /PRECONDITION_FAILED - message size \d+ is larger than (?:configured )?max size (\d+)/.exec(

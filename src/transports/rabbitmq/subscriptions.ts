@@ -98,7 +98,7 @@ export class Subscriptions {
       if (!next.isActive) {
         return flush(old);
       }
-      // It received a delivery just before its end, so the old tag must receive no more.
+      // The new tag received a delivery just before it was cancelled, so the old tag must receive no more.
       next = await this.#subscribe();
     }
     await channel.cancel(old.tag);
@@ -172,8 +172,8 @@ export class Subscriptions {
   }
 
   /**
-   * Returns a delivery that has reached the hold limit. A quorum queue counts that, so during a database outage the
-   * consumer disconnects instead, and the messages stay in the queue until it ends.
+   * Requeues a delivery that has reached the hold limit. A quorum queue counts that as a redelivery, so during a
+   * database outage the consumer disconnects instead, and the messages stay in the queue until the outage ends.
    */
   async #release(handle: DeliveryHandle, isCounted: boolean): Promise<void> {
     const { intake } = this.#parts;

@@ -89,7 +89,7 @@ async function beginningOf({ body }: Response): Promise<string> {
   return text;
 }
 
-/** Seconds or an HTTP date. `Date.parse` alone would read `1.5` as a date in 2001. */
+/** Parses `Retry-After`: seconds or an HTTP date. `Date.parse` alone would read `1.5` as a date in 2001. */
 function instantOf(retryAfter: string): Date | null {
   const isSeconds = /^\d+(\.\d+)?$/.test(retryAfter);
   const instant = new Date(isSeconds ? Date.now() + Number(retryAfter) * 1000 : Date.parse(retryAfter));
