@@ -106,6 +106,15 @@ describe.each(hosts)('on $title', ({ driverOptions, prepare }) => {
     await expect(jobs.submit(step.create({}))).rejects.toThrow(SchemaMissingError);
   });
 
+  test('outbox.add() as the first call does not wait for the connection that its transaction holds', async () => {
+    const jobs = new Jobs({ orm: await create() });
+    const message = { id: 'first', name: 'order.placed', version: '1', content: '' };
+
+    await orm.em.fork().transactional(em => jobs.outbox.add(em, message));
+
+    expect(await orm.em.fork().execute('select id from durable_outbox_message')).toEqual([{ id: 'first' }]);
+  });
+
   test('a submission waits for whoever writes to the file', async () => {
     const jobs = new Jobs({ orm: await create() });
     await jobs.submit(step.create({}));

@@ -22,8 +22,9 @@ export async function addMessage(
   });
 
   // Queue the work synchronously, so that commit() waits for an add() that wasn't awaited.
-  return inTurn(em.getTransactionContext<DriverTransaction>()!, async () => {
-    await freeLostConnections(own);
+  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  return inTurn(transaction, async () => {
+    await freeLostConnections(own, transaction);
     const createdAt = parts.creationClock.next();
     const session = parts.session.inTransaction(em);
     await writeMessages({ ...session, dialect: parts.dialect }, [{ ...frozen, createdAt }], parts.creationClock.now());
