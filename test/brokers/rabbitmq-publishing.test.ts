@@ -234,6 +234,16 @@ describeWith('rabbitmq-server', programs !== null)('publishing to RabbitMQ', () 
   });
 });
 
+test.each(['amqp://guest:hunter2@host', { url: 'amqp://host', password: 'hunter2' }])(
+  'the error for misplaced options %j has no password',
+  async options => {
+    const error = await (async () => rabbitmq(options as never))().catch((thrown: unknown) => thrown);
+
+    expect(error).toHaveProperty('code', 'INVALID_OPTION');
+    expect(inspect(error, { depth: null })).not.toContain('hunter2');
+  },
+);
+
 test('a connection that stays open does not retain the result of a finished call', async () => {
   v8.setFlagsFromString('--expose-gc');
   const gc = vm.runInNewContext('gc') as () => void;

@@ -91,6 +91,7 @@ test.each([
   [{ secrets: 'hunter2' }, 'secrets'],
   [{ headers: { authorization: 'hunter2\nx' } }, 'headers'],
   [{ id: '' }, 'id'],
+  [{ body: { event: 'paid' } }, 'body'],
   [{ timeout: 0 }, 'timeout'],
   [{ retries: 3 }, 'retries'],
 ])('%p is refused before anything is sent', async (given, option) => {

@@ -20,6 +20,17 @@ export function checkKnown<T extends object>(options: T, known: readonly string[
   return options;
 }
 
+/** Like `checkKnown`, for options that may hold a credential: the error has a value's type instead of the value. */
+export function checkKnownRedacted<T extends object>(options: T, known: readonly string[]): T {
+  const redacted =
+    typeof options === 'object' && options !== null
+      ? Object.fromEntries(Object.entries(options).map(([name, value]) => [name, typeof value]))
+      : typeof options;
+  checkKnown(redacted as object, known);
+
+  return options;
+}
+
 /** Options of BullMQ and pg-boss, with our equivalent and a note where its meaning differs. */
 const equivalents = new Map<string, readonly [option: string, note?: string]>([
   ['attempts', ['maxAttempts']],

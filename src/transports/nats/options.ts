@@ -1,6 +1,6 @@
 import type { NodeConnectionOptions } from '@nats-io/transport-node';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
 export interface NatsOptions {
@@ -17,22 +17,11 @@ export type ResolvedNatsOptions = Required<NatsOptions>;
 
 /** @throws InvalidOptionError */
 export function resolveNatsOptions(options: NatsOptions): ResolvedNatsOptions {
-  const { connection, logger = consoleLogger } = checkedWithoutValues(options);
+  const { connection, logger = consoleLogger } = checkKnownRedacted(options, ['connection', 'logger']);
   if (typeof connection !== 'object' || connection === null) {
     const rule = "be an object such as `{ servers: 'nats://host:4222' }`";
     throw new InvalidOptionError('connection', rule, typeof connection);
   }
 
   return { connection, logger };
-}
-
-/** Checks the option names with the values removed: the error would hold a misplaced URL or `pass`, a credential. */
-function checkedWithoutValues(options: NatsOptions): NatsOptions {
-  const redacted =
-    typeof options === 'object' && options !== null
-      ? Object.fromEntries(Object.entries(options).map(([name, value]) => [name, typeof value]))
-      : typeof options;
-  checkKnown(redacted as object, ['connection', 'logger']);
-
-  return options;
 }

@@ -1,6 +1,6 @@
 import type { Options, SocketOptions } from 'amqplib';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
 export interface RabbitmqOptions {
@@ -26,7 +26,7 @@ export function resolveRabbitmqOptions(options: RabbitmqOptions): ResolvedRabbit
     exchange = '',
     socket = {},
     logger = consoleLogger,
-  } = checkKnown(options, ['url', 'exchange', 'socket', 'logger']);
+  } = checkKnownRedacted(options, ['url', 'exchange', 'socket', 'logger']);
   if (typeof url === 'string' ? !/^amqps?:\/\//.test(url) : typeof url !== 'object' || url === null) {
     throw new InvalidOptionError('url', 'begin with `amqp://` or `amqps://`', typeof url);
   }

@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { timerMs, type Duration } from '../../core/basics/duration.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import { decoded, redactorOf } from './redact.ts';
 
@@ -43,7 +43,8 @@ export function signedRequest(webhook: Webhook): SignedRequest {
   if (typeof webhook !== 'object' || webhook === null) {
     throw invalid('options', 'be an object with `url`, `secret`, `id` and `body`', webhook);
   }
-  checkKnown(Object.fromEntries(Object.keys(webhook).map(option => [option, undefined])), known);
+  checkKnownRedacted(webhook, known);
+  checkBody(webhook.body);
   const keys = keysOf(webhook.secret);
   const id = headerIdOf(webhook.id);
   const url = checkedUrl(webhook.url);
@@ -68,6 +69,13 @@ export function signedRequest(webhook: Webhook): SignedRequest {
   headers.set('webhook-signature', keys.map(key => `v1,${sign(key)}`).join(' '));
 
   return { url, headers, timeoutMs, redact };
+}
+
+/** A `Buffer` passes, because it is signed as the text that is sent. */
+function checkBody(body: unknown): void {
+  if (body === undefined || body === null || Object.prototype.toString.call(body) === '[object Object]') {
+    throw invalid('body', 'be a string, such as `JSON.stringify(event)`', body);
+  }
 }
 
 /** The keys in Base64. */
