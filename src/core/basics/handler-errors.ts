@@ -25,12 +25,11 @@ export class RetryAfterError extends JobsError {
 }
 
 /**
- * A retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would use up all
- * attempts at once.
+ * An error for a retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would
+ * use up all attempts at once.
  */
-export class MinimumRetryAfterError extends RetryAfterError {
-  override readonly name = 'RetryAfterError';
-  readonly isMinimum = true;
+export function retryNoEarlierThan(at: Duration | Date, message: string): RetryAfterError {
+  return Object.assign(new RetryAfterError(at, message), { isMinimum: true });
 }
 
 /**

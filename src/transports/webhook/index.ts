@@ -1,4 +1,4 @@
-import { MinimumRetryAfterError, PermanentError } from '../../core/basics/handler-errors.ts';
+import { PermanentError, retryNoEarlierThan } from '../../core/basics/handler-errors.ts';
 import { withoutBaggage } from '../../core/telemetry/without-baggage.ts';
 import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
@@ -68,7 +68,7 @@ async function refusalOf(response: Response, redact: SignedRequest['redact']): P
   }
 
   const retryAt = throttlingStatuses.includes(status) ? instantOf(headers.get('retry-after') ?? '') : null;
-  return retryAt === null ? new Error(message) : new MinimumRetryAfterError(retryAt, message);
+  return retryAt === null ? new Error(message) : retryNoEarlierThan(retryAt, message);
 }
 
 async function beginningOf({ body }: Response): Promise<string> {
