@@ -23,6 +23,17 @@ forEachDriver(driver => {
   describe('a job', () => {
     const orders = permutations(['a', 'b', 'c']);
 
+    test('that is queued by its own submit() is also returned as queued for a duplicate of its unique key', async () => {
+      await first().jobs.submit(job('a'));
+      await end('a', 'succeeded');
+      const child = () => step.create({ n: 1 }, { uniqueKey: 'k', after: [key('a')] });
+
+      const [original, duplicate] = await first().jobs.submit([child(), child()]);
+
+      expect(original).toMatchObject({ created: true, job: { state: 'queued' } });
+      expect(duplicate).toEqual({ created: false, matched: 'uniqueKey', job: original!.job });
+    });
+
     test.each(orders.map(order => [order.join(', ')]))(
       'starts when all three parents have succeeded: %s',
       async order => {

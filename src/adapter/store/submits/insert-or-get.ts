@@ -191,11 +191,11 @@ async function waitForParents(
   for (const chunk of childChunksOf(children)) {
     const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
     const moved = await dialect.resolveJobs(inserting, { of: 'keys', keys, limit: keys.length }, clock.now());
-    await readAgain({ run, tables }, chunk, moved);
+    await readAgain({ run, tables }, items, moved);
   }
 }
 
-/** Rereads jobs whose dependencies were resolved immediately, so that the result shows their current state. */
+/** Rereads jobs whose dependencies were resolved immediately, so that every result with such a job shows its current state. */
 async function readAgain(
   { run, tables }: Pick<Target, 'run' | 'tables'>,
   items: readonly Item[],
@@ -213,7 +213,7 @@ async function readAgain(
   )) as JobKeyRow[];
   const jobs = new Map(rows.map(row => [rowKey(row), toSnapshot(row)]));
   for (const item of items) {
-    const job = jobs.get(rowKey(item.row));
+    const job = jobs.get(rowKey({ scope_hash: item.row.scope_hash, id: item.result!.job.id }));
     item.result = job === undefined ? item.result : { ...item.result!, job };
   }
 }
