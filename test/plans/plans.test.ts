@@ -6,7 +6,7 @@ import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { allowedRows } from './allowances.ts';
 import type { Database, Reading } from './database.ts';
-import { addBacklog, addHistory, addJobs, addOthersJobs } from './rows.ts';
+import { addBacklog, addHistory, addJobs, addOthersJobs, addReceipts } from './rows.ts';
 import { workload } from './workload.ts';
 
 const [small, large] = [1000, 10_000];
@@ -47,6 +47,28 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     },
     timeoutMs,
   );
+
+  test('health() reads no more of an inbox of 200,000 receipts than of 50,000', async () => {
+    const costBeside = async (receipts: number) => {
+      const orm = await database.create();
+      try {
+        await addReceipts(orm, receipts);
+        let cost = 0;
+        await database.measure(orm, reading => {
+          if (reading.statement.includes('durable_inbox_message')) cost += reading.cost;
+        });
+        await new Jobs({ orm, logger: new Log(), notifications: false }).health();
+        return cost;
+      } finally {
+        await dropOrm(orm);
+      }
+    };
+
+    const base = await costBeside(50_000);
+
+    expect(base).toBeGreaterThan(0);
+    expect(await costBeside(200_000)).toBeLessThanOrEqual(1.5 * base);
+  });
 
   if (driver === 'postgresql') {
     test.each(['never', 'before the backlog', 'freshly'])(

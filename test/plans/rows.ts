@@ -40,7 +40,13 @@ export async function addHistory(orm: TestOrm, size: number): Promise<void> {
     ...{ owner_job_id: `'succeeded-' || i`, owner_token: `'token-' || i`, result_expires_at: `${now() + hour} + i` },
   });
   await addMessages(orm, 'sent', size, { state: `'sent'`, finished_at: at });
-  await insert(orm, 'durable_inbox_message', size, {
+  await addReceipts(orm, size);
+}
+
+export function addReceipts(orm: TestOrm, count: number): Promise<unknown> {
+  const at = `${now() - hour} + i`;
+
+  return insert(orm, 'durable_inbox_message', count, {
     ...{ message_id: `'received-' || i`, consumer: `'billing'`, name: `'order.placed'`, version: `'1'` },
     ...{ content_hash: `'hash'`, state: `'processed'`, failure_count: 0, received_at: at, finished_at: at },
   });

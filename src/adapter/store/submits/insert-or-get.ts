@@ -195,7 +195,7 @@ async function waitForParents(
   }
 }
 
-/** Rereads jobs whose dependencies were resolved immediately, so that every result with such a job shows its current state. */
+/** Rereads jobs whose dependencies were resolved immediately, so that their results show the current state. */
 async function readAgain(
   { run, tables }: Pick<Target, 'run' | 'tables'>,
   items: readonly Item[],
