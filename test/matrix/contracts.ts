@@ -18,6 +18,8 @@ export interface Role {
   readonly latency: number;
   /** The write that completes an item. Faults strike right after this statement, and refuse it. */
   readonly write: Write;
+  /** Whether faults of the process strike at `app.checkpoint()` instead, because the role holds no items after its write. */
+  readonly hasCheckpoint?: boolean;
   /** For each flaw that an item can have, what the log must say about it; null: nothing. */
   readonly flaws: Partial<Record<Flaw, RegExp | null>>;
   /** The flaws that keep an item pending until somebody repairs it. @default rejected and edited */
@@ -90,6 +92,8 @@ export interface App {
   readonly receiver: { readonly port: number; readonly name: string };
   /** Tells the test that a callback was called. The record survives a kill. */
   readonly recordStart: (id: string, attempt: number) => void;
+  /** Blocks the process if the test waits for the role to be in the middle of its work. */
+  readonly checkpoint: () => void;
   /** Resolves when the test ends the fault, and ignores signals. */
   readonly hang: () => Promise<void>;
 }

@@ -34,6 +34,8 @@ interface Channel {
   expected: string | null;
   /** Null unless it is in confirm mode. */
   published: number | null;
+  /** The bytes that the message which is being published still lacks. */
+  missing: number;
   readonly unconfirmed: Set<number>;
   readonly unacknowledged: Set<number>;
 }
@@ -87,7 +89,7 @@ export class AmqpWire implements Wire {
     if (channel !== undefined) {
       channel.expected = replies[name] ?? channel.expected;
       if (name === method.confirmSelect) channel.published = 0;
-      if (name === method.publish && channel.published !== null) channel.unconfirmed.add(++channel.published);
+      if (endsMessage(channel, frame) && channel.published !== null) channel.unconfirmed.add(++channel.published);
       settle(channel.unacknowledged, name, frame);
     }
     this.#link.toServer(frame);
@@ -122,7 +124,7 @@ export class AmqpWire implements Wire {
 }
 
 function newChannel(): Channel {
-  return { expected: null, published: null, unconfirmed: new Set(), unacknowledged: new Set() };
+  return { expected: null, published: null, missing: 0, unconfirmed: new Set(), unacknowledged: new Set() };
 }
 
 function lengthOf(data: Buffer): number {
@@ -133,6 +135,15 @@ function lengthOf(data: Buffer): number {
 
 function methodOf(frame: Buffer): string {
   return frame[0] === 1 ? `${frame.readUInt16BE(7)}.${frame.readUInt16BE(9)}` : '';
+}
+
+/** A slow network may carry the rest of a message only after time has passed, so no confirm is due before its last frame. */
+function endsMessage(channel: Channel, frame: Buffer): boolean {
+  const [isHeader, isBody] = [frame[0] === 2, frame[0] === 3];
+  if (isHeader) channel.missing = Number(frame.readBigUInt64BE(11));
+  if (isBody) channel.missing -= frame.readUInt32BE(3);
+
+  return (isHeader || isBody) && channel.missing === 0;
 }
 
 /** Removes the delivery tags that an acknowledgement covers. */

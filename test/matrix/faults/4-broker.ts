@@ -3,6 +3,7 @@ import { lease } from '../harness/cell.ts';
 import { expectAlarm, expectLogged, expectProgress } from '../harness/invariants.ts';
 import { addWorkload } from '../harness/workload.ts';
 
+const relayBatchSize = 500;
 const outages: Record<BrokerOutage, string> = {
   down: 'broker down',
   silent: 'broker accepts the connection and stays silent',
@@ -18,7 +19,7 @@ export const faults = (Object.keys(outages) as BrokerOutage[]).map((outage): Fau
     await addWorkload(cell);
     await cell.spawn();
     const { cause, restore } = await cell.role.breakBroker!(cell, outage);
-    const backlog = await cell.addBacklog();
+    const backlog = await (outage === 'slow' ? cell.add(relayBatchSize + 5) : cell.addBacklog());
 
     // AMQP clients notice silence after two or three heartbeat intervals of a minute.
     await expectLogged(cell, cause, (outage === 'silent' ? 3 : 2) * lease);

@@ -28,7 +28,8 @@ export const faults: Fault[] = [
     run: async cell => {
       await addWorkload(cell);
       // Frozen in a transaction, it would hold SQLite's write lock, which is the outage of another row.
-      const frozen = cell.database.hasSingleWriter ? await cell.spawn() : await cell.spawnUntilWrite();
+      const wouldHoldLock = cell.database.hasSingleWriter && !cell.role.hasCheckpoint;
+      const frozen = wouldHoldLock ? await cell.spawn() : await cell.spawnUntilWrite();
       if (!frozen.isBlocked) await frozen.block();
       frozen.freeze();
       await cell.spawn();
@@ -90,6 +91,7 @@ export const faults: Fault[] = [
       await cell.spawn();
       await expectProgress(cell, await cell.addBacklog());
 
+      if (cell.role.hasCheckpoint) old.send({ type: 'block after write' });
       await cell.addBacklog();
       await cell.pass(6);
       await old.kill();

@@ -96,6 +96,9 @@ function consumerOf(broker: QueueBroker): Role {
 
 function exemptionOn(broker: QueueBroker, database: Database, fault: Fault): string | null {
   if (database.name === 'sqlite') {
+    if (fault.name === 'SIGSTOP') {
+      return 'frozen in a callback, it holds the write lock, which is the outage of another row';
+    }
     if (!dependsOnDatabase(fault)) return "the database doesn't matter; it runs on PostgreSQL";
     return broker === rabbitmqClassic ? null : "the broker doesn't matter; it runs with a classic queue";
   }

@@ -36,7 +36,8 @@ export const role: Role = {
 
   add: async (cell, ids, flaw) => {
     if (flaw !== null) await executor.add(cell, ids, flaw);
-    if (flaw === null || flaw === 'slow') await addMessages(cell, ids, flaw);
+    // A slow callback would hold SQLite's write lock.
+    if (flaw === null || (flaw === 'slow' && !cell.database.hasSingleWriter)) await addMessages(cell, ids, flaw);
   },
 
   states: async cell => {
@@ -66,8 +67,7 @@ async function create(app: App): Promise<Service> {
 }
 
 async function addMessages(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promise<void> {
-  // A callback holds SQLite's write lock, so there it takes no time.
-  const slow = { name: 'wait', content: cell.database.hasSingleWriter ? '0' : '150' };
+  const slow = { name: 'wait', content: '150' };
 
   await cell.jobs.unitOfWork.execute(async ({ outbox }) => {
     for (const id of ids) {

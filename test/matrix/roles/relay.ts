@@ -24,6 +24,7 @@ function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
     concurrency: 1,
     latency: 30,
     write: { verb: 'update', table: 'durable_outbox_message' },
+    hasCheckpoint: true,
     flaws: {
       throws: /the transport is broken/,
       hangs: /did not respond/,
@@ -90,7 +91,10 @@ function withFlaws(app: App, transport: Transport): Transport {
       if (has('hangs')) await app.hang();
 
       signal.throwIfAborted();
-      return transport.publish(messages, signal);
+      const answers = await transport.publish(messages, signal);
+      // The receiver has the batch, and the database doesn't know that yet.
+      app.checkpoint();
+      return answers;
     },
   };
 }

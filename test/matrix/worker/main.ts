@@ -26,7 +26,7 @@ let blocksAfterWrite = false;
 const failuresByMinute = new Map<number, number>();
 database.watch({
   sent: sql => {
-    if (blocksAfterWrite && write.test(sql)) block();
+    if (!role.hasCheckpoint && write.test(sql)) checkpoint();
   },
   waited: ms => void (time.now += ms),
   failed: () => {
@@ -46,6 +46,7 @@ const service = await role.create({
   logger,
   receiver: setup.receiver,
   recordStart: (id, attempt) => report({ type: 'callback', id, attempt }),
+  checkpoint,
   hang: () => hangs,
 });
 service.stopOnSignals();
@@ -93,6 +94,10 @@ async function advance(to: number, quiet: Quiet): Promise<void> {
     peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()),
   };
   report({ type: 'advanced', isIdle, now: time.now, waiting: sockets.waiting, traffic: sockets.traffic, ...usage });
+}
+
+function checkpoint(): void {
+  if (blocksAfterWrite) block();
 }
 
 /** Blocks the event loop until the test resumes it. The clocks then show the time that has passed. */
