@@ -209,8 +209,8 @@ forEachDriver(driver => {
 
   test.each([
     { concurrency: 4, callbacks: 4, warned: [] },
-    { concurrency: 8, callbacks: 1, warned: [{ consumer: 'billing', connections: 10, needed: 11 }] },
-    { concurrency: 12, callbacks: 2, warned: [{ needed: 14 }, { consumer: 'billing', needed: 15 }] },
+    { concurrency: 8, callbacks: 1, warned: [{ needed: 11 }, { consumer: 'billing', connections: 10, needed: 11 }] },
+    { concurrency: 12, callbacks: 2, warned: [{ needed: 15 }, { consumer: 'billing', needed: 15 }] },
   ])('an explicit executor concurrency of $concurrency lends its idle slots, and gets them back', async each => {
     const { concurrency, callbacks, warned } = each;
     const app = await open(driver);
