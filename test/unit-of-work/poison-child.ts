@@ -1,13 +1,13 @@
 import { Jobs } from '../../src/jobs.ts';
-import { openOrm, type Driver } from '../support/orm.ts';
+import { openOrm, type Driver, type TestOrm } from '../support/orm.ts';
 import { aMessage, entities, Payment, type Em } from './world.ts';
 
 /** Consumes all messages at once; those named `poison-…` kill the process. Each run starts after the leases of the last. */
 const [driver, dbName, run, maxFailures, ...ids] = process.argv.slice(2) as [Driver, string, string, string];
 
-const orm = await openOrm(driver, entities, { dbName });
+const open = () => openOrm(driver, entities, { dbName });
 const crash = () => new Promise<void>(() => process.kill(process.pid, 'SIGKILL'));
-const createJobs = () =>
+const createJobs = (orm: TestOrm) =>
   new Jobs<Em>({
     orm,
     clock: { now: () => (Date.now() + Number(run) * 3_600_000) * 1000 },
@@ -15,14 +15,21 @@ const createJobs = () =>
   });
 
 if (run === '0') {
-  // The first crash finds every message in progress. On SQLite, one `Jobs` would run them one after the other.
-  let acquired = 0;
-  const beforeTransactionStart = () => (++acquired === ids.length ? crash() : new Promise<void>(() => {}));
-  orm.em.getEventManager().registerSubscriber({ beforeTransactionStart });
-  await Promise.all(ids.map(id => createJobs().unitOfWork.consume(aMessage({ id }), 'billing', async () => {})));
+  // The first crash finds every message in progress. On SQLite, one ORM would run them one after the other.
+  for (const id of ids) {
+    const orm = await open();
+    await new Promise<void>((acquired, failed) => {
+      const beforeTransactionStart = () => new Promise<void>(() => acquired());
+      orm.em.getEventManager().registerSubscriber({ beforeTransactionStart });
+      createJobs(orm)
+        .unitOfWork.consume(aMessage({ id }), 'billing', async () => {})
+        .catch(failed);
+    });
+  }
+  await crash();
 }
 
-const { unitOfWork } = createJobs();
+const { unitOfWork } = createJobs(await open());
 await Promise.all(
   ids.map((id: string) =>
     unitOfWork.consume(aMessage({ id }), 'billing', async ({ em }) => {
