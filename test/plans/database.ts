@@ -7,6 +7,8 @@ export interface Reading {
   readonly cost: number;
   /** Rows and index entries read, where the database reports them. */
   readonly rows?: number;
+  /** The pairs of rows that joins compared and rejected. */
+  readonly rejectedPairs?: number;
   readonly plan?: string;
 }
 

@@ -6,7 +6,7 @@ import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { allowedRows } from './allowances.ts';
 import type { Database, Reading } from './database.ts';
-import { addBacklog, addHistory, addJobs, addOthersJobs, addReceipts } from './rows.ts';
+import { addBacklog, addHistory, addJobs, addMessages, addOthersJobs, addReceipts } from './rows.ts';
 import { workload } from './workload.ts';
 
 const [small, large] = [1000, 10_000];
@@ -71,6 +71,26 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
   });
 
   if (driver === 'postgresql') {
+    test.each([500, 4000])('a relay does not compare each outcome with each held message, of %i', async count => {
+      const orm = await database.create();
+      try {
+        await addMessages(orm, 'due', count, {});
+        await database.analyze(orm);
+        let [rejectedPairs, sent] = [0, 0];
+        await database.measure(orm, reading => void (rejectedPairs += reading.rejectedPairs!));
+        const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+        const relay = jobs.relay({ transport: { publish: async messages => void (sent += messages.length) } });
+
+        await relay.start();
+        await until(() => sent === count);
+        await relay.stop();
+
+        expect(rejectedPairs).toBeLessThan(count);
+      } finally {
+        await dropOrm(orm);
+      }
+    });
+
     test.each(['never', 'before the backlog', 'freshly'])(
       'analyzed %s: start() and 50 jobs read under 20,000 rows and index entries beside large backlogs and 2,000 running jobs',
       async when => {

@@ -93,7 +93,7 @@ export function addJobs(orm: TestOrm, prefix: string, count: number, columns: Co
   });
 }
 
-function addMessages(orm: TestOrm, prefix: string, count: number, columns: Columns): Promise<unknown> {
+export function addMessages(orm: TestOrm, prefix: string, count: number, columns: Columns): Promise<unknown> {
   const at = `${now() - hour / 60} + i`;
   const document = JSON.stringify({ name: 'order.placed', version: '1', content: '{}' });
 

@@ -41,6 +41,7 @@ interface PlanNode extends Record<'Actual Rows' | 'Actual Loops' | 'Shared Hit B
   readonly 'Relation Name'?: string;
   readonly 'Index Name'?: string;
   readonly 'Rows Removed by Filter'?: number;
+  readonly 'Rows Removed by Join Filter'?: number;
   readonly Plans?: readonly PlanNode[];
 }
 
@@ -53,7 +54,9 @@ function readingOf(message: string): Reading {
     node => `${node['Node Type']} ${node['Index Name'] ?? node['Relation Name']}: ${rowsOf(node)}`,
   );
 
-  return { statement: explained['Query Text'], cost: rows + buffers, rows, plan: plan.join(', ') };
+  const rejectedPairs = sum(nodesOf(explained.Plan).map(node => node['Rows Removed by Join Filter'] ?? 0));
+
+  return { statement: explained['Query Text'], cost: rows + buffers, rows, rejectedPairs, plan: plan.join(', ') };
 }
 
 function nodesOf(node: PlanNode): PlanNode[] {
