@@ -1,5 +1,4 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { setTimeout as delay } from 'node:timers/promises';
 import { refuseAmbientTransaction } from './adapter/transactions/ambient-transaction.ts';
 import { checkRegistered, warnOfOtherList } from './adapter/sql/registered.ts';
 import { acceptedBy } from './core/job/accepted-submission.ts';
@@ -17,6 +16,7 @@ import {
 import { EventStream } from './core/events/event-stream.ts';
 import type { JobsEvents } from './core/events/events.ts';
 import { MessagingProblems } from './core/events/messaging-problems.ts';
+import { sleep } from './core/loops/sleep.ts';
 import { Tracing } from './core/job/tracing.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 import { inboxControlOf, type InboxControl } from './control/inbox-control.ts';
@@ -170,7 +170,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       traced: options => this.#tracing.appliedTo(options),
       telemetry,
       tellMessages: () => adapter.tellMessages(),
-      delay: (ms, signal) => delay(ms, undefined, { signal }),
+      delay: sleep,
       clock,
       random,
       logger,

@@ -28,7 +28,7 @@ export interface UnitOfWorkDependencies<Em> {
   traced?(options?: OutboxOptions): OutboxOptions | undefined;
   /** Notifies relays that messages were committed. */
   tellMessages(): void;
-  /** Resolves after `ms`, or rejects if the signal is aborted first. */
+  /** Resolves after `ms`, or as soon as the signal is aborted. */
   delay(ms: number, signal: AbortSignal): Promise<void>;
   readonly clock: Clock;
   /** Returns a random number from 0 (inclusive) to 1. */

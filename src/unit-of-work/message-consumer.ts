@@ -93,9 +93,7 @@ export class MessageConsumer<Em extends EntityManager> {
         return consumed;
       }
 
-      await this.#dependencies.delay(busyCheckEveryMs, signal).catch((error: unknown) => {
-        if (!signal.aborted) throw error;
-      });
+      await this.#dependencies.delay(busyCheckEveryMs, signal);
     }
 
     return { outcome: 'aborted', reply: 'requeue' };

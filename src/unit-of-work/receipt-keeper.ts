@@ -11,6 +11,9 @@ interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 
   renew(receipt: Receipt): Promise<Micros | null>;
 }
 
+/** Without a reason, `abort()` creates a DOMException with a stack trace for every message. */
+const stopped = 'stopped';
+
 /**
  * Renews a receipt's lease in the background, every third of its duration. A failed renewal is retried. The message is
  * lost when a renewal reports that, or when the lease expires.
@@ -40,7 +43,7 @@ export class ReceiptKeeper {
 
   /** Stops renewing the lease and watching its expiry, without waiting for a renewal in flight. */
   stop(): void {
-    this.#stopped.abort();
+    this.#stopped.abort(stopped);
   }
 
   /** Stops, and resolves when no query or timer is left. */
@@ -66,7 +69,7 @@ export class ReceiptKeeper {
     const isOver = () => this.#stopped.signal.aborted || this.#lost.signal.aborted;
 
     if (!isOver()) {
-      await this.#pause(this.#dependencies.leaseMs / 3, this.#stopped.signal);
+      await this.#dependencies.delay(this.#dependencies.leaseMs / 3, this.#stopped.signal);
     }
 
     return !isOver();
@@ -96,7 +99,7 @@ export class ReceiptKeeper {
       if (left <= 0) {
         return this.#lose();
       }
-      await this.#pause(left / microsOfMs(1), signal);
+      await this.#dependencies.delay(left / microsOfMs(1), signal);
       if (signal.aborted) {
         return;
       }
@@ -106,16 +109,6 @@ export class ReceiptKeeper {
   #lose(): void {
     if (!this.#stopped.signal.aborted) {
       this.#lost.abort(new MessageLostError(this.#receipt.messageId, this.#receipt.consumer));
-    }
-  }
-
-  async #pause(ms: number, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#dependencies.delay(ms, signal);
-    } catch (error) {
-      if (!signal.aborted) {
-        throw error;
-      }
     }
   }
 }

@@ -134,7 +134,7 @@ export const layers: readonly Layer[] = [
       'unit-of-work',
       'jobs-options.ts',
     ],
-    ['type @mikro-orm/core', 'node:timers/promises'],
+    ['type @mikro-orm/core'],
   ),
   file(
     'index.ts',

@@ -22,24 +22,23 @@ export class ManualTime implements Clock {
   }
 
   readonly delay = (ms: number, signal: AbortSignal): Promise<void> =>
-    new Promise((resolve, reject) => {
-      const waiting: Waiting = { until: this.#now + ms * 1000, resolve: () => end(resolve) };
-      const abort = () => end(() => reject(signal.reason as Error));
-      const end = (settle: () => void) => {
+    new Promise(resolve => {
+      const waiting: Waiting = { until: this.#now + ms * 1000, resolve: () => end() };
+      const end = () => {
         this.#waiting.delete(waiting);
-        signal.removeEventListener('abort', abort);
-        settle();
+        signal.removeEventListener('abort', end);
+        resolve();
       };
 
-      if (signal.aborted) return reject(signal.reason as Error);
-      signal.addEventListener('abort', abort);
+      if (signal.aborted) return resolve();
+      signal.addEventListener('abort', end);
       this.#waiting.add(waiting);
       this.#watchers.forEach(watcher => watcher());
     });
 
   readonly ringAfter = (ms: number, ring: () => void): (() => void) => {
     const cancelled = new AbortController();
-    this.delay(ms, cancelled.signal).then(ring, () => {});
+    void this.delay(ms, cancelled.signal).then(() => cancelled.signal.aborted || ring());
 
     return () => cancelled.abort();
   };
