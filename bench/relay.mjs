@@ -76,7 +76,7 @@ async function measureBrokers(brokers) {
       ['no keys', 'null'],
       ['1,000 keys', `'k' || (n % 1000)`],
     ]) {
-      const runs = await interleaved(library => throughBroker(library, broker, key));
+      const runs = await interleaved(`${broker.title}, ${keys}`, library => throughBroker(library, broker, key));
       for (const part of ['relay', 'consumer', 'end to end']) {
         const ratios = runs.filter(run => run.earlier).map(run => run.current[part] / run.earlier[part]);
         rows.push([
@@ -91,12 +91,16 @@ async function measureBrokers(brokers) {
 }
 
 /** The builds take turns in going first, so that neither always has the warmer process. */
-async function interleaved(measure) {
+async function interleaved(title, measure) {
   const builds = Object.entries({ current, earlier }).filter(([, library]) => library !== null);
   const runs = [];
   for (let repeat = 0; repeat < Number(options.repeats); repeat++) {
     const run = {};
-    for (const [name, library] of repeat % 2 === 0 ? builds : builds.toReversed()) run[name] = await measure(library);
+    for (const [name, library] of repeat % 2 === 0 ? builds : builds.toReversed()) {
+      run[name] = await measure(library);
+      const rates = Object.entries(run[name]).map(([part, rate]) => `${part} ${format(rate)}/s`);
+      console.error(`${title}, ${name} build: ${rates.join(', ')}`);
+    }
     runs.push(run);
   }
   return runs;
@@ -130,6 +134,7 @@ async function measureHeap(brokers) {
     if (handled % Math.ceil(count / 10) !== 0) return;
     collectGarbage();
     rows.push([handled.toLocaleString('en'), format(process.memoryUsage().heapUsed / 2 ** 20)]);
+    console.error(`${rows.at(-1).join(' messages handled, heap ')} MiB`);
   };
 
   await withOutbox(server, current, [{ count, key: `case when n % 2 = 0 then 'k' || n end` }], async jobs => {
