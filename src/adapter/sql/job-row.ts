@@ -12,42 +12,10 @@ import { firstLineOf } from '../../core/basics/text.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
+import type { NewJobRow } from './job-columns.ts';
 import type { Row } from './session.ts';
 import type { RowKey } from './dialect.ts';
 import { Raw } from './statement.ts';
-
-/** The columns of a new job; all others are null. */
-export interface NewJobRow {
-  readonly scope_hash: string;
-  readonly id: string;
-  readonly scope: string;
-  readonly name: string;
-  readonly version: string;
-  readonly payload: string;
-  readonly queue: string;
-  readonly priority: number;
-  readonly max_attempts: number;
-  readonly attempt_limit: number;
-  readonly initial_not_before: Micros | null;
-  readonly next_run_at: Micros;
-  readonly state: 'queued' | 'awaiting';
-  readonly attempt_count: number;
-  readonly failure_count: number;
-  readonly on_interrupt: OnInterrupt;
-  readonly keep: 'job' | 'nothing' | null;
-  readonly timeout_ms: number | null;
-  readonly retry_policy: string | null;
-  readonly retry_until: Micros | null;
-  readonly progress: number;
-  readonly unique_key: string | null;
-  readonly unique_hash: string | null;
-  readonly metadata: string | null;
-  readonly recurring_id: string | null;
-  readonly trace_parent: string | null;
-  readonly trace_state: string | null;
-  readonly revision: number;
-  readonly created_at: Micros;
-}
 
 /** The due time comes from `now`. `createdAt` orders the jobs and may be slightly ahead of it. */
 export function newJobRow(
@@ -96,21 +64,6 @@ export function newJobRow(
 /** The snapshot of a row that was just inserted, without reading it back. */
 export function snapshotOfNew(row: NewJobRow): JobSnapshot {
   return toSnapshot(row as unknown as Row);
-}
-
-const plainSnapshotColumns = [
-  'scope', 'id', 'name', 'version', 'queue', 'initial_queue', 'priority', 'state', 'attempt_count', 'failure_count', 'max_attempts',
-  'attempt_limit', 'on_interrupt', 'progress', 'progress_message', 'result_ref', 'failure_reason', 'last_error', 'cancel_requested_at',
-  'cancel_reason', 'unique_key', 'changed_by', 'metadata', 'recurring_id', 'initial_not_before', 'next_run_at', 'created_at',
-  'finished_at', 'revision',
-]; // prettier-ignore
-
-/** The select list for a snapshot, optionally with a table alias. Excludes the payload. */
-export function snapshotColumns(alias?: string): Raw {
-  const prefix = alias === undefined ? '' : `${alias}.`;
-  const columns = plainSnapshotColumns.map(column => prefix + column);
-
-  return new Raw(`${columns.join(', ')}, ${prefix}payload_override is not null as is_repaired`);
 }
 
 export function toSnapshot(row: Row): JobSnapshot {

@@ -1,4 +1,4 @@
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

@@ -1,6 +1,5 @@
-import type { NewJobRow } from '../job-row.ts';
+import { insertedColumns, insertedDefinitions, type NewJobRow } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
-import { insertedColumns } from '../shared/inserted-columns.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 
 /**
@@ -19,14 +18,7 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
     insert into ${t.job} (${insertedColumns})
     select ${insertedColumns}
     from (
-      select * from json_to_recordset(${JSON.stringify(rows)}::json) as x(
-        scope_hash varchar, id varchar, scope text, name varchar, version varchar, payload text, queue varchar,
-        priority integer, max_attempts integer, attempt_limit integer, initial_not_before bigint, next_run_at bigint,
-        state varchar, attempt_count integer, failure_count integer, on_interrupt varchar, timeout_ms integer,
-        retry_policy text, retry_until bigint, progress integer, unique_key varchar, unique_hash varchar, metadata text,
-        recurring_id varchar, trace_parent varchar, trace_state varchar, revision integer, created_at bigint,
-        keep varchar
-      )
+      select * from json_to_recordset(${JSON.stringify(rows)}::json) as x(${insertedDefinitions})
       limit ${rows.length}
     ) as x
     where not exists (select 1 from ${t.job} j where j.scope_hash = x.scope_hash and j.id = x.id offset 0)

@@ -1,6 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { NewJobRow } from '../job-row.ts';
-import { insertedNames } from '../shared/inserted-columns.ts';
+import { insertedNames, type NewJobRow } from '../job-columns.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

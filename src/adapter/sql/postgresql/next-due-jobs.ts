@@ -1,6 +1,6 @@
 import { beyond, orders } from '../finding/positions.ts';
 import type { DuePage } from '../finding/search-statements.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

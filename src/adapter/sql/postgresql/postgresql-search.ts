@@ -1,5 +1,5 @@
 import { beforeAllLanes } from '../dialect.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { lastSign } from '../finding/last-sign.ts';

@@ -1,7 +1,6 @@
-import type { NewJobRow } from '../job-row.ts';
+import { insertedColumns, insertedValues, type NewJobRow } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
 import { list, prepared, sql, type Statement } from '../statement.ts';
-import { insertedColumns, insertedValues } from './inserted-columns.ts';
 
 /** The single-row form of `insertJobs`. It binds plain values, which halves PostgreSQL's planning time. */
 export function insertJob(t: Tables, row: NewJobRow): Statement {

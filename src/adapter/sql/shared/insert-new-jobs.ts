@@ -1,7 +1,6 @@
-import type { NewJobRow } from '../job-row.ts';
+import { insertedColumns, insertedValues, type NewJobRow } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
 import { prepared, sql, values, type Statement } from '../statement.ts';
-import { insertedColumns, insertedValues } from './inserted-columns.ts';
 
 /** Batches up to this size are prepared, as one statement per size. */
 const maxPreparedRows = 10;

@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 
 export function readJob(t: Tables, scopeHash: string, id: string): Statement {

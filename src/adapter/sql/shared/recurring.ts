@@ -1,7 +1,7 @@
 import type { PutBack, RecurringUpsert, Resumption } from '../../../core/contracts/recurring-store.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import type { RowKey } from '../dialect.ts';
 import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';

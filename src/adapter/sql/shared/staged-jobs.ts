@@ -1,4 +1,4 @@
-import { snapshotColumns } from '../job-row.ts';
+import { snapshotColumns } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 

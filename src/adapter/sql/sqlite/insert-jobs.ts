@@ -1,6 +1,5 @@
-import type { NewJobRow } from '../job-row.ts';
+import { insertedColumns, insertedNames, type NewJobRow } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
-import { insertedColumns, insertedNames } from '../shared/inserted-columns.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 

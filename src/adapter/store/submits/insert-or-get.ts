@@ -8,7 +8,8 @@ import { differencesBetween, type RequestFields } from '../../../core/job/same-r
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
-import { newJobRow, rowKey, snapshotOfNew, toSnapshot, type NewJobRow } from '../../sql/job-row.ts';
+import type { NewJobRow } from '../../sql/job-columns.ts';
+import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { deleteDependencies, deleteJobs } from '../../sql/shared/delete-jobs.ts';

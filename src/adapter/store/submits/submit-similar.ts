@@ -8,10 +8,27 @@ import { newJobRow, snapshotOfNew } from '../../sql/job-row.ts';
 import type { Run, Session } from '../../sql/session.ts';
 import { chunksOf } from './inserts.ts';
 
-/** The fields that similar submissions share. They also have generated ids and no unique key, parents or start time. */
-const common = [
-  'scope', 'name', 'version', 'queue', 'priority', 'maxAttempts', 'onInterrupt', 'keep', 'timeoutMs', 'retryPolicy', 'lifetimeMs', 'metadata',
-] as const satisfies ReadonlyArray<keyof Submission>; // prettier-ignore
+/** The fields that `isSimilar` checks one by one, or that are inserted per job. */
+type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'after' | 'notBefore' | 'trace';
+
+/**
+ * The fields that similar submissions share. The record makes the compiler demand every field: all jobs would get the
+ * first job's value for a missing one.
+ */
+const common = Object.keys({
+  scope: true,
+  name: true,
+  version: true,
+  queue: true,
+  priority: true,
+  maxAttempts: true,
+  onInterrupt: true,
+  keep: true,
+  timeoutMs: true,
+  retryPolicy: true,
+  lifetimeMs: true,
+  metadata: true,
+} satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
 
 /**
  * Fast path for many jobs of one kind, as in a fan-out or an import. Costs a fraction of the general path.
