@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { refuseAmbientTransaction } from './adapter/transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction } from './adapter/transactions/ambient-transaction.ts';
 import { checkRegistered, warnOfOtherList } from './adapter/sql/registered.ts';
 import { acceptedBy } from './core/job/accepted-submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
@@ -292,6 +292,6 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   #refuseTransaction(operation: string, advice: string): void {
-    refuseAmbientTransaction(this.#em, operation, advice);
+    assertNoAmbientTransaction(this.#em, operation, advice);
   }
 }

@@ -14,14 +14,14 @@ import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections } from './connection/own-connections.ts';
 import { OwnSession } from './connection/own-session.ts';
 import { preparedStatementsOf } from './connection/prepared-statements-of.ts';
-import { timeLimited } from './connection/time-limited.ts';
-import { refuseClosed } from './connection/refuse-closed.ts';
-import { warnOfOldOrm } from './connection/warn-of-old-orm.ts';
+import { withStatementTimeout } from './connection/statement-timeout.ts';
+import { assertOrmOpen } from './connection/closed-orm.ts';
+import { warnIfOrmOutdated } from './connection/warn-if-orm-outdated.ts';
 import { connectionBudgetOf } from './handlers/connection-budget-of.ts';
 import { MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
 import { MikroOrmTestBench } from './handlers/mikro-orm-test-bench.ts';
 import { withContext } from './handlers/with-context.ts';
-import { connectedHints } from './notifications/connected-hints.ts';
+import { createHintChannel } from './notifications/create-hint-channel.ts';
 import type { SqlDialect } from './sql/dialect.ts';
 import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';
@@ -29,7 +29,7 @@ import { sqlDialectOf } from './sql/sql-dialect-of.ts';
 import type { Tables } from './sql/tables.ts';
 import { addMessage } from './staging/add-message.ts';
 import { callInTransaction } from './staging/call-in-transaction.ts';
-import { storeInTransaction, transactionParts, type CallerParts } from './staging/caller-transaction.ts';
+import { storeInTransaction, transactionParts, type CallerDeps } from './staging/caller-transaction.ts';
 import { CommitWatch } from './staging/commit-watch.ts';
 import { controlInTransaction } from './staging/control-in-transaction.ts';
 import { stage } from './staging/stage.ts';
@@ -40,7 +40,7 @@ import { MikroOrmOutboxStore } from './store/outbox/mikro-orm-outbox-store.ts';
 import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts';
 import type { StoreParts } from './store/store-parts.ts';
 import { Submitter } from './store/submits/submitter.ts';
-import { refuseOtherCopy } from './transactions/refuse-other-copy.ts';
+import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
@@ -71,16 +71,16 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly testBench: MikroOrmTestBench;
   readonly #options: AdapterOptions<Em>;
   readonly #parts: StoreParts & { readonly hints: HintChannel };
-  readonly #callers: CallerParts;
+  readonly #callers: CallerDeps;
   readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
 
   constructor(options: AdapterOptions<Em>) {
     const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
     const dialect = sqlDialectOf(em);
-    refuseOtherCopy(em);
+    assertSameOrmCopy(em);
     if (dialect.name === 'postgresql') {
-      warnOfOldOrm(em, logger);
+      warnIfOrmOutdated(em, logger);
     }
     const session = new OwnSession(
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
@@ -91,7 +91,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       dialect,
       clock,
       creationClock: new CreationClock(clock),
-      hints: connectedHints(em, session, dialect.name === 'postgresql' && notifications, logger),
+      hints: createHintChannel(em, session, dialect.name === 'postgresql' && notifications, logger),
       logger,
       held: new HeldAttempts(),
       tellResolved: resolvedTeller(events),
@@ -105,7 +105,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.budget = connectionBudgetOf(em, dialect);
     this.stores = mikroOrmStores(parts);
 
-    const afterCommit = this.#patient('The dependency check after a commit');
+    const afterCommit = this.#sessionWithTimeout('The dependency check after a commit');
     const commits = new CommitWatch(em, (staged, tables) => {
       return new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(staged);
     });
@@ -126,8 +126,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** Stores for a single call, with a connection acquire timeout whose error names `operation`. */
   storesFor(operation: string): MikroOrmStores {
-    const session = this.#patient(operation);
-    const searching = this.dialect.name === 'postgresql' ? timeLimited(session, operation) : session;
+    const session = this.#sessionWithTimeout(operation);
+    const searching = this.dialect.name === 'postgresql' ? withStatementTimeout(session, operation) : session;
 
     return mikroOrmStores({ ...this.#parts, session, searching });
   }
@@ -174,16 +174,16 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** @throws if the ORM is closed, the database is unreachable or the tables are missing */
   async check(operation: string): Promise<readonly string[]> {
-    refuseClosed(this.#options.em);
-    return this.#schema.forHealth(this.#patient(operation));
+    assertOrmOpen(this.#options.em);
+    return this.#schema.forHealth(this.#sessionWithTimeout(operation));
   }
 
   /**
    * A session with an acquire timeout. Without it, a call would wait forever while a bare `begin()`, which only its own
    * fork can see, holds the only connection.
    */
-  #patient(operation: string): OwnSession {
-    return this.session.within({ ms: this.#options.connectionTimeoutMs, operation });
+  #sessionWithTimeout(operation: string): OwnSession {
+    return this.session.withAcquireTimeout({ ms: this.#options.connectionTimeoutMs, operation });
   }
 
   #environmentFor(operation: string): MikroOrmHandlerEnvironment<Em> {
@@ -194,7 +194,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
     return new MikroOrmHandlerEnvironment(
       em as Em,
-      this.#patient(operation),
+      this.#sessionWithTimeout(operation),
       this.dialect,
       this.#schema,
       storeIn,

@@ -1,6 +1,6 @@
 import type { OwnSession } from '../adapter/connection/own-session.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
-import type { ConnectionLimit } from '../adapter/connection/begun-within.ts';
+import type { AcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
@@ -15,7 +15,7 @@ export interface UnitOfWorkDependencies<Em> {
   readonly session: OwnSession;
   readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long each call waits for a connection. */
-  readonly connectionLimit: Omit<ConnectionLimit, 'operation'>;
+  readonly connectionLimit: Omit<AcquireTimeout, 'operation'>;
   /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
   fork(): Em;
   /** Runs `work` in the async context that provides the additional ORMs that it may use. */

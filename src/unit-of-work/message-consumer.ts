@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { begunWithin } from '../adapter/connection/begun-within.ts';
+import { withAcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
 import { errorText, loggableError } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
@@ -57,7 +57,7 @@ export class MessageConsumer<Em extends EntityManager> {
     this.#transactions = transactions;
     this.#options = options;
     const { session, connectionLimit, clock } = dependencies;
-    this.#inbox = new Inbox(session.within({ ...connectionLimit, operation }), clock, options.leaseMs);
+    this.#inbox = new Inbox(session.withAcquireTimeout({ ...connectionLimit, operation }), clock, options.leaseMs);
   }
 
   async consume(
@@ -110,7 +110,7 @@ export class MessageConsumer<Em extends EntityManager> {
       signal,
       logger,
       // A broker consumer bounds its own waiting messages, and would mistake a timeout for an outage.
-      limitWait: broker === undefined ? wait => begunWithin({ ...connectionLimit, operation }, wait) : undefined,
+      limitWait: broker === undefined ? wait => withAcquireTimeout({ ...connectionLimit, operation }, wait) : undefined,
     };
 
     try {

@@ -1,5 +1,5 @@
 import type { EntityManager, EventSubscriber, FlushEventArgs, TransactionEventArgs } from '@mikro-orm/core';
-import { noteOpen, type DriverTransaction } from '../adapter/transactions/open-transaction.ts';
+import { markOpen, type DriverTransaction } from '../adapter/transactions/open-transaction.ts';
 import { UnitControlError } from './errors.ts';
 
 interface GuardedUnit {
@@ -61,7 +61,7 @@ export class TransactionGuard implements EventSubscriber {
 
   beforeTransactionRollback({ em, transaction }: TransactionEventArgs): void {
     if (em === this.#unit.em && this.#unit.isWorking) {
-      noteOpen(transaction as DriverTransaction);
+      markOpen(transaction as DriverTransaction);
       this.#refuse('em.rollback()');
     }
   }

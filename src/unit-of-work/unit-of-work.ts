@@ -117,7 +117,7 @@ export class UnitOfWork<Em extends EntityManager> {
     const now = await this.#clockGuard.now();
     return now === null
       ? 0
-      : pruneReceipts(session.within({ ...connectionLimit, operation }), now - microsOfMs(olderThanMs));
+      : pruneReceipts(session.withAcquireTimeout({ ...connectionLimit, operation }), now - microsOfMs(olderThanMs));
   }
 }
 

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { begunWithin } from '../adapter/connection/begun-within.ts';
+import { withAcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import { AmbientTransactionError } from '../core/basics/errors.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
@@ -52,7 +52,7 @@ export class UnitTransactions<Em extends EntityManager> {
     let isCommitted = false;
 
     try {
-      const result = await begunWithin({ ...connectionLimit, operation }, async begun => {
+      const result = await withAcquireTimeout({ ...connectionLimit, operation }, async begun => {
         const begin = await session.prepareTransaction();
 
         return this.#dependencies.fork().transactional(

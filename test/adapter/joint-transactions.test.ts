@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { JointTransactions } from '../../src/adapter/connection/joint-transactions.ts';
+import { GroupCommit } from '../../src/adapter/connection/group-commit.ts';
 import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
 import { OwnSession } from '../../src/adapter/connection/own-session.ts';
 import type { Run } from '../../src/adapter/sql/session.ts';
@@ -128,7 +128,7 @@ forEachDriver(driver => {
 
   test('all are refused when the commit fails, and none is run again: it may have been one', async () => {
     const ran: string[] = [];
-    const transactions = new JointTransactions(async work => {
+    const transactions = new GroupCommit(async work => {
       await work(() => Promise.resolve([]));
       throw new Error('no answer to the commit');
     });
@@ -147,7 +147,7 @@ forEachDriver(driver => {
   });
 
   test('all are refused when no transaction can be begun', async () => {
-    const transactions = new JointTransactions(() => Promise.reject(new Error('no connection')));
+    const transactions = new GroupCommit(() => Promise.reject(new Error('no connection')));
 
     const calls = ['a', 'b'].map(name => transactions.run(pause(name), () => {}));
 
@@ -157,7 +157,7 @@ forEachDriver(driver => {
   test('a transaction that is not begun is asked for once, and takes none with it that came since', async () => {
     let tries = 0;
     let late: Promise<unknown> | undefined;
-    const transactions = new JointTransactions(async work => {
+    const transactions = new GroupCommit(async work => {
       if (++tries > 1) return session.atomically(work);
       late = transactions.run(pause('late'), () => {});
       throw new Error('no connection');
@@ -197,10 +197,10 @@ forEachDriver(driver => {
   }
 
   test('one that nobody waits for any more is not sent with the others', async () => {
-    const impatient = session.within({
+    const impatient = session.withAcquireTimeout({
       ms: 400,
       operation: 'pause()',
-      ringAfter: (_, ring) => (ring(), () => {}),
+      setTimer: (_, ring) => (ring(), () => {}),
     });
 
     const outcomes = await Promise.allSettled([
@@ -227,7 +227,7 @@ forEachDriver(driver => {
   test('a transaction is begun in the context of a call that it is for, not of one that has ended', async () => {
     const request = new AsyncLocalStorage<string>();
     const seen: (string | undefined)[] = [];
-    const transactions = new JointTransactions(work => (seen.push(request.getStore()), session.atomically(work)));
+    const transactions = new GroupCommit(work => (seen.push(request.getStore()), session.atomically(work)));
     const ask = (name: string, work: (run: Run) => Promise<unknown> = pause(name)) =>
       request.run(name, () => transactions.run(work, () => {}));
     let second: Promise<unknown> | undefined;

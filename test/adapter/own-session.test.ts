@@ -91,10 +91,10 @@ forEachDriver(driver => {
       const prepare = isPrepared ? preparedStatementsOf(em, dialect, new ManualClock()) : null;
       const timers: { ms: number; isCancelled: boolean }[] = [];
       let ring = () => {};
-      const session = new OwnSession(new OwnConnections(em, dialect, prepare), Math.random).within({
+      const session = new OwnSession(new OwnConnections(em, dialect, prepare), Math.random).withAcquireTimeout({
         ms: 400,
         operation: 'pause()',
-        ringAfter: (ms, whenOver) => {
+        setTimer: (ms, whenOver) => {
           const timer = { ms, isCancelled: false };
           timers.push(timer);
           ring = whenOver;

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { QueryTooSlowError } from '../../src/core/contracts/control-errors.ts';
 import { sql } from '../../src/adapter/sql/statement.ts';
-import { timeLimited } from '../../src/adapter/connection/time-limited.ts';
+import { withStatementTimeout } from '../../src/adapter/connection/statement-timeout.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { createJobs, openJobs, type TestJobs } from '../support/builders.ts';
 import { dbNameOf, drivers, dropOrm } from '../support/orm.ts';
@@ -18,14 +18,14 @@ if (drivers.includes('postgresql')) {
   test('a search may take three seconds, and what follows on the connection as long as it takes', async () => {
     const session = sessionOf(on);
 
-    expect(await timeLimited(session, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
+    expect(await withStatementTimeout(session, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
     expect(await session.read(shown)).toEqual([{ value: '0' }]);
   });
 
   test('a shorter limit of the host stays, and a search that takes longer ends with an error of its own', async () => {
     await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '200ms'`);
     const hurried = await openJobs(on);
-    expect(await timeLimited(sessionOf(hurried), 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);
+    expect(await withStatementTimeout(sessionOf(hurried), 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);
 
     await on.orm.em.fork().transactional(async em => {
       await em.execute('lock table durable_job in access exclusive mode');

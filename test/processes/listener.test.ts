@@ -25,11 +25,11 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
     const listener = new Listener({
       channel: () => Promise.resolve('told'),
       connect: stopped => connectListener(orm.em, urlOf(orm, proxy.port), stopped),
-      call: channel => tell(channel, ''),
+      sendHeartbeat: channel => tell(channel, ''),
       onNotification: payload => void heard.push(payload),
       onListening: () => void begun++,
       logger: log,
-      callEveryMs: 10,
+      heartbeatIntervalMs: 10,
     });
     listener.start();
     await eventually(() => begun === 1);

@@ -36,7 +36,7 @@ export class ManualTime implements Clock {
       this.#watchers.forEach(watcher => watcher());
     });
 
-  readonly ringAfter = (ms: number, ring: () => void): (() => void) => {
+  readonly setTimer = (ms: number, ring: () => void): (() => void) => {
     const cancelled = new AbortController();
     void this.delay(ms, cancelled.signal).then(() => cancelled.signal.aborted || ring());
 

@@ -1,5 +1,5 @@
 import { defineEntity, p, type EntityManager, type EntitySchema } from '@mikro-orm/core';
-import { refuseAmbientTransaction } from '../../src/adapter/transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction } from '../../src/adapter/transactions/ambient-transaction.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { LogFields, Logger } from '../../src/core/basics/logger.ts';
 import type { Message } from '../../src/core/messages/message.ts';
@@ -92,10 +92,10 @@ export function createUnitOfWork(
     dialect,
     session,
     budget,
-    connectionLimit: { ms: 30_000, ringAfter: time.ringAfter },
+    connectionLimit: { ms: 30_000, setTimer: time.setTimer },
     fork: () => orm.em.fork({ disableContextResolution: true }),
     inContext: work => work(),
-    refuseAmbientTransaction: operation => refuseAmbientTransaction(orm.em, operation, 'Call it outside.'),
+    refuseAmbientTransaction: operation => assertNoAmbientTransaction(orm.em, operation, 'Call it outside.'),
     tellMessages: () => {},
     stage: (em, ...given) => jobs.stage(em, ...(given as [Submission])),
     delay: time.delay,

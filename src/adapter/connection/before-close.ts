@@ -6,7 +6,7 @@ type Listener = () => Promise<void>;
 interface Driver {
   close(force?: boolean): Promise<void>;
   /** Calls `close()`, then connects again. */
-  reconnect(...given: unknown[]): Promise<unknown>;
+  reconnect(...args: unknown[]): Promise<unknown>;
 }
 
 const listenersOf = new WeakMap<object, Set<Listener>>();
@@ -19,13 +19,13 @@ const listenersOf = new WeakMap<object, Set<Listener>>();
  */
 export function beforeClose(em: EntityManager, listener: Listener): () => void {
   const driver = em.getDriver() as unknown as Driver;
-  const listeners = listenersOf.get(driver) ?? watch(driver);
+  const listeners = listenersOf.get(driver) ?? patchDriver(driver);
   listeners.add(listener);
 
   return () => void listeners.delete(listener);
 }
 
-function watch(driver: Driver): Set<Listener> {
+function patchDriver(driver: Driver): Set<Listener> {
   const listeners = new Set<Listener>();
   const close = driver.close.bind(driver);
   const reconnect = driver.reconnect.bind(driver);
@@ -37,9 +37,9 @@ function watch(driver: Driver): Set<Listener> {
     }
     return close(force);
   };
-  driver.reconnect = async (...given) => {
+  driver.reconnect = async (...args) => {
     reconnects++;
-    return reconnect(...given).finally(() => reconnects--);
+    return reconnect(...args).finally(() => reconnects--);
   };
 
   listenersOf.set(driver, listeners);

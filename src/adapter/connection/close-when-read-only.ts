@@ -1,29 +1,29 @@
 import { isReadOnly } from '../sql/database-errors.ts';
 
 /** The part of a checked-out `pg` client that the library uses. */
-export interface LentClient {
+export interface CheckedOutClient {
   /** Emits every error that the server sends. Missing in `pg-native`. */
-  readonly connection?: { on(event: 'errorMessage', listener: (error: Refusal) => void): void };
+  readonly connection?: { on(event: 'errorMessage', listener: (error: DriverError) => void): void };
   release?: (this: void, destroy: boolean) => void;
   /** If set, knex (MikroORM 6) discards the connection and logs this value as the reason. */
   __knex__disposed?: unknown;
 }
 
 /** A driver error. MikroORM copies its properties to the exception that wraps it. */
-interface Refusal {
+interface DriverError {
   mayBeOldServer?: boolean;
 }
 
-const timesLent = new WeakMap<LentClient, number>();
+const checkoutCounts = new WeakMap<CheckedOutClient, number>();
 
 /**
  * Discards a connection on release if the server rejected a write on it as read-only, so that the pool reconnects.
  * After a failover, the old primary may keep its connections open as read-only, and a busy pool never closes them.
  */
-export function closeWhenReadOnly(client: LentClient): void {
-  const times = timesLent.get(client) ?? 0;
-  timesLent.set(client, times + 1);
-  if (times > 0) {
+export function closeWhenReadOnly(client: CheckedOutClient): void {
+  const checkouts = checkoutCounts.get(client) ?? 0;
+  checkoutCounts.set(client, checkouts + 1);
+  if (checkouts > 0) {
     return;
   }
 
@@ -32,12 +32,12 @@ export function closeWhenReadOnly(client: LentClient): void {
       const { release } = client;
       client.release = () => release?.(true);
       client.__knex__disposed = 'the server is read-only';
-      error.mayBeOldServer = timesLent.get(client)! > 1;
+      error.mayBeOldServer = checkoutCounts.get(client)! > 1;
     }
   });
 }
 
 /** Whether a write failed as read-only on a reused connection. A new connection may reach the new primary. */
 export function mayBeOldServer(error: unknown): boolean {
-  return (error as Refusal | null)?.mayBeOldServer === true;
+  return (error as DriverError | null)?.mayBeOldServer === true;
 }

@@ -1,13 +1,13 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { noteDatabase } from '../transactions/refuse-ended-transaction.ts';
-import { closeWhenReadOnly, type LentClient } from './close-when-read-only.ts';
+import { registerDatabase } from '../transactions/aborted-transaction.ts';
+import { closeWhenReadOnly, type CheckedOutClient } from './close-when-read-only.ts';
 import { hasHiddenPool } from './hidden-pool.ts';
 import { nativeClientOf } from './native-client.ts';
 import type { Kysely } from './prepared-statements.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { WatchedTransactions } from './watch-transactions.ts';
 
-interface Client extends LentClient {
+interface Client extends CheckedOutClient {
   once(event: 'end', listener: () => void): void;
   on(event: 'error', listener: (error: Error) => void): void;
 }
@@ -19,7 +19,7 @@ interface Pool {
   on(event: 'error', listener: (error: Error) => void): void;
   on(event: 'acquire' | 'connect', listener: (client: Client) => void): void;
   /** The acquire event of MikroORM 6's pool. */
-  on(event: 'acquireSuccess', listener: (eventId: number, client: LentClient) => void): void;
+  on(event: 'acquireSuccess', listener: (eventId: number, client: CheckedOutClient) => void): void;
 }
 
 interface Connection {
@@ -60,27 +60,27 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
   const client = connection.getKnex === undefined ? await nativeClientOf(em) : connection.getKnex().client.pool;
 
   if (client === undefined) {
-    await watchHostSqlite(em, connection, transaction as Kysely | undefined);
+    await watchApplicationSqlite(em, connection, transaction as Kysely | undefined);
   } else if (!watched.has(client)) {
     watched.add(client);
     if (isPool(client)) {
-      const watch = giveBackAtEnd();
+      const watch = destroyOnEnd();
       client._clients?.forEach(watch);
       client.on('acquire', watch);
-      client.on('connect', made => client.ending && queueMicrotask(() => giveBack(made)));
+      client.on('connect', created => client.ending && queueMicrotask(() => destroyClient(created)));
       client.on('acquire', closeWhenReadOnly);
-      client.on('acquireSuccess', (_, lent) => closeWhenReadOnly(lent));
+      client.on('acquireSuccess', (_, acquired) => closeWhenReadOnly(acquired));
       if (hasHiddenPool(em)) {
         listenForErrors(em, client);
       }
     } else if (isSqlite(client)) {
       letRollbacksSucceed(client);
-      noteDatabase(em, client);
+      registerDatabase(em, client);
     }
   }
 }
 
-async function watchHostSqlite(
+async function watchApplicationSqlite(
   em: EntityManager,
   connection: Connection,
   transaction: Kysely | undefined,
@@ -90,22 +90,22 @@ async function watchHostSqlite(
 
   if (client !== undefined && !watched.has(client) && sqlDialectOf(em).hasOneWriter) {
     watched.add(client);
-    noteDatabase(em, await WatchedTransactions.of(connection as Required<Connection>, transaction));
+    registerDatabase(em, await WatchedTransactions.of(connection as Required<Connection>, transaction));
   }
 }
 
-function giveBackAtEnd(): (client: Client) => void {
+function destroyOnEnd(): (client: Client) => void {
   const known = new WeakSet<Client>();
 
   return client => {
     if (!known.has(client)) {
       known.add(client);
-      client.once('end', () => giveBack(client));
+      client.once('end', () => destroyClient(client));
     }
   };
 }
 
-function giveBack(client: Client): void {
+function destroyClient(client: Client): void {
   const { release } = client;
   // A pending query will release the client again. It should fail with its own error, not a double-release error.
   client.release = () => {};

@@ -21,7 +21,7 @@ interface Pool {
 /** Keyed by Kysely client, because a reopened ORM has a new pool. */
 const pools = new WeakMap<Kysely, Promise<Pool | undefined>>();
 /** Serializes pool lookups, because they all patch the same prototype. */
-let lastSearch: Promise<unknown> = Promise.resolve();
+let lastLookup: Promise<unknown> = Promise.resolve();
 
 /** Whether this is MikroORM 7.0 or 7.1 with a `pg` pool that the ORM created itself. */
 export function hasHiddenPool(em: EntityManager): boolean {
@@ -44,9 +44,9 @@ export async function hiddenPoolOf(em: EntityManager): Promise<object | undefine
   const client = connection.getClient();
 
   if (!pools.has(client)) {
-    const search = lastSearch.then(async () => poolOf(client, await poolPrototypeOf(connection)));
-    lastSearch = search.catch(() => undefined);
-    pools.set(client, search);
+    const lookup = lastLookup.then(async () => poolOf(client, await poolPrototypeOf(connection)));
+    lastLookup = lookup.catch(() => undefined);
+    pools.set(client, lookup);
   }
 
   return pools.get(client);
@@ -70,16 +70,16 @@ async function poolPrototypeOf(connection: Connection): Promise<Pool> {
 
 /** Asks Kysely for a connection, and intercepts that one call of `connect()`. */
 async function poolOf(client: Kysely, prototype: Pool): Promise<Pool | undefined> {
-  const asked = new AsyncLocalStorage<Pool[]>();
+  const interception = new AsyncLocalStorage<Pool[]>();
   const found: Pool[] = [];
   const { connect } = prototype;
 
   prototype.connect = function (...args) {
-    return asked.getStore()?.push(this) ? Promise.reject(new Error('intercepted')) : connect.apply(this, args);
+    return interception.getStore()?.push(this) ? Promise.reject(new Error('intercepted')) : connect.apply(this, args);
   };
-  await Promise.allSettled([asked.run(found, () => client.getExecutor().provideConnection(async () => {}))]);
+  await Promise.allSettled([interception.run(found, () => client.getExecutor().provideConnection(async () => {}))]);
   prototype.connect = connect;
-  asked.disable();
+  interception.disable();
 
   return found[0];
 }

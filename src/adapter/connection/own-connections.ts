@@ -1,9 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
-import { JointTransactions } from './joint-transactions.ts';
+import { GroupCommit } from './group-commit.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
-import { runOn, runOnceBegun } from './run.ts';
+import { runOn, runWithAcquireHook } from './run.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
 import type { Statement } from '../sql/statement.ts';
@@ -24,7 +24,7 @@ export class OwnConnections {
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
   /** Group commit on single-writer databases. Keyed by client, because a call on a closed client may hang forever. */
-  readonly #joint = new WeakMap<object, JointTransactions>();
+  readonly #groupCommits = new WeakMap<object, GroupCommit>();
   /** Schema-qualified table names. Keyed by client, because a new client may have a different `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
   #setup: DatabaseSetup | undefined;
@@ -58,36 +58,38 @@ export class OwnConnections {
     return located;
   }
 
-  /** @param begun called once a connection is acquired */
-  run(statement: Statement, begun?: () => void): Promise<Row[]> {
+  /** @param onAcquired called once a connection is acquired */
+  run(statement: Statement, onAcquired?: () => void): Promise<Row[]> {
     const run =
-      begun === undefined ? runOn(this.em, undefined, this.prepared) : runOnceBegun(this.em, begun, this.prepared);
+      onAcquired === undefined
+        ? runOn(this.em, undefined, this.prepared)
+        : runWithAcquireHook(this.em, onAcquired, this.prepared);
 
     return run(statement);
   }
 
-  transaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, begun: () => void = () => {}): Promise<T> {
+  transaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired: () => void = () => {}): Promise<T> {
     return this.dialect.hasOneWriter
-      ? this.#jointTransactions(setup).run(work, begun)
-      : this.#transactionAlone(work, setup, begun);
+      ? this.#groupCommit(setup).run(work, onAcquired)
+      : this.#singleTransaction(work, setup, onAcquired);
   }
 
-  #transactionAlone<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, begun?: () => void): Promise<T> {
+  #singleTransaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
     return this.#connections.transactional(
       async transaction => {
-        begun?.();
+        onAcquired?.();
         return this.dialect.transaction(runOn(this.em, transaction, this.prepared), work, setup);
       },
       { ...this.dialect.transactionOptions },
     );
   }
 
-  #jointTransactions(setup: DatabaseSetup): JointTransactions {
+  #groupCommit(setup: DatabaseSetup): GroupCommit {
     const client = this.#client;
-    const joint = this.#joint.get(client) ?? new JointTransactions(work => this.#transactionAlone(work, setup));
-    this.#joint.set(client, joint);
+    const groupCommit = this.#groupCommits.get(client) ?? new GroupCommit(work => this.#singleTransaction(work, setup));
+    this.#groupCommits.set(client, groupCommit);
 
-    return joint;
+    return groupCommit;
   }
 
   get #client(): object {

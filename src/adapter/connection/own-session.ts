@@ -1,10 +1,10 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { begunWithin, type ConnectionLimit } from './begun-within.ts';
+import { withAcquireTimeout, type AcquireTimeout } from './acquire-timeout.ts';
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 import { isPoolTimeout } from '../sql/database-errors.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
 import type { OwnConnections } from './own-connections.ts';
-import { refuseClosed } from './refuse-closed.ts';
+import { assertOrmOpen } from './closed-orm.ts';
 import { retryTransient } from './retry-transient.ts';
 import type { Row, Run, Session } from '../sql/session.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
@@ -22,14 +22,14 @@ export class OwnSession implements Session {
   readonly #tables: Tables | undefined;
   readonly #connections: OwnConnections;
   readonly #random: () => number;
-  readonly #limit: ConnectionLimit | undefined;
+  readonly #acquireTimeout: AcquireTimeout | undefined;
 
   /** @param tables defaults to the ORM's own tables, resolved on each access */
-  constructor(connections: OwnConnections, random: () => number, limit?: ConnectionLimit, tables?: Tables) {
+  constructor(connections: OwnConnections, random: () => number, acquireTimeout?: AcquireTimeout, tables?: Tables) {
     this.#tables = tables;
     this.#connections = connections;
     this.#random = random;
-    this.#limit = limit;
+    this.#acquireTimeout = acquireTimeout;
   }
 
   get tables(): Tables {
@@ -50,13 +50,13 @@ export class OwnSession implements Session {
    * A copy of this session with a connection acquire timeout. On MikroORM 6, single statements use the pool's own
    * timeout instead.
    */
-  within(limit: ConnectionLimit): OwnSession {
-    return new OwnSession(this.#connections, this.#random, limit, this.#tables);
+  withAcquireTimeout(acquireTimeout: AcquireTimeout): OwnSession {
+    return new OwnSession(this.#connections, this.#random, acquireTimeout, this.#tables);
   }
 
   /** A copy of this session for the tables of another schema. */
   on(tables: Tables): OwnSession {
-    return new OwnSession(this.#connections, this.#random, this.#limit, tables);
+    return new OwnSession(this.#connections, this.#random, this.#acquireTimeout, tables);
   }
 
   readonly read: Run = statement => {
@@ -64,13 +64,15 @@ export class OwnSession implements Session {
     // the application's `close()` could run between the two statements.
     return this.#connections.dialect.hasOneWriter
       ? this.#send(statement, ({ hasWaitingRead }) => hasWaitingRead)
-      : this.#inTurns(begun => this.#connections.run(statement, begun));
+      : this.#withRetry(onAcquired => this.#connections.run(statement, onAcquired));
   };
 
   readonly write: Run = statement => this.#send(statement, ({ needsTransaction }) => needsTransaction);
 
   readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => {
-    return this.#inTurns(async begun => this.#connections.transaction(work, await this.#connections.setup(), begun));
+    return this.#withRetry(async onAcquired =>
+      this.#connections.transaction(work, await this.#connections.setup(), onAcquired),
+    );
   };
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
@@ -96,28 +98,28 @@ export class OwnSession implements Session {
   }
 
   #send(statement: Statement, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {
-    return this.#inTurns(async begun => {
+    return this.#withRetry(async onAcquired => {
       const setup = await this.#connections.setup();
       return inTransaction(setup)
-        ? this.#connections.transaction(run => run(statement), setup, begun)
-        : this.#connections.run(statement, begun);
+        ? this.#connections.transaction(run => run(statement), setup, onAcquired)
+        : this.#connections.run(statement, onAcquired);
     });
   }
 
-  #inTurns<T>(work: (begun?: () => void) => Promise<T>): Promise<T> {
-    return retryTransient(() => this.#inTime(work), this.#random);
+  #withRetry<T>(work: (onAcquired?: () => void) => Promise<T>): Promise<T> {
+    return retryTransient(() => this.#withTimeout(work), this.#random);
   }
 
-  async #inTime<T>(start: (begun?: () => void) => Promise<T>): Promise<T> {
-    refuseClosed(this.#connections.em);
-    if (this.#limit === undefined) {
+  async #withTimeout<T>(start: (onAcquired?: () => void) => Promise<T>): Promise<T> {
+    assertOrmOpen(this.#connections.em);
+    if (this.#acquireTimeout === undefined) {
       return start();
     }
 
     try {
-      return await begunWithin(this.#limit, start);
+      return await withAcquireTimeout(this.#acquireTimeout, start);
     } catch (error) {
-      throw isPoolTimeout(error) ? new ConnectionTimeoutError(this.#limit.operation, { cause: error }) : error;
+      throw isPoolTimeout(error) ? new ConnectionTimeoutError(this.#acquireTimeout.operation, { cause: error }) : error;
     }
   }
 }

@@ -5,24 +5,24 @@ import type { Micros } from '../../core/basics/time.ts';
 import { isPreparedRefused } from '../sql/database-errors.ts';
 import { nativeClientOf } from './native-client.ts';
 import {
-  isLeftAlone,
+  isUnchangedByOnQuery,
   kyselyConnectionOf,
   type Kysely,
   onConnection,
   type KyselyConnection,
   type PreparedStatements,
   type RawConnection,
-  type Sending,
+  type SendOptions,
 } from './prepared-statements.ts';
 import type { Row } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 
 /**
- * Cached plans are discarded at an interval that doubles from `firstPlansLast` up to `plansLast`, because a plan made
+ * Cached plans are discarded at an interval that doubles from `initialPlanTtl` up to `maxPlanTtl`, because a plan made
  * for an empty table scans the whole table after it has grown.
  */
-const firstPlansLast: Micros = 100_000;
-const plansLast: Micros = 5_000_000;
+const initialPlanTtl: Micros = 100_000;
+const maxPlanTtl: Micros = 5_000_000;
 
 /**
  * Each prepared statement costs about 50 KB in every backend process, and an application that stages jobs in many
@@ -38,14 +38,14 @@ interface Pool {
   readonly Client?: { readonly Query?: QueryClass };
 }
 
-type QueryClass = new (query: NamedQuery & { values: Statement['params']; callback: Answered }) => object;
+type QueryClass = new (query: NamedQuery & { values: Statement['params']; callback: QueryCallback }) => object;
 
-type Answered = (error: Error | null, result: { readonly rows: Row[] }) => void;
+type QueryCallback = (error: Error | null, result: { readonly rows: Row[] }) => void;
 
 /** When a connection's cached plans were last reset, and how long they are kept. */
-interface Plans {
-  readonly madeAt: Micros;
-  readonly last: Micros;
+interface PlanCache {
+  readonly resetAt: Micros;
+  readonly ttl: Micros;
 }
 
 interface NamedQuery {
@@ -64,7 +64,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #clock: Clock;
   readonly #isTrusted: boolean;
   readonly #queries = new Map<string, NamedQuery>();
-  readonly #plans = new WeakMap<RawConnection, Plans>();
+  readonly #plans = new WeakMap<RawConnection, PlanCache>();
   /** Null if statements can't be prepared; undefined until that has been checked. */
   #Query: QueryClass | null | undefined;
 
@@ -77,18 +77,18 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     this.#Query = this.#connection === null ? null : undefined;
   }
 
-  async send(statement: Statement, sending: Sending): Promise<Row[]> {
+  async send(statement: Statement, options: SendOptions): Promise<Row[]> {
     if (this.#Query === undefined) {
-      this.#Query = await this.#queryClass(sending.on);
+      this.#Query = await this.#queryClass(options.on);
     }
     const Query = this.#Query;
     const query = Query === null ? null : this.#queryFor(statement.sql);
-    if (Query === null || query === null || !isLeftAlone(this.#em, statement)) {
-      return sending.asText();
+    if (Query === null || query === null || !isUnchangedByOnQuery(this.#em, statement)) {
+      return options.sendUnprepared();
     }
 
     try {
-      return await onConnection(this.#em, this.#connection!, statement, sending, connection =>
+      return await onConnection(this.#em, this.#connection!, statement, options, connection =>
         this.#execute(connection, Query, query, statement.params),
       );
     } catch (error) {
@@ -106,12 +106,12 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     query: NamedQuery,
     values: Statement['params'],
   ): Promise<Row[]> {
-    const madeAt = this.#clock.now();
+    const resetAt = this.#clock.now();
     const plans = this.#plans.get(connection);
     if (plans === undefined) {
-      this.#plans.set(connection, { madeAt, last: firstPlansLast });
-    } else if (Math.abs(madeAt - plans.madeAt) >= plans.last) {
-      this.#plans.set(connection, { madeAt, last: Math.min(2 * plans.last, plansLast) });
+      this.#plans.set(connection, { resetAt, ttl: initialPlanTtl });
+    } else if (Math.abs(resetAt - plans.resetAt) >= plans.ttl) {
+      this.#plans.set(connection, { resetAt, ttl: Math.min(2 * plans.ttl, maxPlanTtl) });
       await connection.executeQuery({ sql: 'discard plans', parameters: [] });
     }
 
@@ -119,7 +119,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
       // Pass the callback to the constructor. Otherwise `pg` assigns one to the query later, and V8 retains a function
       // assigned that way, along with the rows, until the next full garbage collection. `executeQuery` resolves without
       // rows once the query is sent.
-      const callback: Answered = (error, result) => (error ? reject(error) : resolve(result.rows));
+      const callback: QueryCallback = (error, result) => (error ? reject(error) : resolve(result.rows));
       connection.executeQuery({ sql: new Query({ ...query, values, callback }), parameters: [] }).catch(reject);
     });
   }
@@ -135,8 +135,8 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
         return null;
       }
 
-      let place = 0;
-      const text = statement.replaceAll('?', () => `$${++place}`);
+      let position = 0;
+      const text = statement.replaceAll('?', () => `$${++position}`);
       query = { name: `durable_job_${createHash('sha256').update(text).digest('hex').slice(0, 24)}`, text };
       this.#queries.set(statement, query);
     }

@@ -4,16 +4,16 @@ import type { Statement } from '../sql/statement.ts';
 
 /** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {
-  send(statement: Statement, sending: Sending): Promise<Row[]>;
+  send(statement: Statement, options: SendOptions): Promise<Row[]>;
 }
 
-export interface Sending {
+export interface SendOptions {
   /** The transaction to use. Defaults to any connection. */
   readonly on?: Kysely | undefined;
   /** Called once the connection is acquired. If it throws, nothing is sent. */
-  readonly begun?: () => void;
+  readonly onAcquired?: () => void;
   /** The fallback that sends the statement as plain SQL if it can't be prepared. */
-  readonly asText: () => Promise<Row[]>;
+  readonly sendUnprepared: () => Promise<Row[]>;
 }
 
 /** MikroORM 7's connection, used below its `execute`, which inlines parameter values into the SQL. */
@@ -46,7 +46,7 @@ export function kyselyConnectionOf(em: EntityManager): KyselyConnection | null {
 }
 
 /** Whether the application's `onQuery` hook leaves the SQL unchanged. Text that it adds may differ per call. */
-export function isLeftAlone(em: EntityManager, { sql, params }: Statement): boolean {
+export function isUnchangedByOnQuery(em: EntityManager, { sql, params }: Statement): boolean {
   const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
   return onQuery(sql, params) === sql;
 }
@@ -56,7 +56,7 @@ export async function onConnection<T>(
   em: EntityManager,
   connection: KyselyConnection,
   { sql, params }: Statement,
-  { on, begun = () => {} }: Pick<Sending, 'on' | 'begun'>,
+  { on, onAcquired = () => {} }: Pick<SendOptions, 'on' | 'onAcquired'>,
   work: (connection: RawConnection) => Promise<T>,
 ): Promise<T> {
   await connection.ensureConnection();
@@ -67,7 +67,7 @@ export async function onConnection<T>(
   try {
     return await executor.provideConnection(raw => {
       // Check the timeout first, so that a timed-out statement is neither sent nor logged.
-      begun();
+      onAcquired();
       return connection.executeQuery(query, () => work(raw), { query: sql, params });
     });
   } catch (error) {

@@ -3,8 +3,8 @@ import { mayBeOldServer } from './close-when-read-only.ts';
 import { isPreparedRefused, isTransient } from '../sql/database-errors.ts';
 
 const maxTries = 40;
-const shortestMs = 5;
-const longestMs = 200;
+const baseDelayMs = 5;
+const maxDelayMs = 200;
 
 /**
  * Runs one of the library's own transactions, and retries it with backoff for up to about six seconds after:
@@ -27,6 +27,6 @@ export async function retryTransient<T>(work: () => Promise<T>, random: () => nu
       }
     }
 
-    await sleep(random() * Math.min(longestMs, shortestMs * 2 ** attempt));
+    await sleep(random() * Math.min(maxDelayMs, baseDelayMs * 2 ** attempt));
   }
 }

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
-import type { Kysely, PreparedStatements, Sending } from './prepared-statements.ts';
+import type { Kysely, PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing } from '../sql/database-errors.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
@@ -16,41 +16,46 @@ export function runOn(em: EntityManager, transaction: unknown, prepared: Prepare
   return statement =>
     send(statement, prepared, {
       on: transaction as Kysely | undefined,
-      asText: () => runSql(em, transaction, statement.sql, statement.params),
+      sendUnprepared: () => runSql(em, transaction, statement.sql, statement.params),
     });
 }
 
-/** Sends statements on any connection, and calls `begun` once it is acquired (immediately on MikroORM 6). */
-export function runOnceBegun(em: EntityManager, begun: () => void, prepared: PreparedStatements | null): Run {
+/** Sends statements on any connection, and calls `onAcquired` once it is acquired (immediately on MikroORM 6). */
+export function runWithAcquireHook(
+  em: EntityManager,
+  onAcquired: () => void,
+  prepared: PreparedStatements | null,
+): Run {
   return statement =>
     send(statement, prepared, {
-      begun,
-      asText: () => onLentConnection(em, begun, connection => runSql(em, connection, statement.sql, statement.params)),
+      onAcquired,
+      sendUnprepared: () =>
+        withConnection(em, onAcquired, connection => runSql(em, connection, statement.sql, statement.params)),
     });
 }
 
-function send(statement: Statement, prepared: PreparedStatements | null, sending: Sending): Promise<Row[]> {
+function send(statement: Statement, prepared: PreparedStatements | null, options: SendOptions): Promise<Row[]> {
   return statement.isPrepared && prepared !== null
-    ? inOurTerms(() => prepared.send(statement, sending))
-    : sending.asText();
+    ? withErrorMapping(() => prepared.send(statement, options))
+    : options.sendUnprepared();
 }
 
-async function onLentConnection<T>(
+async function withConnection<T>(
   em: EntityManager,
-  begun: () => void,
+  onAcquired: () => void,
   work: (connection: unknown) => Promise<T>,
 ): Promise<T> {
   const connections = em.getConnection('write') as unknown as Connections;
   if (connections.getClient === undefined) {
-    begun();
+    onAcquired();
     return work(undefined);
   }
 
   await connections.ensureConnection();
-  const lender = connections.getClient().connection();
+  const builder = connections.getClient().connection();
 
-  return lender.execute(async connection => {
-    begun();
+  return builder.execute(async connection => {
+    onAcquired();
     return work(connection);
   });
 }
@@ -72,11 +77,11 @@ interface SqlDriver {
 function runSql(em: EntityManager, transaction: unknown, sql: string, params: readonly unknown[]): Promise<Row[]> {
   const driver = em.getDriver() as unknown as SqlDriver;
 
-  return inOurTerms(() => driver.execute(sql, params, 'all', transaction));
+  return withErrorMapping(() => driver.execute(sql, params, 'all', transaction));
 }
 
 /** @throws SchemaMissingError if a table or column doesn't exist */
-async function inOurTerms(send: () => Promise<Row[]>): Promise<Row[]> {
+async function withErrorMapping(send: () => Promise<Row[]>): Promise<Row[]> {
   try {
     return withNumbers(await send());
   } catch (error) {

@@ -1,12 +1,12 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
 import {
-  isLeftAlone,
+  isUnchangedByOnQuery,
   kyselyConnectionOf,
   onConnection,
   type KyselyConnection,
   type PreparedStatements,
-  type Sending,
+  type SendOptions,
 } from './prepared-statements.ts';
 import type { Row } from '../sql/session.ts';
 import type { Statement, Value } from '../sql/statement.ts';
@@ -40,15 +40,15 @@ export class SqlitePreparedStatements implements PreparedStatements {
     this.#connection = kyselyConnectionOf(em);
   }
 
-  async send(statement: Statement, sending: Sending): Promise<Row[]> {
-    const database = isLeftAlone(this.#em, statement) ? await this.#database() : null;
+  async send(statement: Statement, options: SendOptions): Promise<Row[]> {
+    const database = isUnchangedByOnQuery(this.#em, statement) ? await this.#database() : null;
     if (database === null) {
-      return sending.asText();
+      return options.sendUnprepared();
     }
 
-    return onConnection(this.#em, this.#connection!, statement, sending, async () => {
+    return onConnection(this.#em, this.#connection!, statement, options, async () => {
       const compiled = this.#compile(database, statement.sql);
-      const values = statement.params.map(bound);
+      const values = statement.params.map(toBindable);
 
       return compiled.reader ? compiled.all(values) : (compiled.run(values), []);
     });
@@ -81,6 +81,6 @@ function isDatabase(client: Partial<Database> | undefined): client is Database {
 }
 
 /** better-sqlite3 can't bind booleans. */
-function bound(value: Value): unknown {
+function toBindable(value: Value): unknown {
   return typeof value === 'boolean' ? Number(value) : value;
 }

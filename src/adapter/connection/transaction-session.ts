@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
-import { refuseEndedTransaction } from '../transactions/refuse-ended-transaction.ts';
+import { assertNotAborted } from '../transactions/aborted-transaction.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';
 import { isOpen, type DriverTransaction } from '../transactions/open-transaction.ts';
@@ -27,7 +27,7 @@ export class TransactionSession implements Session {
   }
 
   readonly write: Run = async statement => {
-    refuseEndedTransaction(this.#em);
+    assertNotAborted(this.#em);
     if (!isOpen(this.#transaction)) {
       throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
     }

@@ -4,7 +4,7 @@ import { msBetween, type Micros } from '../../core/basics/time.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 
 /** How long statements may run back to back before yielding to the event loop. */
-const longestRunMs = 50;
+const maxBlockingMs = 50;
 
 /** The SQL connection methods that MikroORM 6 and 7 have in common. */
 interface Connection {
@@ -27,13 +27,13 @@ export function yieldToTimers(em: EntityManager): void {
   }
 
   const [execute, begin] = [connection.execute.bind(connection), connection.begin.bind(connection)];
-  const inTurn = turnTaker();
+  const withYield = createYielder();
   patched.add(connection);
-  connection.execute = (...args) => inTurn(args[3], () => execute(...args));
-  connection.begin = options => inTurn(options?.ctx, () => begin(options));
+  connection.execute = (...args) => withYield(args[3], () => execute(...args));
+  connection.begin = options => withYield(options?.ctx, () => begin(options));
 }
 
-function turnTaker(): <T>(transaction: unknown, send: () => Promise<T>) => Promise<T> {
+function createYielder(): <T>(transaction: unknown, send: () => Promise<T>) => Promise<T> {
   let turn: { readonly since: Micros; readonly ended: Promise<unknown> } | null = null;
 
   return (transaction, send) => {
@@ -42,6 +42,6 @@ function turnTaker(): <T>(transaction: unknown, send: () => Promise<T>) => Promi
     }
 
     turn ??= { since: uptime.now(), ended: nextTurn().then(() => (turn = null)) };
-    return msBetween(turn.since, uptime.now()) < longestRunMs ? send() : turn.ended.then(send);
+    return msBetween(turn.since, uptime.now()) < maxBlockingMs ? send() : turn.ended.then(send);
   };
 }

@@ -53,11 +53,11 @@ export class AbandonableStatements {
     }
 
     const [connect, acquire] = [pool.connect?.bind(pool), pool.acquire?.bind(pool)];
-    const note = (client: Promise<Client> | undefined) => {
+    const track = (client: Promise<Client> | undefined) => {
       const borrower = current.getStore();
       if (borrower !== undefined && !borrower.#hasHandlerEnded) {
         // The code that requested the connection handles the error.
-        client?.then(lent => borrower.#borrow(lent)).catch(() => {});
+        client?.then(acquired => borrower.#borrow(acquired)).catch(() => {});
       }
       return client;
     };
@@ -74,11 +74,11 @@ export class AbandonableStatements {
     if (acquire !== undefined) {
       pool.acquire = () => {
         const pending = acquire();
-        void note(pending.promise);
+        void track(pending.promise);
         return pending;
       };
     } else if (connect !== undefined) {
-      pool.connect = (...args) => note(connect(...args));
+      pool.connect = (...args) => track(connect(...args));
     }
   }
 
@@ -140,7 +140,7 @@ async function cancelSlowStatements(em: EntityManager, clients: () => readonly C
 
   const settings = await pool.settings();
   const control = new pool.Client({ ...settings, password: settings.password });
-  const giveUp = setTimeout(() => control.connection.stream.destroy(), cancelTimeoutMs);
+  const timeout = setTimeout(() => control.connection.stream.destroy(), cancelTimeoutMs);
   // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
   control.on('error', () => {});
 
@@ -154,6 +154,6 @@ async function cancelSlowStatements(em: EntityManager, clients: () => readonly C
     `);
   } finally {
     await control.end();
-    clearTimeout(giveUp);
+    clearTimeout(timeout);
   }
 }

@@ -1,5 +1,5 @@
 import type { EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
-import { noteEnd, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
 
 interface Command {
   execute(): Promise<unknown>;
@@ -70,7 +70,7 @@ export class AbandonableTransactions implements EventSubscriber {
 
   #rollBackAll(): void {
     for (const [transaction, connection] of this.#open) {
-      noteEnd(transaction);
+      markEnded(transaction);
       const rolledBack =
         transaction.isCompleted === undefined
           ? rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason)
@@ -98,13 +98,13 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
  * ended, so a handler that resumes would use a connection that the pool has since given to other code.
  */
 function disconnect(transaction: KyselyTransaction, reason: unknown): void {
-  const refuse = () => {
+  const fail = () => {
     throw reason;
   };
   const skip = (): Command => ({ execute: async () => {} });
 
-  Object.assign(transaction.getExecutor(), { executeQuery: refuse, stream: refuse, withPlugin: refuse });
-  Object.assign(transaction, { savepoint: refuse, releaseSavepoint: refuse, commit: refuse });
+  Object.assign(transaction.getExecutor(), { executeQuery: fail, stream: fail, withPlugin: fail });
+  Object.assign(transaction, { savepoint: fail, releaseSavepoint: fail, commit: fail });
   Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
   // MikroORM reports a successful commit if the transaction has `isRolledBack` set.
   Object.defineProperty(transaction, 'isRolledBack', { value: false });

@@ -1,9 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
-import { refuseClosed } from '../connection/refuse-closed.ts';
+import { assertOrmOpen } from '../connection/closed-orm.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { isInHandlerOf } from './forks-on-demand.ts';
+import { isInHandlerOf } from './lazy-forks.ts';
 
 const budgets = new WeakMap<object, ConnectionBudget>();
 
@@ -11,7 +11,7 @@ const budgets = new WeakMap<object, ConnectionBudget>();
 export function connectionBudgetOf(em: EntityManager, { hasOneWriter }: SqlDialect): ConnectionBudget {
   const size = async () => {
     // Asking for the pool would reopen a closed ORM.
-    refuseClosed(em);
+    assertOrmOpen(em);
     return hasOneWriter ? 'single' : ((await clientPoolOf(em))?.max ?? null);
   };
   const budget = budgets.get(em.getDriver()) ?? new ConnectionBudget({ size, isInHandler: () => isInHandlerOf(em) });

@@ -1,17 +1,17 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { refuseAmbientTransaction } from '../transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
-import { isClosed } from '../connection/refuse-closed.ts';
+import { isClosed } from '../connection/closed-orm.ts';
 import { yieldToTimers } from '../connection/yield-to-timers.ts';
 import { AbandonableStatements } from './abandonable-statements.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
-import { HandlerForks } from './forks-on-demand.ts';
+import { HandlerForks } from './lazy-forks.ts';
 import { hasUnflushed } from './has-unflushed.ts';
-import { cutBy, settledTransaction } from './settled-transaction.ts';
+import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
@@ -48,7 +48,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   }
 
   async check(): Promise<{ readonly connections: number | null }> {
-    refuseAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
+    assertNoAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
     await this.#schema.beforeStart(this.#session, 'executor');
     if (this.#dialect.hasOneWriter) {
       yieldToTimers(this.#em);
@@ -70,7 +70,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   }
 
   refuseTransaction(em: Em, operation: string, advice: string): void {
-    refuseAmbientTransaction(em, operation, advice);
+    assertNoAmbientTransaction(em, operation, advice);
   }
 
   hasUnflushed(em: Em): boolean {
@@ -102,13 +102,13 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
     em: Em,
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
-    cut: AbortSignal,
+    signal: AbortSignal,
   ): Promise<T> {
-    refuseAmbientTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
-    const options = { ...this.#dialect.transactionOptions, ...cutBy(cut, em) };
+    assertNoAmbientTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
+    const options = { ...this.#dialect.transactionOptions, ...cancelOptions(signal, em) };
     const tables = await this.#session.locatedTables();
     const begin = await this.#session.prepareTransaction();
-    const lockedWork = (transaction: Em) => begin(transaction, cut).then(() => work(transaction));
+    const lockedWork = (transaction: Em) => begin(transaction, signal).then(() => work(transaction));
 
     return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), lockedWork, settle);
   }

@@ -4,7 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { SettableClock } from '../../core/basics/settable-clock.ts';
 import type { StoreHint } from '../../core/contracts/store-hint.ts';
 import type { StagedText, TestBench, TestPlace } from '../../core/contracts/test-bench.ts';
-import { refuseAmbientTransaction } from '../transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
 import { ofJobs, type HintChannel } from '../../core/contracts/hint-channel.ts';
 import { toSnapshot } from '../sql/job-row.ts';
 import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.ts';
@@ -17,7 +17,7 @@ import type { StoreParts } from '../store/store-parts.ts';
 import type { Tables } from '../sql/tables.ts';
 import { TransactionEnvironment } from './transaction-environment.ts';
 
-interface TestBenchParts {
+interface TestBenchDeps {
   /** The ORM's global EntityManager. */
   readonly em: EntityManager;
   /** Additional ORMs that handlers may use. */
@@ -34,22 +34,22 @@ interface TestBenchParts {
 export class MikroOrmTestBench implements TestBench<EntityManager> {
   readonly clock: SettableClock;
   readonly logger: Logger;
-  readonly #parts: TestBenchParts;
+  readonly #deps: TestBenchDeps;
 
-  constructor(parts: TestBenchParts) {
-    this.#parts = parts;
-    this.clock = parts.clock;
-    this.logger = parts.logger;
+  constructor(deps: TestBenchDeps) {
+    this.#deps = deps;
+    this.clock = deps.clock;
+    this.logger = deps.logger;
   }
 
   hear(listener: (hint: StoreHint) => void): () => void {
-    return this.#parts.hints.hear(ofJobs(listener));
+    return this.#deps.hints.hear(ofJobs(listener));
   }
 
   async place(given: EntityManager | undefined): Promise<TestPlace> {
-    const { em: own, context, environment, parts, partsIn } = this.#parts;
+    const { em: own, context, environment, parts, partsIn } = this.#deps;
     if (given === undefined) {
-      refuseAmbientTransaction(
+      assertNoAmbientTransaction(
         own,
         'drain()',
         'Pass the EntityManager of that transaction: `drain({ em, handlers })`.',
@@ -83,14 +83,14 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
   }
 
   #sessionOf(given: EntityManager) {
-    const { em: own, parts, partsIn } = this.#parts;
+    const { em: own, parts, partsIn } = this.#deps;
     const isInTransaction = typeof given?.getContext !== 'function' || hasOpenTransaction(given.getContext(false));
     if (isInTransaction) {
       return partsIn(stagingTransaction(given, own, { operation: 'staged()', call: 'staged(em)', otherwise: '' }))
         .session;
     }
 
-    refuseAmbientTransaction(own, 'staged()', 'Pass the EntityManager of that transaction.');
+    assertNoAmbientTransaction(own, 'staged()', 'Pass the EntityManager of that transaction.');
     return parts.session;
   }
 }

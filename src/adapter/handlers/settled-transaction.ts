@@ -2,16 +2,16 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { surviveLostCancels } from './survive-lost-cancels.ts';
+import { handleCancelClientErrors } from './cancel-client-errors.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
 /**
- * Transaction options that make the `cut` signal cancel the running statement on PostgreSQL. MikroORM 6 ignores them
+ * Transaction options that make the `signal` signal cancel the running statement on PostgreSQL. MikroORM 6 ignores them
  * and SQLite statements can't be interrupted, so there the statement runs to completion.
  */
-export function cutBy(cut: AbortSignal, em: EntityManager): object {
-  return sqlDialectOf(em).name === 'postgresql' ? { signal: cut, inflightQueryAbortStrategy: 'cancel query' } : {};
+export function cancelOptions(signal: AbortSignal, em: EntityManager): object {
+  return sqlDialectOf(em).name === 'postgresql' ? { signal: signal, inflightQueryAbortStrategy: 'cancel query' } : {};
 }
 
 /** Runs `work`, flushes, and settles, all in one transaction. */
@@ -23,7 +23,7 @@ export function settledTransaction<Em extends EntityManager, T>(
   settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
 ): Promise<T> {
   return em.transactional(async transaction => {
-    await surviveLostCancels(transaction);
+    await handleCancelClientErrors(transaction);
     const result = await new OwnTransaction(transaction).work(async () => {
       const returned = await work(transaction as Em);
       // Flush before settling, so that a flush error occurs while the attempt is still running.

@@ -3,13 +3,13 @@ import type { ExecutorEnvironment } from '../../core/contracts/executor-environm
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import { hasUnflushed } from './has-unflushed.ts';
-import { cutBy, settledTransaction } from './settled-transaction.ts';
+import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 import { TransactionSession } from '../connection/transaction-session.ts';
 import { withContext } from './with-context.ts';
 
-type Ended<T> = { readonly threw: false; readonly value: T } | { readonly threw: true; readonly error: unknown };
+type Outcome<T> = { readonly threw: false; readonly value: T } | { readonly threw: true; readonly error: unknown };
 
 /**
  * Runs handlers inside a transaction that is already open, for tests. Each gets a clean EntityManager in a savepoint of
@@ -46,25 +46,25 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
 
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
     const clean = this.#em.fork({ keepTransactionContext: true });
-    const ended = await clean.transactional(em => {
+    const outcome = await clean.transactional(em => {
       return inSavepoint(em, () => withContext(this.#context, () => work(em as Em)), this.#settled, abandoned);
     });
 
-    if (ended.threw) {
-      throw ended.error;
+    if (outcome.threw) {
+      throw outcome.error;
     }
-    return ended.value;
+    return outcome.value;
   }
 
   async transactional<T>(
     em: Em,
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
-    cut: AbortSignal,
+    signal: AbortSignal,
   ): Promise<T> {
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
-    const result = await settledTransaction(em, cutBy(cut, em), this.#storeIn, work, settle);
+    const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, work, settle);
     // An executor would have committed this by now, so a later statement that fails must not undo it.
     await new TransactionSession(em, null).write(sql`savepoint durable_job_settled`);
     this.#settled.add(em);
@@ -79,10 +79,10 @@ async function inSavepoint<T>(
   work: () => Promise<T>,
   settled: WeakSet<EntityManager>,
   abandoned: AbortSignal | undefined,
-): Promise<Ended<T>> {
-  const ended = await work().then(
-    (value): Ended<T> => ({ threw: false, value }),
-    (error: unknown): Ended<T> => ({ threw: true, error }),
+): Promise<Outcome<T>> {
+  const outcome = await work().then(
+    (value): Outcome<T> => ({ threw: false, value }),
+    (error: unknown): Outcome<T> => ({ threw: true, error }),
   );
   em.clear();
   // A savepoint that the handler left open can only be rolled back together with this one.
@@ -93,18 +93,18 @@ async function inSavepoint<T>(
   // Check even if the handler caught the error: after a failed statement the savepoint can't be released, and MikroORM
   // 6 doesn't roll it back.
   const { read, write } = new TransactionSession(em, null);
-  const refusal = await refusalIn(read);
-  if (refusal !== null && settled.has(em)) {
+  const abortError = await abortErrorOf(read);
+  if (abortError !== null && settled.has(em)) {
     await write(sql`rollback to savepoint durable_job_settled`);
-  } else if (refusal !== null) {
-    throw ended.threw ? ended.error : refusal;
+  } else if (abortError !== null) {
+    throw outcome.threw ? outcome.error : abortError;
   }
 
-  return ended;
+  return outcome;
 }
 
 /** Returns PostgreSQL's "transaction is aborted" error if an earlier statement has failed, otherwise null. */
-async function refusalIn(run: Run): Promise<Error | null> {
+async function abortErrorOf(run: Run): Promise<Error | null> {
   return run(sql`select 1 as one`).then(
     () => null,
     (error: Error) => error,

@@ -1,5 +1,5 @@
 import { RequestContext, type EntityManager } from '@mikro-orm/core';
-import { ForksOnDemand } from './forks-on-demand.ts';
+import { LazyForks } from './lazy-forks.ts';
 
 /** Runs `work` in the current request context, extended with forks of those ORMs that the context lacks. */
 export function withContext<T>(context: readonly EntityManager[], work: () => T): T {
@@ -8,7 +8,7 @@ export function withContext<T>(context: readonly EntityManager[], work: () => T)
     return work();
   }
 
-  const forks = new ForksOnDemand(missing);
+  const forks = new LazyForks(missing);
   RequestContext.currentRequestContext()?.map.forEach((em, name) => forks.set(name, em));
 
   return forks.run(work);

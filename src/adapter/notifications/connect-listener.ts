@@ -18,7 +18,7 @@ export async function connectListener(
 ): Promise<PostgresqlClient | null> {
   const pool = (await clientPoolOf(em)) ?? (connectionString === null ? null : await unusedPoolOf(em));
 
-  return pool === null ? null : connected(await clientOf(pool, connectionString), stopped);
+  return pool === null ? null : connect(await clientOf(pool, connectionString), stopped);
 }
 
 /**
@@ -34,34 +34,34 @@ async function clientOf({ Client, settings }: ClientPool, connectionString: stri
   }
 
   // `pg` treats these modes as full certificate verification, which the pool's `ssl` option may have turned off.
-  const there = ssl ? connectionString.replace(/\bsslmode=(prefer|require)\b/, '') : connectionString;
-  const client = new Client({ ...own, connectionString: there });
+  const address = ssl ? connectionString.replace(/\bsslmode=(prefer|require)\b/, '') : connectionString;
+  const client = new Client({ ...own, connectionString: address });
   client.password = client.password || password || null;
 
   return client;
 }
 
-async function connected(client: PostgresqlClient, stopped: AbortSignal): Promise<PostgresqlClient> {
+async function connect(client: PostgresqlClient, stopped: AbortSignal): Promise<PostgresqlClient> {
   stopped.throwIfAborted();
-  const giveUp = () => client.connection.stream.destroy();
+  const destroy = () => client.connection.stream.destroy();
   // Without a listener, an error would crash the process, even while connecting.
   client.on('error', () => {});
-  stopped.addEventListener('abort', giveUp, { once: true });
+  stopped.addEventListener('abort', destroy, { once: true });
 
   try {
     await client.connect();
   } finally {
-    stopped.removeEventListener('abort', giveUp);
+    stopped.removeEventListener('abort', destroy);
   }
 
   return client;
 }
 
-const farewellMs = 1000;
+const disconnectTimeoutMs = 1000;
 
 /** Closes the connection, and destroys the socket if the server doesn't respond in time. Never rejects. */
 export async function disconnect(client: PostgresqlClient): Promise<void> {
-  const timer = setTimeout(() => client.connection.stream.destroy(), farewellMs);
+  const timer = setTimeout(() => client.connection.stream.destroy(), disconnectTimeoutMs);
   await client.end().catch(() => {});
   clearTimeout(timer);
 }

@@ -17,7 +17,7 @@ interface Notification {
   readonly cancel?: readonly JobKey[];
 }
 
-interface NotificationsParts {
+interface NotificationsDeps {
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
   readonly run: () => Run | null;
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
@@ -40,21 +40,21 @@ const maxPayloadBytes = 7900;
  * server-wide commit lock (measured: from 15,000 down to 5,000 commits per second). At most one is sent per 10 ms.
  */
 export class Notifications {
-  readonly #parts: NotificationsParts;
+  readonly #deps: NotificationsDeps;
   readonly #listener: Listener;
   #pending: { due?: true; recurring?: true; room?: true; message?: true; cancel: JobKey[] } | null = null;
-  #isResting = false;
+  #isCoalescing = false;
   #isSendingBroken = false;
 
-  constructor(parts: NotificationsParts) {
-    this.#parts = parts;
+  constructor(deps: NotificationsDeps) {
+    this.#deps = deps;
     this.#listener = new Listener({
       channel: () => this.#channel(this.#run()),
-      connect: parts.connect,
-      call: channel => this.#call(channel),
-      onNotification: payload => this.#heard(payload),
-      onListening: () => parts.onHint({ kind: 'missed' }),
-      logger: parts.logger,
+      connect: deps.connect,
+      sendHeartbeat: channel => this.#sendHeartbeat(channel),
+      onNotification: payload => this.#handleNotification(payload),
+      onListening: () => deps.onHint({ kind: 'missed' }),
+      logger: deps.logger,
     });
   }
 
@@ -69,7 +69,7 @@ export class Notifications {
     } else {
       this.#pending[hint.kind] = true;
     }
-    if (!this.#isResting) {
+    if (!this.#isCoalescing) {
       this.#flush();
     }
   }
@@ -86,18 +86,18 @@ export class Notifications {
 
   #flush(): void {
     const pending = this.#pending;
-    const run = this.#parts.run();
+    const run = this.#deps.run();
     this.#pending = null;
     if (pending === null || run === null) {
       return;
     }
 
-    this.#isResting = true;
+    this.#isCoalescing = true;
     setTimeout(() => {
-      this.#isResting = false;
+      this.#isCoalescing = false;
       this.#flush();
     }, coalesceMs).unref();
-    void this.#notify(run, { from: this.#parts.sender, ...pending });
+    void this.#notify(run, { from: this.#deps.sender, ...pending });
   }
 
   async #notify(run: Run, notification: Notification): Promise<void> {
@@ -110,9 +110,9 @@ export class Notifications {
       await run(notify(await this.#channel(run), payload));
       this.#isSendingBroken = false;
     } catch (error) {
-      if (!this.#isSendingBroken && this.#parts.run() !== null) {
+      if (!this.#isSendingBroken && this.#deps.run() !== null) {
         this.#isSendingBroken = true;
-        this.#parts.logger.warn(
+        this.#deps.logger.warn(
           { event: 'notify_failed', error },
           'could not notify other processes of a commit; they will find the jobs by polling',
         );
@@ -120,7 +120,7 @@ export class Notifications {
     }
   }
 
-  async #call(channel: string): Promise<void> {
+  async #sendHeartbeat(channel: string): Promise<void> {
     await this.#run()(notify(channel, ''));
     // Throws if the ORM was closed meanwhile, because the statement may then have been dropped silently.
     this.#run();
@@ -128,7 +128,7 @@ export class Notifications {
 
   /** @throws Error when the ORM is closed */
   #run(): Run {
-    const run = this.#parts.run();
+    const run = this.#deps.run();
     if (run === null) {
       throw new Error('The ORM is closed.');
     }
@@ -137,28 +137,28 @@ export class Notifications {
   }
 
   async #channel(run: Run): Promise<string> {
-    return `durable_job_${sha256(await this.#parts.table(run)).slice(0, 16)}`;
+    return `durable_job_${sha256(await this.#deps.table(run)).slice(0, 16)}`;
   }
 
-  #heard(payload: string | undefined): void {
-    const { from, due, recurring, room, message, cancel = [] } = parsed(payload);
-    if (from === this.#parts.sender) {
+  #handleNotification(payload: string | undefined): void {
+    const { from, due, recurring, room, message, cancel = [] } = parsePayload(payload);
+    if (from === this.#deps.sender) {
       return;
     }
 
     if (due) {
-      this.#parts.onHint({ kind: 'due' });
+      this.#deps.onHint({ kind: 'due' });
     }
     if (recurring) {
-      this.#parts.onHint({ kind: 'recurring' });
+      this.#deps.onHint({ kind: 'recurring' });
     }
     if (room) {
-      this.#parts.onHint({ kind: 'room' });
+      this.#deps.onHint({ kind: 'room' });
     }
     if (message) {
-      this.#parts.onHint({ kind: 'message' });
+      this.#deps.onHint({ kind: 'message' });
     }
-    cancel.forEach(key => this.#parts.onHint({ kind: 'cancel', key }));
+    cancel.forEach(key => this.#deps.onHint({ kind: 'cancel', key }));
   }
 }
 
@@ -171,7 +171,7 @@ function notify(channel: string, payload: string): Statement {
 }
 
 /** Ignores malformed payloads, because any database user can send a NOTIFY. */
-function parsed(payload: string | undefined): Partial<Notification> {
+function parsePayload(payload: string | undefined): Partial<Notification> {
   try {
     const { from, due, recurring, room, message, cancel } = JSON.parse(payload ?? '{}') as Partial<Notification>;
     return { from, due, recurring, room, message, cancel: Array.isArray(cancel) ? cancel.filter(isKey) : [] };

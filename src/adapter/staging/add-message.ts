@@ -2,14 +2,14 @@ import type { EntityManager } from '@mikro-orm/core';
 import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
 import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { writeMessages } from '../store/outbox/write-messages.ts';
-import { inTurn } from '../transactions/in-turn.ts';
+import { serialize } from '../transactions/serialize.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
-import type { CallerParts } from './caller-transaction.ts';
+import type { CallerDeps } from './caller-transaction.ts';
 
 /** Adds an outgoing message in the caller's transaction. Local relays are notified after the outermost commit. */
 export async function addMessage(
-  { em: own, parts, commits }: CallerParts,
+  { em: own, parts, commits }: CallerDeps,
   given: EntityManager,
   message: Message,
   options?: OutboxOptions,
@@ -23,11 +23,11 @@ export async function addMessage(
 
   // Queue the work synchronously, so that commit() waits for an add() that wasn't awaited.
   const transaction = em.getTransactionContext<DriverTransaction>()!;
-  return inTurn(transaction, async () => {
+  return serialize(transaction, async () => {
     await freeLostConnections(own, transaction);
     const createdAt = parts.creationClock.next();
     const session = parts.session.inTransaction(em);
     await writeMessages({ ...session, dialect: parts.dialect }, [{ ...frozen, createdAt }], parts.creationClock.now());
-    commits.tell(em, () => parts.hints.send({ kind: 'message' }));
+    commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
   });
 }

@@ -6,7 +6,7 @@ import type { Tables } from '../sql/tables.ts';
 import type { CommitWatch } from './commit-watch.ts';
 
 /** Dependencies of calls in the caller's transaction. */
-export interface CallerParts {
+export interface CallerDeps {
   /** The ORM's global EntityManager, used to detect an EntityManager of another ORM. */
   readonly em: EntityManager;
   readonly parts: StoreParts;
@@ -30,7 +30,7 @@ export function storeInTransaction(
 
   return new MikroOrmJobStore({
     ...inside,
-    keepUntilCommit: left => commits.mark(transaction, inside.session.tables, left),
+    keepUntilCommit: left => commits.addPostCommitWork(transaction, inside.session.tables, left),
   });
 }
 
@@ -50,14 +50,14 @@ export function transactionParts(
   return {
     ...parts,
     session,
-    tellResolved: tellResolved && (jobs => commits.tell(transaction, () => tellResolved(jobs))),
+    tellResolved: tellResolved && (jobs => commits.afterCommit(transaction, () => tellResolved(jobs))),
     hints: {
       reach: hints.reach,
       subscribe: listener => hints.subscribe(listener),
       send: hint => {
         return hint.kind === 'cancel'
-          ? commits.tell(transaction, () => hints.send(hint))
-          : commits.mark(transaction, session.tables, { lanes: 'anywhere' });
+          ? commits.afterCommit(transaction, () => hints.send(hint))
+          : commits.addPostCommitWork(transaction, session.tables, { lanes: 'anywhere' });
       },
     },
   };

@@ -1,12 +1,12 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/contracts/due-lane.ts';
-import { turnsOf } from '../transactions/in-turn.ts';
-import { refuseUnheard } from '../transactions/unheard-refusals.ts';
+import { pendingCalls } from '../transactions/serialize.ts';
+import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,
-  noteEnd,
-  noteRollback,
-  noteSavepoint,
+  markEnded,
+  markRolledBack,
+  recordSavepoint,
   rootOf,
   watchRollbacks,
   type DriverTransaction,
@@ -26,9 +26,9 @@ type OnCommit = (staged: Staged, tables: Tables) => Promise<void>;
 export class CommitWatch implements EventSubscriber {
   readonly #onCommit: OnCommit;
   /** The post-commit work of each root transaction. */
-  readonly #marked = new WeakMap<DriverTransaction, Map<Tables, Staged>>();
+  readonly #work = new WeakMap<DriverTransaction, Map<Tables, Staged>>();
   /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
-  readonly #untold = new WeakMap<DriverTransaction, Untold[]>();
+  readonly #callbacks = new WeakMap<DriverTransaction, CommitCallback[]>();
   /** The transaction in which an EntityManager is opening a savepoint. */
   readonly #parents = new WeakMap<EntityManager, DriverTransaction>();
 
@@ -44,26 +44,26 @@ export class CommitWatch implements EventSubscriber {
   }
 
   /** Records post-commit work for this EntityManager's transaction. `onCommit` receives all of it, merged. */
-  mark(em: EntityManager, tables: Tables, what: Partial<Staged>): void {
-    const staged = { awaiting: [], ended: [], lanes: [], ...what };
+  addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<Staged>): void {
+    const staged = { awaiting: [], ended: [], lanes: [], ...work };
     this.watch(em);
     const root = rootOf(em.getTransactionContext() as DriverTransaction);
-    const marked = this.#marked.get(root) ?? new Map<Tables, Staged>();
-    this.#marked.set(root, marked.set(tables, together(marked.get(tables), staged)));
+    const byTables = this.#work.get(root) ?? new Map<Tables, Staged>();
+    this.#work.set(root, byTables.set(tables, merge(byTables.get(tables), staged)));
   }
 
   /**
-   * Calls `tell` after the commit and before `onCommit`, unless the current savepoint is rolled back. `tell` must not
-   * throw.
+   * Calls `callback` after the commit and before `onCommit`, unless the current savepoint is rolled back. `callback`
+   * must not throw.
    */
-  tell(em: EntityManager, tell: () => void): void {
+  afterCommit(em: EntityManager, callback: () => void): void {
     this.watch(em);
     const transaction = em.getTransactionContext() as DriverTransaction;
     watchRollbacks(transaction);
     const root = rootOf(transaction);
-    const all = this.#untold.get(root) ?? [];
-    all.push({ transaction, tell });
-    this.#untold.set(root, all);
+    const all = this.#callbacks.get(root) ?? [];
+    all.push({ transaction, callback });
+    this.#callbacks.set(root, all);
   }
 
   beforeTransactionStart({ em, transaction }: TransactionEventArgs): void {
@@ -75,29 +75,29 @@ export class CommitWatch implements EventSubscriber {
   afterTransactionStart({ em, transaction }: TransactionEventArgs): void {
     const parent = this.#parents.get(em);
     if (parent !== undefined && isSavepoint(transaction)) {
-      noteSavepoint(transaction, parent);
+      recordSavepoint(transaction, parent);
     }
   }
 
   async afterTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
     if (isSavepoint(transaction)) {
-      return noteEnd(transaction);
+      return markEnded(transaction);
     }
 
-    for (const { transaction: where, tell } of this.#untold.get(transaction as DriverTransaction) ?? []) {
-      if (!isRolledBack(where)) {
-        tell();
+    for (const { transaction: addedIn, callback } of this.#callbacks.get(transaction as DriverTransaction) ?? []) {
+      if (!isRolledBack(addedIn)) {
+        callback();
       }
     }
-    for (const [tables, staged] of this.#marked.get(transaction as DriverTransaction) ?? []) {
+    for (const [tables, staged] of this.#work.get(transaction as DriverTransaction) ?? []) {
       await this.#onCommit(staged, tables);
     }
   }
 
   /** Waits for pending calls. Otherwise a `stage()` that wasn't awaited could be half committed. */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
-    await turnsOf(transaction as DriverTransaction);
-    await refuseUnheard(transaction as DriverTransaction);
+    await pendingCalls(transaction as DriverTransaction);
+    await throwUnhandled(transaction as DriverTransaction);
   }
 
   /**
@@ -105,23 +105,23 @@ export class CommitWatch implements EventSubscriber {
    * in an unrelated transaction.
    */
   async beforeTransactionRollback({ transaction }: TransactionEventArgs): Promise<void> {
-    noteEnd(transaction as DriverTransaction);
-    await turnsOf(transaction as DriverTransaction);
+    markEnded(transaction as DriverTransaction);
+    await pendingCalls(transaction as DriverTransaction);
   }
 
   afterTransactionRollback({ transaction }: TransactionEventArgs): void {
     if (isSavepoint(transaction)) {
-      noteRollback(transaction);
+      markRolledBack(transaction);
     }
   }
 }
 
-interface Untold {
+interface CommitCallback {
   readonly transaction: DriverTransaction;
-  readonly tell: () => void;
+  readonly callback: () => void;
 }
 
-function together(before: Staged | undefined, staged: Staged): Staged {
+function merge(before: Staged | undefined, staged: Staged): Staged {
   if (before === undefined) {
     return staged;
   }

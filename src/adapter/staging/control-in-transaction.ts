@@ -2,14 +2,14 @@ import type { EntityManager } from '@mikro-orm/core';
 import { jobControlOf, type JobControl } from '../../control/job-control.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { callInTransaction } from './call-in-transaction.ts';
-import { storeInTransaction, type CallerParts } from './caller-transaction.ts';
+import { storeInTransaction, type CallerDeps } from './caller-transaction.ts';
 import { freeLostConnections } from '../connection/free-lost-connections.ts';
-import { inTurn } from '../transactions/in-turn.ts';
+import { serialize } from '../transactions/serialize.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
 /** Controls jobs in the caller's open transaction. Executors and listeners are notified after the outermost commit. */
-export function controlInTransaction(callers: CallerParts, given: EntityManager, scope: string): JobControl {
+export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): JobControl {
   const { em: own, parts, commits, events } = callers;
   const withStores: Parameters<typeof jobControlOf>[1] = async (operation, work) => {
     const em = stagingTransaction(given, own, {
@@ -20,11 +20,11 @@ export function controlInTransaction(callers: CallerParts, given: EntityManager,
     const jobs = storeInTransaction(parts, commits, em);
     const eventsAfterCommit = {
       isHeard: events.isHeard,
-      emit: (event: Parameters<EventStream['emit']>[0]) => commits.tell(em, () => events.emit(event)),
+      emit: (event: Parameters<EventStream['emit']>[0]) => commits.afterCommit(em, () => events.emit(event)),
     };
 
     const transaction = em.getTransactionContext<DriverTransaction>()!;
-    return inTurn(transaction, async () => {
+    return serialize(transaction, async () => {
       await freeLostConnections(own, transaction);
       return work({ jobs, events: eventsAfterCommit });
     });

@@ -2,9 +2,9 @@ import type { EntityManager } from '@mikro-orm/core';
 import { tellStaged } from '../../core/events/emit-job-events.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import type { CallerParts } from './caller-transaction.ts';
+import type { CallerDeps } from './caller-transaction.ts';
 import { freeLostConnections } from '../connection/free-lost-connections.ts';
-import { inTurn } from '../transactions/in-turn.ts';
+import { serialize } from '../transactions/serialize.ts';
 import { insertOrGet } from '../store/submits/insert-or-get.ts';
 import { stagedOf } from '../store/staged.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
@@ -15,7 +15,7 @@ import { stagingTransaction } from '../transactions/staging-transaction.ts';
  * after the outermost commit.
  */
 export async function stage(
-  { em: own, parts, commits, events }: CallerParts,
+  { em: own, parts, commits, events }: CallerDeps,
   given: EntityManager,
   submissions: readonly Submission[],
 ): Promise<StageResult[]> {
@@ -25,13 +25,13 @@ export async function stage(
 
   // Queue the work synchronously, so that commit() waits for a stage() that wasn't awaited.
   const transaction = em.getTransactionContext<DriverTransaction>()!;
-  return inTurn(transaction, async () => {
+  return serialize(transaction, async () => {
     await freeLostConnections(own, transaction);
     const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {
-      commits.mark(em, tables, stagedOf(created));
-      commits.tell(em, () => tellStaged(events, created));
+      commits.addPostCommitWork(em, tables, stagedOf(created));
+      commits.afterCommit(em, () => tellStaged(events, created));
     }
 
     return results;

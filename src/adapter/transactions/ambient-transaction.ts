@@ -12,7 +12,7 @@ export function isInAmbientTransaction(em: EntityManager): boolean {
 }
 
 /** @throws AmbientTransactionError before any SQL */
-export function refuseAmbientTransaction(em: EntityManager, operation: string, advice: string): void {
+export function assertNoAmbientTransaction(em: EntityManager, operation: string, advice: string): void {
   if (isInAmbientTransaction(em)) {
     throw new AmbientTransactionError(operation, advice);
   }

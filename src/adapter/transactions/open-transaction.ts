@@ -20,20 +20,20 @@ const ended = new WeakSet<DriverTransaction>();
 const rolledBack = new WeakSet<DriverTransaction>();
 const watched = new WeakSet<DriverTransaction>();
 
-export function noteSavepoint(savepoint: DriverTransaction, parent: DriverTransaction): void {
+export function recordSavepoint(savepoint: DriverTransaction, parent: DriverTransaction): void {
   parents.set(savepoint, parent);
 }
 
-export function noteEnd(transaction: DriverTransaction): void {
+export function markEnded(transaction: DriverTransaction): void {
   ended.add(transaction);
 }
 
 /** Marks a transaction as open again after its rollback was rejected. */
-export function noteOpen(transaction: DriverTransaction): void {
+export function markOpen(transaction: DriverTransaction): void {
   ended.delete(transaction);
 }
 
-export function noteRollback(savepoint: DriverTransaction): void {
+export function markRolledBack(savepoint: DriverTransaction): void {
   ended.add(savepoint);
   rolledBack.add(savepoint);
 }

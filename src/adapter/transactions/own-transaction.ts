@@ -1,6 +1,6 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionControlError, TransactionRequiredError } from '../../core/basics/errors.ts';
-import { noteOpen, type DriverTransaction } from './open-transaction.ts';
+import { markOpen, type DriverTransaction } from './open-transaction.ts';
 
 /**
  * Guards a transaction that the library opened for application code: only the library may end it. If that code
@@ -35,21 +35,21 @@ export class OwnTransaction implements EventSubscriber {
   }
 
   beforeTransactionStart({ em }: TransactionEventArgs): void {
-    this.#refuse(em, 'em.begin()');
+    this.#throwIfGuarded(em, 'em.begin()');
   }
 
   beforeTransactionCommit({ em }: TransactionEventArgs): void {
-    this.#refuse(em, 'em.commit()');
+    this.#throwIfGuarded(em, 'em.commit()');
   }
 
   beforeTransactionRollback({ em, transaction }: TransactionEventArgs): void {
     if (em === this.#em && this.#isWorking) {
-      noteOpen(transaction as DriverTransaction);
+      markOpen(transaction as DriverTransaction);
     }
-    this.#refuse(em, 'em.rollback()');
+    this.#throwIfGuarded(em, 'em.rollback()');
   }
 
-  #refuse(em: EntityManager, call: string): void {
+  #throwIfGuarded(em: EntityManager, call: string): void {
     if (em === this.#em && this.#isWorking) {
       this.#violation ??= new TransactionControlError(call);
       throw this.#violation;

@@ -70,7 +70,7 @@ export function stagingTransaction(
  * The EntityManager of the open transaction that encloses a call, even if the call isn't allowed to use it. Undefined
  * if none is open.
  */
-export function transactionAround(given: unknown, own: EntityManager): EntityManager | undefined {
+export function enclosingTransaction(given: unknown, own: EntityManager): EntityManager | undefined {
   const em = (given as EntityManager | undefined)?.getContext?.(false);
 
   return em?.getDriver() === own.getDriver() && isWithinOpenTransaction(em) ? em : ambientOf(own, own);

@@ -46,7 +46,7 @@ export class Submitter {
   }
 
   #session(): OwnSession {
-    return this.#parts.session.within({ ms: this.#parts.connectionTimeoutMs, operation: 'submit()' });
+    return this.#parts.session.withAcquireTimeout({ ms: this.#parts.connectionTimeoutMs, operation: 'submit()' });
   }
 }
 

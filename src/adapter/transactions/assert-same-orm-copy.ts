@@ -7,7 +7,7 @@ import { EntityManagerMismatchError } from '../../core/basics/errors.ts';
  *
  * @throws EntityManagerMismatchError if the library and the application load different copies
  */
-export function refuseOtherCopy(em: EntityManager): void {
+export function assertSameOrmCopy(em: EntityManager): void {
   if (!(em instanceof EntityManager)) {
     throw new EntityManagerMismatchError(
       'This ORM was made with another copy of @mikro-orm/core than the one that mikro-orm-jobs loads. Install one version ' +

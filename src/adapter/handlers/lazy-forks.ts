@@ -20,7 +20,7 @@ const overridesOf = new WeakMap<Configuration, OrmOverrides>();
  * The EntityManager map of a `RequestContext`, with one fork per ORM. Each fork is created lazily on first access, by
  * the handler or by a repository injected into code that the handler calls.
  */
-export class ForksOnDemand extends Map<string, EntityManager> {
+export class LazyForks extends Map<string, EntityManager> {
   readonly #origins: readonly EntityManager[];
   readonly #subscriber: EventSubscriber | undefined;
 
@@ -35,7 +35,7 @@ export class ForksOnDemand extends Map<string, EntityManager> {
   }
 
   override get(name: string): EntityManager | undefined {
-    return super.get(name) ?? this.#make(this.#origins.find(origin => origin.name === name));
+    return super.get(name) ?? this.#createFork(this.#origins.find(origin => origin.name === name));
   }
 
   /** Runs `work` in a new request context, in which the ORMs read from their primaries. */
@@ -68,16 +68,16 @@ export class ForksOnDemand extends Map<string, EntityManager> {
    * executor then runs in forever. In this one, `fork()` would look up the EntityManager that is being created. In a
    * transaction context, it would set that transaction's flush mode.
    */
-  #make(origin: EntityManager | undefined): EntityManager | undefined {
+  #createFork(origin: EntityManager | undefined): EntityManager | undefined {
     if (origin === undefined) {
       return undefined;
     }
 
     const overrides = overridesOf.get(origin.config);
     const cloneEventManager = this.#subscriber !== undefined;
-    const make = () => origin.fork({ useContext: true, disableContextResolution: true, cloneEventManager });
+    const create = () => origin.fork({ useContext: true, disableContextResolution: true, cloneEventManager });
     const fork = without(TransactionContext, () => {
-      return without(RequestContext, () => overrides?.run(() => undefined, make) ?? make());
+      return without(RequestContext, () => overrides?.run(() => undefined, create) ?? create());
     });
     if (this.#subscriber !== undefined) {
       fork.getEventManager().registerSubscriber(this.#subscriber);
@@ -89,7 +89,7 @@ export class ForksOnDemand extends Map<string, EntityManager> {
 }
 
 /** The forks of one handler, outside any transaction context. */
-export class HandlerForks<Em extends EntityManager> extends ForksOnDemand implements LazyEm<Em> {
+export class HandlerForks<Em extends EntityManager> extends LazyForks implements LazyEm<Em> {
   handlerEnded?: () => void;
   /** False once the handler has ended. Async work that it started keeps the context after the slot is freed. */
   isRunning = true;

@@ -9,11 +9,11 @@ import { sql } from '../sql/statement.ts';
  *
  * @param operation the name used in the timeout error
  */
-export function timeLimited(session: Session, operation: string): Session {
+export function withStatementTimeout(session: Session, operation: string): Session {
   const together = async <T>(work: (within: Session) => Promise<T>): Promise<T> => {
     try {
       return await session.atomically(async run => {
-        await run(limitTime);
+        await run(setTimeoutStatement);
         return work(sessionWithin(session, run));
       });
     } catch (error) {
@@ -35,7 +35,7 @@ export function timeLimited(session: Session, operation: string): Session {
 }
 
 /** Keeps the application's own timeout if that is shorter. */
-const limitTime = sql`
+const setTimeoutStatement = sql`
   select set_config('statement_timeout', '3s', true)
   where current_setting('statement_timeout')::interval not between interval '1 ms' and interval '3 s'
 `;

@@ -7,7 +7,7 @@ type Work<T> = (run: Run) => Promise<T>;
 
 interface Entry {
   /** Cancels the acquire timeout. Throws if the call has already timed out. */
-  readonly begun: () => void;
+  readonly onAcquired: () => void;
   readonly work: Work<unknown>;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
@@ -19,14 +19,14 @@ interface Entry {
 }
 
 /** The maximum number of transactions per commit. The group holds the only connection while it runs. */
-const maxTogether = 10;
+const maxGroupSize = 10;
 
 /**
  * Group commit for single-writer databases: concurrent transactions share one commit, because on disk a commit takes
  * longer than a settlement or a claim. They run sequentially, in call order. If one fails, all are rolled back and each
  * is rerun alone. If the database is busy, all are rejected and their callers retry.
  */
-export class JointTransactions {
+export class GroupCommit {
   readonly #transaction: <T>(work: Work<T>) => Promise<T>;
   readonly #waiting: Entry[] = [];
   #sending: Promise<void> | null = null;
@@ -35,11 +35,11 @@ export class JointTransactions {
     this.#transaction = transaction;
   }
 
-  run<T>(work: Work<T>, begun: () => void): Promise<T> {
+  run<T>(work: Work<T>, onAcquired: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
       // Bind the async context, so that the application's query hooks see the request that a statement belongs to.
-      const send = AsyncResource.bind(() => this.#sendTogether());
-      this.#waiting.push({ begun, work: AsyncResource.bind(work), resolve, reject, send });
+      const send = AsyncResource.bind(() => this.#sendGroup());
+      this.#waiting.push({ onAcquired, work: AsyncResource.bind(work), resolve, reject, send });
       this.#sending ??= this.#sendAll();
     });
   }
@@ -52,8 +52,8 @@ export class JointTransactions {
     this.#sending = null;
   }
 
-  async #sendTogether(): Promise<void> {
-    const asked = Math.min(this.#waiting.length, maxTogether);
+  async #sendGroup(): Promise<void> {
+    const waitingAtStart = Math.min(this.#waiting.length, maxGroupSize);
     const group: Entry[] = [];
     let step = 'begin' as 'begin' | 'work' | 'commit';
 
@@ -61,7 +61,7 @@ export class JointTransactions {
       const results = await this.#transaction(async run => {
         step = 'work';
         // Include the entries that arrived during the wait for the connection.
-        group.push(...this.#waiting.splice(0, maxTogether).filter(hasBegun));
+        group.push(...this.#waiting.splice(0, maxGroupSize).filter(admit));
         const results: unknown[] = [];
         for (const { work } of group) {
           results.push(await work(run));
@@ -75,7 +75,7 @@ export class JointTransactions {
       if (step === 'begin') {
         // Reject all that were waiting, because separate retries would each wait as long again. Entries that arrived
         // later stay queued.
-        rejectAll(this.#waiting.splice(0, asked), error);
+        rejectAll(this.#waiting.splice(0, waitingAtStart), error);
       } else if (step === 'work' && group.length > 1 && !isTransient(error)) {
         await this.#runEach(group);
       } else {
@@ -96,9 +96,9 @@ function rejectAll(entries: readonly Entry[], error: unknown): void {
   entries.forEach(({ reject }) => reject(error));
 }
 
-function hasBegun({ begun, reject }: Entry): boolean {
+function admit({ onAcquired, reject }: Entry): boolean {
   try {
-    begun();
+    onAcquired();
     return true;
   } catch (error) {
     reject(error);

@@ -10,7 +10,7 @@ interface SqliteDatabase {
 
 const databases = new WeakMap<object, SqliteDatabase>();
 
-export function noteDatabase(em: EntityManager, database: SqliteDatabase): void {
+export function registerDatabase(em: EntityManager, database: SqliteDatabase): void {
   databases.set(em.getConnection('write'), database);
 }
 
@@ -21,7 +21,7 @@ export function noteDatabase(em: EntityManager, database: SqliteDatabase): void 
  *
  * @throws TransactionEndedError
  */
-export function refuseEndedTransaction(em: EntityManager): void {
+export function assertNotAborted(em: EntityManager): void {
   const database = databases.get(em.getConnection('write'));
   if (database?.open && !database.inTransaction) {
     throw new TransactionEndedError(

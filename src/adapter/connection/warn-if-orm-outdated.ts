@@ -3,7 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { hasHiddenPool } from './hidden-pool.ts';
 
 /** Warns of the faults of MikroORM 7.0 and 7.1 on PostgreSQL that the library can't work around. */
-export function warnOfOldOrm(em: EntityManager, logger: Logger): void {
+export function warnIfOrmOutdated(em: EntityManager, logger: Logger): void {
   const connection = em.getConnection('write');
   if ('getKnex' in connection || 'getNativeClient' in connection || !('mapOptions' in connection)) {
     return;

@@ -1,17 +1,17 @@
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { isRolledBack, rootOf, watchRollbacks, type DriverTransaction } from './open-transaction.ts';
 
-interface Refusal {
-  readonly answer: Answer<unknown>;
+interface Rejection {
+  readonly promise: TrackedPromise<unknown>;
   readonly transaction: DriverTransaction;
   readonly error: unknown;
 }
 
 interface Calls {
   /** Resolves when all calls made so far have settled. */
-  ended: Promise<unknown>;
+  settled: Promise<unknown>;
   /** The rejections of those calls. */
-  readonly refusals: Refusal[];
+  readonly rejections: Rejection[];
   /** Once set, a rejection can no longer prevent the commit. */
   isCommitting: boolean;
 }
@@ -22,18 +22,18 @@ const callsOf = new WeakMap<DriverTransaction, Calls>();
 /**
  * Ties an application call to a transaction. Code that awaits or catches the returned promise handles a rejection
  * itself. An unhandled rejection (a forgotten `await`) would crash the process while the rest of the transaction
- * commits, so `refuseUnheard` throws it before the commit instead.
+ * commits, so `throwUnhandled` throws it before the commit instead.
  */
-export function heard<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
+export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
   // MikroORM 6 emits no event for a savepoint rollback, so the savepoint must record it.
   watchRollbacks(transaction);
-  const answer = new Answer<T>(resolve => resolve(call));
-  const calls = callsOf.get(rootOf(transaction)) ?? { ended: Promise.resolve(), refusals: [], isCommitting: false };
-  const ended = answer.keepRefusal(transaction, calls);
-  calls.ended = calls.ended.then(() => ended);
+  const promise = new TrackedPromise<T>(resolve => resolve(call));
+  const calls = callsOf.get(rootOf(transaction)) ?? { settled: Promise.resolve(), rejections: [], isCommitting: false };
+  const settled = promise.recordRejection(transaction, calls);
+  calls.settled = calls.settled.then(() => settled);
   callsOf.set(rootOf(transaction), calls);
 
-  return answer;
+  return promise;
 }
 
 /**
@@ -41,58 +41,58 @@ export function heard<T>(transaction: DriverTransaction, call: Promise<T>): Prom
  *
  * @throws the first unhandled rejection of a call made in it
  */
-export async function refuseUnheard(transaction: DriverTransaction): Promise<void> {
+export async function throwUnhandled(transaction: DriverTransaction): Promise<void> {
   const calls = callsOf.get(rootOf(transaction));
   if (calls === undefined) {
     return;
   }
 
-  await calls.ended;
-  if (calls.refusals.length > 0) {
+  await calls.settled;
+  if (calls.rejections.length > 0) {
     // Let the rejection propagate through chained `then` and `finally` calls.
     await nextTurn();
   }
 
   const isRoot = rootOf(transaction) === transaction;
-  const unheard = calls.refusals.find(({ answer, transaction: own }) => {
-    return !answer.isHeard && !isRolledBack(own) && (isRoot || own === transaction);
+  const unhandled = calls.rejections.find(({ promise, transaction: own }) => {
+    return !promise.isHandled && !isRolledBack(own) && (isRoot || own === transaction);
   });
-  if (unheard !== undefined) {
-    throw unheard.error;
+  if (unhandled !== undefined) {
+    throw unhandled.error;
   }
   calls.isCommitting = isRoot;
 }
 
 /** A promise that records whether a handler was attached. Subclasses Promise so that `await` calls `then`. */
-class Answer<T> extends Promise<T> {
-  #isHeard = false;
-  #keepRefusalOf: (next: Answer<unknown>) => void = () => {};
+class TrackedPromise<T> extends Promise<T> {
+  #isHandled = false;
+  #trackChained: (next: TrackedPromise<unknown>) => void = () => {};
 
-  get isHeard(): boolean {
-    return this.#isHeard;
+  get isHandled(): boolean {
+    return this.#isHandled;
   }
 
   override then<A = T, B = never>(
     onFulfilled?: ((value: T) => A | PromiseLike<A>) | null,
     onRejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    this.#isHeard = true;
-    const next = super.then(onFulfilled, onRejected) as Answer<A | B>;
-    this.#keepRefusalOf(next);
+    this.#isHandled = true;
+    const next = super.then(onFulfilled, onRejected) as TrackedPromise<A | B>;
+    this.#trackChained(next);
 
     return next;
   }
 
   /** Records a rejection of this promise, or of one chained to it, in `calls`. Resolves when this one settles. */
-  keepRefusal(transaction: DriverTransaction, calls: Calls): Promise<unknown> {
-    this.#keepRefusalOf = next => void next.keepRefusal(transaction, calls);
+  recordRejection(transaction: DriverTransaction, calls: Calls): Promise<unknown> {
+    this.#trackChained = next => void next.recordRejection(transaction, calls);
 
     return super.then(null, error => {
       // Too late to prevent the commit, so let Node report the unhandled rejection.
-      if (calls.isCommitting && !this.#isHeard) {
+      if (calls.isCommitting && !this.#isHandled) {
         throw error;
       }
-      calls.refusals.push({ answer: this, transaction, error });
+      calls.rejections.push({ promise: this, transaction, error });
     });
   }
 }

@@ -33,7 +33,7 @@ const waitBeforeRollback: EventSubscriber = {
  * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (seen with 0.29.6) opens a
  * separate client for that without a listener, so losing the server at that moment would crash the process.
  */
-export async function surviveLostCancels(transaction: EntityManager): Promise<void> {
+export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {
   const pool = (await nativeClientOf(transaction)) as Pool | undefined;
   const clients = pool?.Client?.prototype;
   if (clients === undefined) {

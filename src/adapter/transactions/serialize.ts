@@ -1,0 +1,22 @@
+import { rootOf, type DriverTransaction } from './open-transaction.ts';
+
+/** The last queued call, keyed by root transaction because savepoints share its connection. */
+const lastCalls = new WeakMap<DriverTransaction, Promise<unknown>>();
+
+/**
+ * Serializes the calls on one transaction. A `stage()` may take several statements, and a second one in between could
+ * return a job that the first then deletes again.
+ */
+export function serialize<T>(transaction: DriverTransaction, work: () => Promise<T>): Promise<T> {
+  const root = rootOf(transaction);
+  const previous = lastCalls.get(root) ?? Promise.resolve();
+  const result = previous.then(work, work);
+  lastCalls.set(root, result);
+
+  return result;
+}
+
+/** Resolves when all calls queued on the transaction have settled. */
+export async function pendingCalls(transaction: DriverTransaction): Promise<void> {
+  await lastCalls.get(rootOf(transaction))?.catch(() => {});
+}
