@@ -22,7 +22,7 @@ import {
 const step = defineJob<object>()({ name: 'step' });
 
 forEachDriver(driver => {
-  test('a platform whose class was renamed by a bundler is known all the same', async () => {
+  test('a platform whose class was renamed by a bundler is still recognised', async () => {
     const orm = await createOrm(driver, jobEntities, { createSchema: false });
     const platform = orm.em.getPlatform().constructor;
     const name = Object.getOwnPropertyDescriptor(platform, 'name')!;
@@ -45,8 +45,8 @@ describe('on postgresql', () => {
 
   test.each([
     { title: 'a large pool', max: 30, warned: [] },
-    { title: 'a small one', max: 2, warned: [{ connections: 2, needed: 10 }] },
-  ])('$title that the driver’s options made tells its size itself', async ({ max, warned }) => {
+    { title: 'a small pool', max: 2, warned: [{ connections: 2, needed: 10 }] },
+  ])('the size of $title configured through driverOptions is detected', async ({ max, warned }) => {
     const driverOptions = mikroOrmMajor === 6 ? { pool: { max } } : { max };
     const orm = await createOrm(driver, jobEntities, { driverOptions, pool: { min: 0, max: 9 } } as never);
     const log = new Log();
@@ -71,7 +71,7 @@ interface SqliteHost {
 const hosts: SqliteHost[] = [{ title: 'better-sqlite3' }];
 if (mikroOrmMajor === 7) {
   hosts.push(
-    { title: 'better-sqlite3 that gives BigInts', prepare: giveBigInts },
+    { title: 'better-sqlite3 that returns BigInts', prepare: giveBigInts },
     { title: 'node:sqlite', driverOptions: nodeSqlite },
     { title: 'a driver whose errors have nothing but a message', driverOptions: async dbName => withoutCodes(await nodeSqlite(dbName)) },
   ); // prettier-ignore
@@ -100,7 +100,7 @@ describe.each(hosts)('on $title', ({ driverOptions, prepare }) => {
     return orm;
   }
 
-  test('missing tables are told as such', async () => {
+  test('missing tables are reported as such', async () => {
     const jobs = new Jobs({ orm: await create(false) });
 
     await expect(jobs.submit(step.create({}))).rejects.toThrow(SchemaMissingError);
@@ -115,7 +115,7 @@ describe.each(hosts)('on $title', ({ driverOptions, prepare }) => {
     expect(await orm.em.fork().execute('select id from durable_outbox_message')).toEqual([{ id: 'first' }]);
   });
 
-  test('a submission waits for whoever writes to the file', async () => {
+  test('a submission waits for another writer of the file', async () => {
     const jobs = new Jobs({ orm: await create() });
     await jobs.submit(step.create({}));
     const other = await open(dbNameOf(orm));
@@ -138,7 +138,7 @@ describe.each(hosts)('on $title', ({ driverOptions, prepare }) => {
     expect(order).toEqual(['free', 'submitted']);
   });
 
-  test('jobs run, also one whose row was deleted by hand and whose id comes again', async () => {
+  test('jobs run, including one whose row was deleted manually and whose id is reused', async () => {
     const log = new Log();
     const jobs = new Jobs({ orm: await create(), logger: log });
     const executor = jobs.executor({ pollInterval: '50ms', handlers: [jobs.handler(step, () => {})] });

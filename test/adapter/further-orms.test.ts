@@ -36,7 +36,7 @@ forEachDriver(driver => {
   const entries = async () => (await audit.em.fork().find(Entry, {})).map(({ id }) => id).sort();
   const handlerOf = (handle: Handler) => jobs.handler(work, async job => void (await handle(job)));
 
-  test('a handler has a request context on a further ORM, which is that of its attempt only', async () => {
+  test('a handler has a request context on an additional ORM, private to its attempt', async () => {
     const seen: unknown[] = [];
     const executor = jobs.executor({
       handlers: [
@@ -57,7 +57,7 @@ forEachDriver(driver => {
     expect(seen[0]).not.toBe(seen[2]);
   });
 
-  test('a transaction that a handler leaves open there is rolled back', async () => {
+  test('a transaction that a handler leaves open on an additional ORM is rolled back', async () => {
     await jobs.submit(work.create({}));
     const handler = handlerOf(async () => {
       await audit.em.begin();
@@ -74,7 +74,7 @@ forEachDriver(driver => {
     ['a drain in a transaction', handle => orm.em.fork().transactional(em => drain(handle, em))],
     ['a unit of work', handle => jobs.unitOfWork.execute(() => handle(undefined as never))],
   ])('in %s', (_, runIn) => {
-    test('a further ORM can be used', async () => {
+    test('an additional ORM can be used', async () => {
       await runIn(() => write('a'));
 
       expect(await entries()).toEqual(['a']);
@@ -96,7 +96,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('what can’t be told apart is refused', () => {
+  test('ORMs that cannot be distinguished are rejected', () => {
     expect(() => new Jobs({ orm, context: [orm.em] })).toThrow(InvalidOptionError);
     expect(() => new Jobs({ orm, context: [audit.em, audit.em] })).toThrow('with a distinct `contextName`');
     expect(() => new Jobs({ orm, context: [audit] as never })).toThrow('be an array of EntityManagers');

@@ -35,7 +35,7 @@ forEachDriver(driver => {
     return (await log.of(call)).filter(statement => /^commit/i.test(statement)).length;
   }
 
-  test('transactions of one moment share a commit where there is one writer', async () => {
+  test('simultaneous transactions share a commit on a single-writer database', async () => {
     const ofOne = await commitsOf(() => session.atomically(pause('a')));
     const ofThree = await commitsOf(() => Promise.all(['b', 'c', 'd'].map(name => session.atomically(pause(name)))));
 
@@ -44,7 +44,7 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  test('so do those of two turns of the event loop that follow each other: what ended, and what is claimed next', async () => {
+  test('transactions in consecutive event loop turns share a commit, such as a settlement and the next claim', async () => {
     const inNextTurn = async (name: string) => (await nextTurn(), session.atomically(pause(name)));
 
     const ofOne = await commitsOf(() => inNextTurn('a'));
@@ -54,13 +54,13 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['a', 'b', 'c']);
   });
 
-  test('each is answered with its own result', async () => {
+  test('each transaction in a group commit gets its own result', async () => {
     const results = ['a', 'b', 'c'].map(name => session.atomically(async run => (await pause(name)(run), name)));
 
     expect(await Promise.all(results)).toEqual(['a', 'b', 'c']);
   });
 
-  test('more than go together are all stored', async () => {
+  test('more transactions than fit in one group are all stored', async () => {
     const names = Array.from({ length: 35 }, (_, index) => `queue ${String(index).padStart(2, '0')}`);
 
     await Promise.all(names.map(name => session.atomically(pause(name))));
@@ -68,7 +68,7 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(names);
   });
 
-  test.each(['statement', 'code'])('one whose %s fails takes no other of its moment with it', async what => {
+  test.each(['statement', 'code'])('a transaction whose %s fails does not fail the rest of its group', async what => {
     const failing = async (run: Run) => {
       await pause('half')(run);
       if (what === 'code') throw new Error('not this one');
@@ -96,27 +96,24 @@ forEachDriver(driver => {
     postgresql: ['40001', '40P01'],
   };
 
-  test.each(again[driver])(
-    'what the database asks for again (%s) is repeated, and nothing is stored twice or lost',
-    async code => {
-      let tries = 0;
-      const busy = async (run: Run) => {
-        await pause('busy')(run);
-        if (++tries < 3) throw Object.assign(new Error('again'), { code });
-      };
+  test.each(again[driver])('a retryable error (%s) is retried, and nothing is duplicated or lost', async code => {
+    let tries = 0;
+    const busy = async (run: Run) => {
+      await pause('busy')(run);
+      if (++tries < 3) throw Object.assign(new Error('again'), { code });
+    };
 
-      await Promise.all([
-        session.atomically(pause('before')),
-        session.atomically(busy),
-        session.atomically(pause('after')),
-      ]);
+    await Promise.all([
+      session.atomically(pause('before')),
+      session.atomically(busy),
+      session.atomically(pause('after')),
+    ]);
 
-      expect(tries).toBe(3);
-      expect(await stored()).toEqual(['after', 'before', 'busy']);
-    },
-  );
+    expect(tries).toBe(3);
+    expect(await stored()).toEqual(['after', 'before', 'busy']);
+  });
 
-  test('all are refused when the table is gone, and work when it is back', async () => {
+  test('all transactions reject while the table is missing, and succeed when it is back', async () => {
     await orm.em.fork().execute('alter table durable_job_queue rename to away');
     const refused = await Promise.allSettled([session.atomically(pause('a')), session.atomically(pause('b'))]);
     await orm.em.fork().execute('alter table away rename to durable_job_queue');
@@ -126,7 +123,7 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['c']);
   });
 
-  test('all are refused when the commit fails, and none is run again: it may have been one', async () => {
+  test('all transactions reject when the commit fails, and none is retried, since it may have committed', async () => {
     const ran: string[] = [];
     const transactions = new GroupCommit(async work => {
       await work(() => Promise.resolve([]));
@@ -146,7 +143,7 @@ forEachDriver(driver => {
     expect(ran).toEqual(['a', 'b']);
   });
 
-  test('all are refused when no transaction can be begun', async () => {
+  test('all transactions reject when BEGIN fails', async () => {
     const transactions = new GroupCommit(() => Promise.reject(new Error('no connection')));
 
     const calls = ['a', 'b'].map(name => transactions.run(pause(name), () => {}));
@@ -154,7 +151,7 @@ forEachDriver(driver => {
     for (const call of calls) await expect(call).rejects.toThrow('no connection');
   });
 
-  test('a transaction that is not begun is asked for once, and takes none with it that came since', async () => {
+  test('a failed BEGIN is not retried, and does not fail transactions queued since', async () => {
     let tries = 0;
     let late: Promise<unknown> | undefined;
     const transactions = new GroupCommit(async work => {
@@ -175,7 +172,7 @@ forEachDriver(driver => {
     test.each([
       ['what waits', ['before']],
       ['a first call that waits', []],
-    ])('%s for a connection of a closed ORM holds up nothing after that is opened again', async (_, before) => {
+    ])('%s for a connection of a closed ORM blocks nothing after the ORM reconnects', async (_, before) => {
       await dropOrm(orm);
       orm = await createOrm(driver, jobEntities, { file: true });
       session = new OwnSession(new OwnConnections(orm.em as never, sqlDialectOf(orm.em as never), null), Math.random);
@@ -196,7 +193,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('one that nobody waits for any more is not sent with the others', async () => {
+  test('a transaction whose caller gave up is not sent with the group', async () => {
     const impatient = session.withAcquireTimeout({
       ms: 400,
       operation: 'pause()',
@@ -213,7 +210,7 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['after', 'before']);
   });
 
-  test('each is sent in the context of its own call', async () => {
+  test('each transaction runs in the async context of its own call', async () => {
     const request = new AsyncLocalStorage<string>();
     const seen: (string | undefined)[] = [];
     const ask = (name: string) =>
@@ -224,7 +221,7 @@ forEachDriver(driver => {
     expect(seen.sort()).toEqual(['a', 'b']);
   });
 
-  test('a transaction is begun in the context of a call that it is for, not of one that has ended', async () => {
+  test('a group begins in the async context of one of its calls, not of a finished call', async () => {
     const request = new AsyncLocalStorage<string>();
     const seen: (string | undefined)[] = [];
     const transactions = new GroupCommit(work => (seen.push(request.getStore()), session.atomically(work)));

@@ -7,7 +7,7 @@ import { aMessage } from '../unit-of-work/world.ts';
 const nothing = defineJob<object>()({ name: 'nothing' });
 
 test.each(['', ', also of an ORM that was closed and opened again'])(
-  'connections that are cut inside transactions give their slots back to the pool%s',
+  'connections lost inside transactions return their slots to the pool%s',
   async again => {
     const orm = await createOrm('postgresql', [...jobEntities], { pool: { max: 2 } });
     const other = await openOrm('postgresql', [...jobEntities], { dbName: dbNameOf(orm) });
@@ -36,7 +36,7 @@ test.each(['', ', also of an ORM that was closed and opened again'])(
   },
 );
 
-test('a server that a failover made read-only is left at once, though its connections still answer', async () => {
+test('connections to a server that a failover made read-only are dropped immediately, though they still respond', async () => {
   const size = 3;
   const orm = await createOrm('postgresql', [...jobEntities], {
     pool: { min: 0, max: size, idleTimeoutMillis: 600_000 },
@@ -57,7 +57,7 @@ test('a server that a failover made read-only is left at once, though its connec
   await dropOrm(orm);
 });
 
-test('a database that is read-only on new connections, too, says so', async () => {
+test('a database that is also read-only on new connections is reported as read-only', async () => {
   const orm = await createOrm('postgresql', [...jobEntities]);
   const jobs = new Jobs({ orm, notifications: false });
   await jobs.submit(nothing.create({}));
@@ -70,7 +70,7 @@ test('a database that is read-only on new connections, too, says so', async () =
 });
 
 if (mikroOrmMajor === 7) {
-  test('jobs run on connections of the host', async () => {
+  test('jobs run on connections supplied by the application', async () => {
     const orm = await createOrm('postgresql', [...jobEntities]);
     const kysely = (orm.em as unknown as { getKysely(): object }).getKysely();
     const theirs = await openOrm('postgresql', [...jobEntities], { dbName: dbNameOf(orm), driverOptions: kysely });
@@ -85,7 +85,7 @@ if (mikroOrmMajor === 7) {
     await dropOrm(orm);
   });
 
-  test('a transaction of an ORM that was closed and opened again is not taken for one that SQLite ended', async () => {
+  test('a transaction of a closed and reopened ORM is not mistaken for one that SQLite ended', async () => {
     const orm = await createOrm('sqlite', [...jobEntities], { file: true });
     const jobs = new Jobs({ orm });
     await jobs.submit(nothing.create({}));

@@ -24,7 +24,7 @@ forEachDriver(driver => {
   afterEach(() => dropOrm(orm));
 
   describe.each([true, false])('with prepared statements: %s', isPrepared => {
-    test.each(calls)('%s has one limit for all that it waits for, and it ends with it', async (_, call) => {
+    test.each(calls)('%s uses one timer for all of its waits, and clears it when done', async (_, call) => {
       const { session, timers } = await aSession();
 
       await call(session);
@@ -34,7 +34,7 @@ forEachDriver(driver => {
     });
 
     test.each(calls)(
-      '%s that got no connection in time says so itself, and is not sent when there is one',
+      '%s that gets no connection in time throws a timeout error, and is not sent later',
       async (_, call) => {
         const { session, ring } = await aSession();
         const em = orm.em.fork();
@@ -49,7 +49,7 @@ forEachDriver(driver => {
       },
     );
 
-    test('a read has one limit too', async () => {
+    test('a read also uses one timer', async () => {
       const { session, timers } = await aSession();
 
       await session.read(prepared(sql`select name from durable_job_queue where name = ${'mails'}`));
@@ -59,7 +59,7 @@ forEachDriver(driver => {
 
     if (driver === 'postgresql' && isPrepared && mikroOrmMajor === 7) {
       test.each(calls)(
-        '%s whose prepared statement was forgotten is sent as text, within a limit again',
+        '%s whose prepared statement is missing is resent unprepared, with a new timeout',
         async (_, call) => {
           const { session, timers } = await aSession();
           await session.write(pauseOf('first'));
@@ -73,7 +73,7 @@ forEachDriver(driver => {
         },
       );
 
-      test('a read whose prepared statement was forgotten is sent as text', async () => {
+      test('a read whose prepared statement is missing is resent unprepared', async () => {
         const { session } = await aSession();
         const find = () => session.read(prepared(sql`select name from durable_job_queue where name = ${'mails'}`));
         await session.write(pause);

@@ -68,7 +68,7 @@ forEachDriver(driver => {
     );
   }
 
-  test('statements go on after the columns of a table have changed under them', async () => {
+  test("statements keep working after a table's columns change", async () => {
     const jobs = await jobsWith();
     await useAll(jobs);
 
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     await useAll(jobs);
   });
 
-  test("statements go through the host's `onQuery`", async () => {
+  test("statements go through the application's `onQuery`", async () => {
     const seen: string[] = [];
     const jobs = await jobsWith({}, {
       onQuery: query => (seen.push(query), `${query} /* ${seen.length} */`),
@@ -92,19 +92,19 @@ forEachDriver(driver => {
     expect(await namesOf(orm)).toEqual([]);
   });
 
-  test('an option that is no boolean is refused', async () => {
+  test('a non-boolean `preparedStatements` is rejected', async () => {
     await expect(jobsWith({ preparedStatements: 'yes' as never })).rejects.toThrow(InvalidOptionError);
   });
 
   if (driver === 'postgresql') {
-    test('what is sent over and over is prepared on MikroORM 7, and sent as text on 6', async () => {
+    test('frequent statements are prepared on MikroORM 7 and sent unprepared on 6', async () => {
       await useAll(await jobsWith());
 
       const names = await namesOf(orm);
       expect(names.length).toBe(mikroOrmMajor === 7 ? 6 : 0);
     });
 
-    test('the look of an executor that drains is prepared, that of an idle one is sent as text', async () => {
+    test('the poll query is prepared for a busy executor and unprepared for an idle one', async () => {
       let now = Date.now() * 1000;
       const jobs = await jobsWith({ clock: { now: () => now } });
       const executorId = randomUUID();
@@ -151,7 +151,7 @@ forEachDriver(driver => {
       expect(names.length).toBe(expected);
     });
 
-    test('a connection that forgets its statements, as behind a pooler, ends the preparing and nothing else', async () => {
+    test('a connection that loses its statements, as behind a pooler, only disables preparing', async () => {
       const jobs = await jobsWith();
       await useAll(jobs);
 
@@ -162,7 +162,7 @@ forEachDriver(driver => {
     });
 
     if (mikroOrmMajor === 7) {
-      test('plans are made anew, so that none outlives the size of its table for long', async () => {
+      test('statements are replanned regularly, so that plans follow the table size', async () => {
         const clock = new ManualClock();
         const session = await sessionAt(clock);
         const find = () => session.read(prepared(sql`select id from grown where id = ${7}`));
@@ -182,7 +182,7 @@ forEachDriver(driver => {
         expect(after).toContain('Index');
       });
 
-      test('the first plans last 100 ms, as tables grow fast at first; the next twice as long, up to five seconds', async () => {
+      test('the first plans last 100 ms, as tables grow fast at first; the lifetime then doubles, up to five seconds', async () => {
         const clock = new ManualClock();
         const session = await sessionAt(clock);
         const { prototype } = ((await nativeClientOf(orm.em as never)) as Pool).Client;
@@ -206,7 +206,7 @@ forEachDriver(driver => {
         expect(discardedAt).toEqual([100, 300, 700, 1500, 3100, 6300, 11_300, 16_300]);
       });
 
-      test('each has its callback when `pg` is given it: one assigned by `pg` would keep the rows in memory', async () => {
+      test('each query is passed to `pg` with a callback, since one assigned by `pg` would retain the rows', async () => {
         const jobs = await jobsWith();
         const { prototype } = ((await nativeClientOf(orm.em as never)) as Pool).Client;
         const { query } = prototype;
@@ -224,7 +224,7 @@ forEachDriver(driver => {
       });
     }
 
-    test('a transaction of the library that meets a forgotten statement is repeated by the library', async () => {
+    test('the library retries its own transaction after a missing prepared statement', async () => {
       const jobs = await jobsWith();
       await useAll(jobs);
       await jobs.queues.limit('default', 5);
@@ -238,7 +238,7 @@ forEachDriver(driver => {
       expect(attempts.length).toBe(1);
     });
 
-    test('a host that stages in many schemas has a hundred statements prepared on a connection, and no more', async () => {
+    test('staging in many schemas prepares at most a hundred statements per connection', async () => {
       const jobs = await jobsWith();
       const schemas = Array.from({ length: 102 }, (_, index) => `tenant_${index}`);
       await orm.em
@@ -257,7 +257,7 @@ forEachDriver(driver => {
       expect((await namesOf(orm)).length).toBe(mikroOrmMajor === 7 ? 100 : 0);
     });
 
-    test('a transaction that fails for a forgotten statement works when it is repeated', async () => {
+    test('a transaction that fails on a missing prepared statement succeeds when retried', async () => {
       const jobs = await jobsWith();
       const stageOne = () => orm.em.fork().transactional(em => jobs.stage(em, aSubmission()));
       await stageOne();

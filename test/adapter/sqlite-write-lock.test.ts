@@ -44,7 +44,7 @@ const inUnit: RunIn = async (jobs, body, before) => {
 
 // The driver of MikroORM 6 reports no extended result codes, so there it fails only after the last try.
 if (mikroOrmMajor === 7) {
-  test("a transaction that a subscriber's read has made stale fails at the first try for the lock", async () => {
+  test("a transaction made stale by a subscriber's read fails on its first try for the write lock", async () => {
     let tries = 0;
     const jobs = await open({ onQuery: sql => ((tries += Number(/^delete.*where 1 = 0$/.test(sql))), sql) });
     const outside = other.em.fork({ useContext: false });

@@ -15,14 +15,14 @@ if (drivers.includes('postgresql')) {
 
   const sessionOf = ({ orm, clock }: TestJobs) => adapterOf(orm.em as never, clock, {}).session;
 
-  test('a search may take three seconds, and what follows on the connection as long as it takes', async () => {
+  test('a search is limited to three seconds, and later statements on the connection are not', async () => {
     const session = sessionOf(on);
 
     expect(await withStatementTimeout(session, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
     expect(await session.read(shown)).toEqual([{ value: '0' }]);
   });
 
-  test('a shorter limit of the host stays, and a search that takes longer ends with an error of its own', async () => {
+  test('a shorter application timeout is kept, and a search that exceeds it throws a specific error', async () => {
     await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '200ms'`);
     const hurried = await openJobs(on);
     expect(await withStatementTimeout(sessionOf(hurried), 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);

@@ -15,7 +15,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver, { file: true })));
   afterEach(() => world.close());
 
-  test('a cancel in the same process reaches the handler at once', async () => {
+  test('a cancel in the same process aborts the handler immediately', async () => {
     const began = latch();
     const reason = latch<unknown>();
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -42,7 +42,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'cancelled', resultRef: null, failureCount: 0 });
   });
 
-  test('a cancel that is only said, and not in the database, aborts nothing', async () => {
+  test('a cancel notification without a stored cancel request aborts nothing', async () => {
     const [began, asked, gate] = [latch(), latch(), latch()];
     let tell!: (hint: StoreHint) => void;
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -71,7 +71,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a cancel whose mark could not be read at once is read with the next tick', async () => {
+  test('a cancel request that failed to load is read again on the next tick', async () => {
     const began = latch();
     let reads = 0;
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -94,7 +94,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('cancelled');
   });
 
-  test('a cancel of another process reaches the handler with the next reading of the marks', async () => {
+  test('a cancel from another process aborts the handler on the next status poll', async () => {
     const began = latch();
     const other = await world.another();
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -116,7 +116,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('cancelled');
   });
 
-  test('a cancel reaches a handler that reports progress with its next report', async () => {
+  test('a handler that reports progress sees a cancel with its next progress write', async () => {
     const began = latch();
     const other = await world.another();
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -164,7 +164,7 @@ forEachDriver(driver => {
     expect(await world.jobs.scope('').attempts('a')).toMatchObject([{ state: 'cancelled', resultRef: null }]);
   });
 
-  test('a cancel that comes while the answer of the claim is on its way reaches the handler at its beginning', async () => {
+  test('a cancel that arrives while the claim is in flight aborts the handler as it starts', async () => {
     const [began, claimed, answer] = [latch(), latch(), latch()];
     await world.jobs.submit(work.create({}, { id: 'at-work' }));
     const executor = world.executor(
@@ -200,7 +200,7 @@ forEachDriver(driver => {
     await until(async () => (await world.job('on-its-way')).state === 'cancelled');
   });
 
-  test('the signal of a job that was retried after a cancel has not fired', async () => {
+  test('a job retried after a cancel starts with a signal that is not aborted', async () => {
     const signals: boolean[] = [];
     const began = [latch(), latch()];
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -223,7 +223,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a cancel amid work under a key leaves nothing of itself to the retry: no result, no held key, no mark', async () => {
+  test('a cancel during job.once() leaves no result, held key or cancel request for the retry', async () => {
     const began = latch();
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor([
@@ -254,7 +254,7 @@ forEachDriver(driver => {
     expect((await world.jobs.scope('').attempts('a')).map(({ state }) => state)).toEqual(['cancelled', 'succeeded']);
   });
 
-  test('an attempt that was recovered elsewhere is told that it lost its job, and writes nothing', async () => {
+  test('an attempt recovered by another executor is aborted as lost and writes nothing', async () => {
     const began = latch();
     const why = latch<unknown>();
     await world.jobs.submit(work.create({}, { id: 'a' }));

@@ -17,7 +17,7 @@ forEachDriver(driver => {
   test.each([
     { concurrency: 7, count: 200 },
     { concurrency: 1200, count: 4000 },
-  ])('with $concurrency slots, an executor asks for no more jobs than it has slots for', async options => {
+  ])('with $concurrency slots, an executor claims no more jobs than it has free slots', async options => {
     const { concurrency, count } = options;
     const full = latch();
     const asked: number[] = [];
@@ -56,7 +56,7 @@ forEachDriver(driver => {
   test.each([
     { concurrency: 10, most: 200 },
     { concurrency: 150, most: 300 },
-  ])('with $most unwritten outcomes, an executor of $concurrency slots starts no more jobs', async options => {
+  ])('with $most pending outcomes, an executor with $concurrency slots starts no more jobs', async options => {
     const { concurrency, most } = options;
     const gate = latch();
     let ended = 0;
@@ -75,7 +75,7 @@ forEachDriver(driver => {
     await until(() => ended === most + concurrency);
   });
 
-  test('where more jobs are due than one claim takes, the next one is sent before the handlers begin', async () => {
+  test('when more jobs are due than one claim takes, the next claim is sent before the handlers start', async () => {
     const order: string[] = [];
     await submit(1000);
     const executor = world.executor(
@@ -90,7 +90,7 @@ forEachDriver(driver => {
     expect(order.slice(0, 3)).toEqual(['claim', 'claim', 'handler']);
   });
 
-  test('a job that is committed while such a claim is on its way is not missed', async () => {
+  test('a job committed while a prefetching claim is in flight is not missed', async () => {
     const ran: string[] = [];
     let claims = 0;
     await submit(500);
@@ -113,7 +113,7 @@ forEachDriver(driver => {
     await until(() => ran.includes('late'));
   });
 
-  test('a stop while such a claim is on its way gives back what it brings, and what has not begun', async () => {
+  test('a stop during a prefetching claim releases its jobs and all others that have not started', async () => {
     let [claims, calls] = [0, 0];
     const stopped = latch();
     await submit(1000);

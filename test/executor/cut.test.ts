@@ -23,7 +23,7 @@ forEachDriver(driver => {
 
   const write = (em: EntityManager) => em.insert(Note, { id: 'n', text: '' });
 
-  test('work that is at it when its time is up commits nothing, and the job has timed out', async () => {
+  test('a transaction that is running at the timeout commits nothing, and the job times out', async () => {
     const ended = latch();
     let rejection: unknown;
     await world.jobs.submit(hasty.create({}, { id: 'a' }));
@@ -47,7 +47,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual([]);
   });
 
-  test('work that is at it when a stop loses patience may end within the grace, and completes the job', async () => {
+  test('a transaction that is running when the drain ends can finish in the grace period and complete the job', async () => {
     const [began, ended] = [latch(), latch()];
     let why: unknown;
     await world.jobs.submit(long.create({}, { id: 'a' }));
@@ -113,7 +113,7 @@ forEachDriver(driver => {
     await until(async () => (await sleepers()) === 0);
   }
 
-  test('a cancel reaches the statement that work waits for: it is cancelled, and all is rolled back', async () => {
+  test("a cancel aborts the transaction's running statement and rolls back", async () => {
     let rejection: unknown;
     await cutShort(
       async job => {
@@ -131,7 +131,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('so does a timeout, and the connection can be used afterwards', async () => {
+  test('a timeout aborts the running statement, and the connection stays usable', async () => {
     let afterwards: unknown;
     await cutShort(
       async job => {
@@ -148,7 +148,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('so does a lost lease, whatever the work makes of its error, and nothing is written', async () => {
+  test('a lost lease aborts the running statement and nothing is written, however the error is handled', async () => {
     await cutShort(
       job => job.transactional(em => insertAndSleep(em).catch(() => 'swallowed')),
       async () => {
@@ -163,7 +163,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['attempt_lost', 'late_result']);
   });
 
-  test('so does a stop whose grace is over, and its job is recovered', async () => {
+  test("the end of a stop's grace period aborts the running statement, and the job is recovered", async () => {
     await cutShort(
       job => job.transactional(insertAndSleep),
       executor => executor.stop(),
@@ -174,7 +174,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('so does a stop whose grace is over while such statements have all connections', async () => {
+  test("the end of a stop's grace period aborts running statements that hold every connection", async () => {
     const small = await World.open(driver, { pool: { min: 0, max: 1 } });
     const began = latch();
     await small.jobs.submit(long.create({}, { id: 'a' }));
@@ -199,7 +199,7 @@ forEachDriver(driver => {
     await small.close();
   });
 
-  test('work that swallows the error of its cut statement completes nothing', async () => {
+  test('a transaction that swallows the error of its cancelled statement does not complete the job', async () => {
     await cutShort(
       async job => {
         await job.transactional(em => insertAndSleep(em).catch(() => 'swallowed')).catch(() => {});

@@ -14,7 +14,7 @@ forEachDriver(driver => {
     ['without a lease', { lease: false }],
     ['long before it renews its lease', { lease: '2h', renewEvery: '1h', clockSkew: '1s' }],
   ] as const)(
-    'an executor whose registration was deleted with all rows runs what comes then, %s',
+    'an executor runs new jobs after all tables were emptied, including its registration, %s',
     async (_, options) => {
       const { jobs, orm } = world;
       const handler = jobs.handler(greet, () => {});

@@ -24,7 +24,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  test('an attempt is told of when it starts and when its outcome is stored, with how long it waited and ran', async () => {
+  test('an attempt emits events when it starts and when its outcome is stored, with wait time and duration', async () => {
     const due = new Date(clock.now() / 1000 + 1000);
     await world.jobs.submit(work.create({}, { id: 'a', notBefore: due }));
     clock.advance(1250);
@@ -69,11 +69,11 @@ forEachDriver(driver => {
       told: { outcome: 'snoozed', state: 'queued', failureReason: null, error: null, nextRunAt: expect.any(Date) as unknown },
     },
     {
-      title: 'returns after a cancel that came first',
+      title: 'returns after its job was cancelled',
       run: (cancel: () => Promise<unknown>) => cancel().then(() => 'ref'),
       told: { outcome: 'succeeded', state: 'cancelled', nextRunAt: null },
     },
-  ])('a handler that $title is told of by its outcome and the state of its job', async ({ run, told }) => {
+  ])('the event for a handler that $title has its outcome and job state', async ({ run, told }) => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor([
       world.jobs.handler(work, async () => {
@@ -85,7 +85,7 @@ forEachDriver(driver => {
     expect(await heard.until('attempt_settled')).toEqual([expect.objectContaining({ ...ofA, ...told })]);
   }); // prettier-ignore
 
-  test('a retry that a cancel of elsewhere came before has no next start', async () => {
+  test('the event for a retry preempted by a cancel from another process has no next run time', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor([
       world.jobs.handler(work, async () => {
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('an attempt that settles in its own transaction is told of after the commit, and once', async () => {
+  test('an attempt that settles in its own transaction emits one event, after the commit', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor([
       world.jobs.handler(work, async job => {
@@ -119,7 +119,7 @@ forEachDriver(driver => {
     expect(heard.of('attempt_settled')).toMatchObject([{ ...ofA, state: 'succeeded', runMs: 30 }]);
   });
 
-  test('progress is told of when it is stored, and what a cancel came before is not', async () => {
+  test('progress is emitted when it is stored, but not after a cancel', async () => {
     const gate = latch();
     const stored: unknown[] = [];
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -149,7 +149,7 @@ forEachDriver(driver => {
     expect(stored).toMatchObject([{ progress: 40, progressMessage: 'writing' }]);
   });
 
-  test('nothing is told of a transaction of a handler that was rolled back', async () => {
+  test("a handler's rolled-back transaction emits nothing", async () => {
     await world.jobs.submit(work.create({}, { id: 'a', retry: false }));
     const executor = world.executor([
       world.jobs.handler(work, job => job.transactional(() => Promise.reject(new Error('x')))),
@@ -159,7 +159,7 @@ forEachDriver(driver => {
     expect(await heard.until('attempt_settled')).toMatchObject([{ outcome: 'failed', state: 'failed' }]);
   });
 
-  test('an attempt that was recovered elsewhere is told of as lost, and not as settled', async () => {
+  test('an attempt recovered by another executor is emitted as lost, not as settled', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor([
       world.jobs.handler(work, async () => {
@@ -174,7 +174,7 @@ forEachDriver(driver => {
     expect(heard.of('attempt_settled')).toEqual([]);
   });
 
-  test('what a stop cuts short is told of as recovered', async () => {
+  test('an attempt interrupted by a stop is emitted as recovered', async () => {
     const began = latch();
     await world.jobs.submit(work.create({}, { id: 'a', onInterrupt: 'requeue' }));
     const executor = world.executor(
@@ -196,7 +196,7 @@ forEachDriver(driver => {
     expect(heard.of('attempt_settled')).toEqual([]);
   });
 
-  test('what a killed process left running is told of as recovered, at the start and when a lease is over', async () => {
+  test('attempts of a killed process are emitted as recovered, at startup and on lease expiry', async () => {
     await world.jobs.store.register({ id: 'killed', name: 'k', host: 'h', leaseUntil: null, metadata: {} });
     await world.jobs.submit(work.create({}, { id: 'a' }));
     await world.jobs.store.tryStart({ scope: '', id: 'a' }, 'killed');
@@ -220,7 +220,7 @@ forEachDriver(driver => {
     }); // prettier-ignore
   });
 
-  test('what was claimed in vain is told of as released', async () => {
+  test('a job that was claimed but not started is emitted as released', async () => {
     const [claimed, gate] = [latch(), latch()];
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -245,7 +245,7 @@ forEachDriver(driver => {
     expect(heard.of('attempt_started')).toEqual([]);
   });
 
-  test('a loop that fails is told of once, and again when it works', async () => {
+  test('a failing loop emits one event, and another when it recovers', async () => {
     let isBroken = true;
     const error = new Error('no database');
     const executor = world.executor(
@@ -263,7 +263,7 @@ forEachDriver(driver => {
     expect(world.log.of('claim_failed')).toHaveLength(1);
   });
 
-  test('a recurring job that fires is told of', async () => {
+  test('a recurring job emits an event when it fires', async () => {
     const executor = world.jobs.executor({ handlers: [world.jobs.handler(work, () => {})], lease: false });
     const told = new Heard(world.jobs.events);
     await world.jobs.recurring.upsert('nightly', { cron: '0 3 * * *', job: work.create({}) });
@@ -278,7 +278,7 @@ forEachDriver(driver => {
     expect(told.of('attempt_started')).toHaveLength(1);
   });
 
-  test('where nobody listens nothing is told of every job', async () => {
+  test('no per-job events are emitted without a listener', async () => {
     const told: string[] = [];
     const unheard: Pick<EventStream, 'isHeard' | 'hears' | 'emit'> = {
       isHeard: false,

@@ -14,7 +14,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver)));
   afterEach(() => world.close());
 
-  test('claims that fail are tried again, less and less often, and logged when that begins and when it ends', async () => {
+  test('failed claims are retried with backoff, and the first failure and the recovery are logged', async () => {
     const ran = latch();
     const times: number[] = [];
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -40,7 +40,7 @@ forEachDriver(driver => {
     expect(delays.slice(0, 3).map((ms, index) => ms > [49, 99, 199][index]!)).toEqual([true, true, true]);
   });
 
-  test('a claim whose answer was lost is given back, and its jobs run', async () => {
+  test('the jobs of a claim whose response was lost are released and run', async () => {
     const attempts: number[] = [];
     const ran = latch();
     let answersLost = 0;
@@ -70,7 +70,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded', attemptCount: 1 });
   });
 
-  test('a claim whose answer was lost does not take a job from a handler that runs', async () => {
+  test('a lost claim response does not take a job from a running handler', async () => {
     const [first, second, gate] = [latch(), latch(), latch()];
     const released: string[] = [];
     let claims = 0;
@@ -108,7 +108,7 @@ forEachDriver(driver => {
     ['before the executor has registered anew', false],
     ['when the executor has registered anew', true],
   ])(
-    'a claim whose answer was lost undoes nothing that began under a lease that is lost meanwhile, %s',
+    'a lost claim response releases no attempt that started under a lease that has since been lost, %s',
     async (_, isAnew) => {
       const [began, seen, looked, maintained, mayRetire, registered] = [latch(), latch(), latch(), latch(), latch(), latch()]; // prettier-ignore
       const released: string[] = [];
@@ -175,7 +175,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('outcomes of one moment go to the store in groups', async () => {
+  test('simultaneous outcomes are written in batches', async () => {
     const groups: number[] = [];
     const gate = latch();
     let running = 0;
@@ -198,7 +198,7 @@ forEachDriver(driver => {
     expect(groups).toEqual([8]);
   });
 
-  test('an outcome that the database refuses takes no other with it, and is written when it no longer does', async () => {
+  test('an outcome that the database rejects does not fail its batch, and is written once it is accepted', async () => {
     const gate = latch();
     let running = 0;
     await world.jobs.submit(['a', 'b', 'c', 'poison'].map(id => work.create({}, { id })));
@@ -226,7 +226,7 @@ forEachDriver(driver => {
     expect(world.log.of('settle_recovered')).toMatchObject([{ id: 'poison', attempt: 1 }]);
   });
 
-  test('outcomes that fail together are logged once, and one that fails after others were written is logged too', async () => {
+  test('outcome writes that fail together are logged once, and a failure after a success is logged again', async () => {
     const gate = latch();
     let running = 0;
     let isAway = true;
@@ -267,7 +267,7 @@ forEachDriver(driver => {
     expect(told('settle_recovered').sort()).toEqual(told('settle_failed').sort());
   });
 
-  test('an outcome that cannot be written before the stop is over is left to the recovery of the next start', async () => {
+  test('an outcome that cannot be written before the shutdown deadline is recovered at the next start', async () => {
     const ran = latch();
     let tries = 0;
     await world.jobs.submit(work.create({}, { id: 'a', onInterrupt: 'requeue' }));
@@ -296,7 +296,7 @@ forEachDriver(driver => {
     expect(tries).toBe(triesThen);
   });
 
-  test('a stop tries what was refused at once, and a last time when its budget is over', async () => {
+  test('a stop retries rejected outcomes immediately, and once more at its deadline', async () => {
     const ran = latch();
     let tries = 0;
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -316,7 +316,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('an outcome that was written although its answer was lost is asked for again, and not written twice', async () => {
+  test('an outcome whose response was lost is sent again and not written twice', async () => {
     const sent: Settlement[] = [];
     const ran = latch();
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -341,7 +341,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded', attemptCount: 1 });
   });
 
-  test('a progress or status that fails costs nothing but its tick', async () => {
+  test('a failed progress write or status poll only skips that tick', async () => {
     const began = latch();
     let [progressCalls, statusCalls] = [0, 0];
     await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -370,7 +370,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['progress_failed', 'status_failed']);
   });
 
-  test('a logger that throws stops nothing', async () => {
+  test('a logger that throws does not stop the executor', async () => {
     const ran: string[] = [];
     world.log.error =
       world.log.warn =
@@ -396,7 +396,7 @@ forEachDriver(driver => {
 
 forEachDriver(driver => {
   if (driver === 'postgresql') {
-    test('an executor survives the death of all its connections', async () => {
+    test('an executor survives the loss of all its connections', async () => {
       const world = await World.open(driver);
       const [began, gate] = [latch(), latch()];
       const ran: string[] = [];

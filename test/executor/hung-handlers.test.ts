@@ -64,7 +64,7 @@ forEachDriver(driver => {
       expect((await world.job('a')).failureReason).toBe('timeout');
     });
 
-    test('can change nothing of its job when it resumes', async () => {
+    test('cannot change its job when it resumes', async () => {
       const [resume, ended] = [latch(), latch<string[]>()];
       await world.jobs.submit(hasty.create({}, { id: 'a' }));
       const run = async (job: Job) => {
@@ -190,7 +190,7 @@ forEachDriver(driver => {
         await small.close();
       });
 
-      test('leaves alone what inherits its async context and runs after it has ended', async () => {
+      test('does not affect code that inherits its async context and runs after it has ended', async () => {
         const [resume, later, ended] = [latch(), latch(), latch<string>()];
         await world.jobs.submit(hasty.create({}, { id: 'a' }));
         const run = () => {
@@ -267,10 +267,10 @@ forEachDriver(driver => {
     });
   });
 
-  describe('an executor whose slots are all held', () => {
+  describe('an executor whose slots are all occupied', () => {
     const options = { concurrency: 2, progressInterval: 10, pollInterval: 10 };
 
-    test('reports it after a minute once jobs are due, and until a slot is free', async () => {
+    test('reports the stall after a minute once jobs are due, and until a slot is free', async () => {
       const [resume, looked] = [latch(), latch()];
       await world.jobs.submit(many(2, id => endless.create({}, { id })));
       const executor = world.executor([world.jobs.handler(endless, () => resume.opened)], options, {
@@ -297,7 +297,7 @@ forEachDriver(driver => {
       await until(async () => (await problems()).length === 0);
     });
 
-    test('logs it also if its look for due jobs gets no connection', async () => {
+    test('logs the stall even if its poll for due jobs gets no connection', async () => {
       const [resume, looking] = [latch(), latch()];
       await world.jobs.submit(many(2, id => endless.create({}, { id })));
       const executor = world.executor([world.jobs.handler(endless, () => resume.opened)], options, {
@@ -314,7 +314,7 @@ forEachDriver(driver => {
       resume.open();
     });
 
-    test('logs it but reports no problem while every handler is within its timeout', async () => {
+    test('logs the stall but reports no problem while every handler is within its timeout', async () => {
       const [resume, reported] = [latch(), [] as unknown[]];
       await world.jobs.submit(many(3, id => endless.create({}, { id, timeout: '1h' })));
       const executor = world.executor([world.jobs.handler(endless, () => resume.opened)], options, {

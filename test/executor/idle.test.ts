@@ -16,7 +16,7 @@ const seconds = 3600;
 afterEach(() => void jest.useRealTimers());
 
 // On SQL each of these calls is one statement while there is nothing to do; `test/processes/idle.test.ts` counts those.
-test('all loops of an idle executor together ask at most once in three seconds, with something to spare', async () => {
+test('all loops of an idle executor together send less than one query per three seconds', async () => {
   const asked = await askedInAnHour({});
 
   const counts = Object.fromEntries(
@@ -39,7 +39,7 @@ test('all loops of an idle executor together ask at most once in three seconds, 
 
 // What another process changed, of which nothing tells, is found before its occurrence counts as missed.
 test.each(['30s', '1h'] as const)(
-  'recurring jobs are looked for every minute at least, with maintenance every %s',
+  'recurring jobs are polled at least once a minute, with maintenance every %s',
   async every => {
     const asked = await askedInAnHour({ maintenanceInterval: every });
 

@@ -31,7 +31,7 @@ forEachDriver(driver => {
   });
 
   describe('a lease', () => {
-    test('is renewed while renewals work, long after its first end', async () => {
+    test('is extended far past its first expiry while renewals succeed', async () => {
       const clock = new ManualClock();
       const { keeper, renewals, lost } = await aKeeper(new Fault(), [], { clock });
 
@@ -46,7 +46,7 @@ forEachDriver(driver => {
       expect(await executor(keeper.executorId)).toMatchObject({ state: 'active' });
     });
 
-    test('survives renewals that fail for less than its time', async () => {
+    test('survives renewals that fail for less than its duration', async () => {
       const fault = new Fault();
       const clock = new ManualClock();
       const { keeper, lost, backs, renewals, log } = await aKeeper(fault, [], { clock });
@@ -64,27 +64,24 @@ forEachDriver(driver => {
       expect(log.of('renew_failed')).toHaveLength(1);
     });
 
-    test.each(['throw', 'hang'] as const)(
-      'is lost when its time is over and not before, where renewals %s',
-      async how => {
-        const fault = new Fault();
-        const { keeper, lost, renewals } = await aKeeper(fault);
-        await eventually(() => renewals.length >= 1);
-        fault.on = how;
-        await eventually(() => fault.hits >= 1);
-        const { leaseUntil, state } = (await executor(keeper.executorId))!;
-        const until = leaseUntil!.getTime();
+    test.each(['throw', 'hang'] as const)('is lost when it expires, and not before, if renewals %s', async how => {
+      const fault = new Fault();
+      const { keeper, lost, renewals } = await aKeeper(fault);
+      await eventually(() => renewals.length >= 1);
+      fault.on = how;
+      await eventually(() => fault.hits >= 1);
+      const { leaseUntil, state } = (await executor(keeper.executorId))!;
+      const until = leaseUntil!.getTime();
 
-        const [lostAt] = await eventually(() => (lost.length > 0 ? lost : null));
+      const [lostAt] = await eventually(() => (lost.length > 0 ? lost : null));
 
-        expect(state).toBe('active');
-        expect(lostAt! / 1000).toBeGreaterThanOrEqual(until - skewMs);
-        expect(keeper.isHeld).toBe(false);
-        fault.release();
-      },
-    );
+      expect(state).toBe('active');
+      expect(lostAt! / 1000).toBeGreaterThanOrEqual(until - skewMs);
+      expect(keeper.isHeld).toBe(false);
+      fault.release();
+    });
 
-    test('is renewed beside a renewal that hangs, which doesn’t shorten it when it arrives at last', async () => {
+    test('is renewed while another renewal hangs, and the late one does not shorten it', async () => {
       const fault = new Fault();
       const clock = new ManualClock();
       const { keeper, lost, renewals } = await aKeeper(fault, [], { clock });
@@ -106,7 +103,7 @@ forEachDriver(driver => {
       fault.release();
     });
 
-    test('follows a clock that was set back, so that a crash is not covered up', async () => {
+    test('follows a clock that was set back, so that a crash is still detected', async () => {
       const clock = new ManualClock();
       const { keeper, renewals } = await aKeeper(new Fault(), [], { clock });
       await eventually(() => renewals.length >= 1);
@@ -117,7 +114,7 @@ forEachDriver(driver => {
       await eventually(async () => (await executor(keeper.executorId))!.leaseUntil!.getTime() === until);
     });
 
-    test('is lost by a clock that was set back too, where renewals hang', async () => {
+    test('expires while renewals hang, even if the clock was set back', async () => {
       const fault = new Fault();
       let setBackBy = 0;
       const clock = { now: () => systemClock.now() - setBackBy };
@@ -133,7 +130,7 @@ forEachDriver(driver => {
       fault.release();
     });
 
-    test('that was lost is registered anew, under another id, when the database answers again', async () => {
+    test('that was lost is registered again under a new id when the database is back', async () => {
       const fault = new Fault();
       const { keeper, lost, held, log } = await aKeeper(fault);
       const before = keeper.executorId;
@@ -150,7 +147,7 @@ forEachDriver(driver => {
       expect(lost).toHaveLength(1);
     });
 
-    test('whose renewal was answered after its time is not taken up again', async () => {
+    test('is not restored by a renewal that returns after its expiry', async () => {
       const fault = new Fault();
       const { keeper, lost, held } = await aKeeper(fault);
       const before = keeper.executorId;
@@ -164,7 +161,7 @@ forEachDriver(driver => {
       expect(await stateOf(before)).toBe('stopped');
     });
 
-    test('that somebody else declared dead is lost with the next renewal', async () => {
+    test('that another executor declared dead is lost at the next renewal', async () => {
       const { keeper, lost, held } = await aKeeper();
       const before = keeper.executorId;
       await hosts[1]!.orm.em.fork().execute(`update durable_executor set state = 'lapsed' where id = '${before}'`);
@@ -175,7 +172,7 @@ forEachDriver(driver => {
       expect(keeper.executorId).not.toBe(before);
     });
 
-    test('is not held after its time, also before anybody noticed', async () => {
+    test('is not held after its expiry, even before that is detected', async () => {
       const fault = new Fault();
       const clock = new ManualClock();
       const { keeper, lost } = await aKeeper(fault, [], { clock });
@@ -188,7 +185,7 @@ forEachDriver(driver => {
       fault.release();
     });
 
-    test('tells of what ran when the renewal began: active, to be cancelled, or ended', async () => {
+    test('reports the status of the attempts that ran when the renewal began: active, cancel requested or ended', async () => {
       const { jobs } = hosts[0]!;
       const fault = new Fault();
       const running: string[] = ['stale'];
@@ -203,7 +200,7 @@ forEachDriver(driver => {
       expect([heeded.get('stale'), heeded.get(started[0]!.token)]).toEqual(['ended', 'active']);
     });
 
-    test('that can’t be given back at the end is logged, and the end comes', async () => {
+    test('that cannot be released on shutdown is logged, and the shutdown completes', async () => {
       const fault = new Fault();
       const { keeper, log, stop } = await aKeeper(fault);
       fault.on = 'throw';
@@ -218,7 +215,7 @@ forEachDriver(driver => {
       ['a renewal', 0],
       ['the end of a lost registration', 0],
       ['a new registration', 1],
-    ])('that was let go while %s hung is not taken up again', async (what, spared) => {
+    ])('that was abandoned while %s hung is not restored', async (what, spared) => {
       const fault = new Fault();
       const { keeper, lost, end } = await aKeeper(fault);
       if (what !== 'a renewal') {
@@ -238,7 +235,7 @@ forEachDriver(driver => {
       expect([keeper.isHeld, keeper.executorId]).toEqual([false, executorId]);
     });
 
-    test('without a time is none: never renewed, never lost', async () => {
+    test('that is disabled is never renewed and never lost', async () => {
       const { keeper, renewals, lost } = await aKeeper(new Fault(), [], { lease: false });
 
       expect(await executor(keeper.executorId)).toMatchObject({ state: 'active', leaseUntil: null });

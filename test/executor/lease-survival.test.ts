@@ -43,7 +43,7 @@ describe('with default options, in simulated time', () => {
   );
 
   test.each([0, 11, 23])(
-    'an executor that is cut off gives up after 78 s, and is taken over after 83 s by one that started %i s later',
+    'a disconnected executor gives up after 78 s, and is taken over after 83 s by one that started %i s later',
     async later => {
       const { start, log, states } = aFleet();
       const down = () => Promise.reject(new Error('no database'));
@@ -100,7 +100,7 @@ describe('an event loop that was blocked for longer than the lease', () => {
     maintenanceInterval: 10,
   };
 
-  test('is logged with its duration, and costs no job if nobody has taken over', async () => {
+  test('is logged with its duration, and loses no job if no other executor has taken over', async () => {
     const { jobs, log, executor, gate } = await blockedExecutor(() => {});
 
     await until(async () => (await jobs.admin.executors())[0]!.leaseUntil!.getTime() > Date.now());
@@ -112,7 +112,7 @@ describe('an event loop that was blocked for longer than the lease', () => {
     expect(log.of('lease_lost')).toEqual([]);
   });
 
-  test('loses its jobs if somebody has', async () => {
+  test('loses its jobs if another executor has taken over', async () => {
     const { jobs, log, executor, gate } = await blockedExecutor(jobs => void jobs.store.recoverLapsed(10));
 
     await log.until('lease_lost');
@@ -143,7 +143,7 @@ describe('an event loop that was blocked for longer than the lease', () => {
 });
 
 test.each(['flush', 'find'] as const)(
-  'on SQLite, the lease is renewed while a handler awaits one %s after the other',
+  'on SQLite, the lease is renewed while a handler awaits one %s after another',
   async call => {
     const world = await World.open('sqlite');
     let renewals = 0;

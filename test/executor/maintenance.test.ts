@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import type { ExecutorLoop, JobsEvent } from '../../src/core/events/events.ts';
 import { Maintenance, type MaintenancePart } from '../../src/executor/maintenance/maintenance.ts';
 
-test('a part that failed is tried again with the next turn, whosever turn that is, and then waits for its own', async () => {
+test('a failed maintenance task is retried on the next run of any task, then returns to its own interval', async () => {
   const ran: string[] = [];
   const told: unknown[] = [];
   const stopping = new AbortController();

@@ -20,7 +20,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  test('a middleware sees the job, its signal and the handler’s EntityManager, and nothing that writes', async () => {
+  test("middleware receives the job, its signal and the handler's EntityManager, but no methods that write", async () => {
     let seen: object = {};
     let em: unknown;
     await run(
@@ -68,7 +68,7 @@ forEachDriver(driver => {
     ['throws at once', () => { throw new Error('sync'); }, { state: 'failed', failureReason: 'handler_error' }],
     ['doesn’t wait for next', async (_, next) => void next(), { state: 'succeeded', resultRef: 'ref' }],
     ['calls next twice', async (_, next) => { await next(); return next(); }, { state: 'failed', failureReason: 'handler_error' }],
-  ])('the attempt of a handler whose middleware %s goes by that', async (_, middleware, expected) => {
+  ])('middleware that %s determines the attempt\'s outcome', async (_, middleware, expected) => {
     let runs = 0;
     const job = await run(world.jobs.handler(work, async () => (runs++, 'ref')), [middleware]);
 
@@ -76,7 +76,7 @@ forEachDriver(driver => {
     expect(runs).toBeLessThanOrEqual(1);
   }); // prettier-ignore
 
-  test('a payload that doesn’t fit reaches neither middleware nor handler', async () => {
+  test('an invalid payload reaches neither middleware nor handler', async () => {
     const strict = defineJob({ name: 'strict', schema: schemaThatRefuses() });
     const calls: string[] = [];
     await world.jobs.submit(defineJob<object>()({ name: 'strict' }).create({}, { id: 'a' }));
@@ -89,7 +89,7 @@ forEachDriver(driver => {
     expect(calls).toEqual([]);
   });
 
-  test('middleware that is none is refused when the executor is made', () => {
+  test('invalid middleware is rejected when the executor is created', () => {
     const handlers = [world.jobs.handler(work, () => {})];
 
     expect(() => world.jobs.executor({ handlers, middleware: [{} as never] })).toThrow(

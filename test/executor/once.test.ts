@@ -63,7 +63,7 @@ forEachDriver(driver => {
   };
   const claims = () => world.orm.em.fork().find(IdempotencyClaim, {});
 
-  test('work that was done is not done again: neither by a retry nor by another job of the scope', async () => {
+  test('job.once() does not repeat completed work, in a retry or in another job of the scope', async () => {
     const got: unknown[] = [];
     await start(async job => {
       if (job.id === 'b' && (await world.job('a')).state !== 'succeeded') throw new Error('first a');
@@ -83,7 +83,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('what the work gave is what JSON makes of it, also the first time; it may be nothing', async () => {
+  test('job.once() returns the JSON round trip of the result, even the first time, and allows no result', async () => {
     const got: unknown[] = [];
     await world.jobs.scope('').cancel('b');
     await start(async job => {
@@ -98,7 +98,7 @@ forEachDriver(driver => {
     expect(got).toEqual([date, undefined, date, undefined]);
   });
 
-  test('a result is kept for its ttl, and then the work is done again', async () => {
+  test('a result is kept for its ttl, and then the work runs again', async () => {
     await world.jobs.scope('').cancel('b');
     await start(async job => {
       await job.once('key', { ttl: '1h' }, call(job));
@@ -112,7 +112,7 @@ forEachDriver(driver => {
     expect(calls).toEqual(['a1', 'a1']);
   });
 
-  test('work that throws gives the key free, and its error goes on', async () => {
+  test('work that throws releases the key and rethrows its error', async () => {
     const thrown = new Error('no');
     const caught: unknown[] = [];
     await world.jobs.scope('').cancel('b');
@@ -127,7 +127,7 @@ forEachDriver(driver => {
     expect(calls).toEqual(['a1']);
   });
 
-  test('a key that could not be given free is taken from the attempt when it has ended', async () => {
+  test('a key that could not be released is taken over once its attempt has ended', async () => {
     await world.jobs.scope('').cancel('b');
     await start(
       job =>
@@ -142,7 +142,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['once_release_failed']);
   });
 
-  test('a job that finds another at work comes back for the result: no failure, and no start is spent', async () => {
+  test('a job that finds the key held runs again later for the result, without a failure or a used attempt', async () => {
     const [began, gate] = [latch<string>(), latch()];
     const got: unknown[] = [];
     const refusals: unknown[] = [];
@@ -175,7 +175,7 @@ forEachDriver(driver => {
     expect(calls).toEqual([`${owner}1`]);
   });
 
-  test('the rerun of a job whose process died at work does the work, and does not pass over it', async () => {
+  test('the rerun of a job whose process died during the work does not skip the work', async () => {
     await world.jobs.scope('').cancel('b');
     await world.jobs.store.register({ id: 'killed', name: 'killed', host: 'h', leaseUntil: null, metadata: {} });
     const dead = (await world.jobs.store.tryStart({ scope: '', id: 'a' }, 'killed'))!;
@@ -194,7 +194,7 @@ forEachDriver(driver => {
     await world.jobs.store.recover([held], { requeue: 'always', reason: 'lease_lapsed' });
   };
 
-  test('an attempt that lost its job begins no work', async () => {
+  test('an attempt that lost its job does not start the work', async () => {
     const rejections: unknown[] = [];
     await world.jobs.scope('').cancel('b');
     await start(async job => {
@@ -212,7 +212,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['attempt_lost', 'late_result']);
   });
 
-  test('an attempt that lost its job while it worked stores nothing: the rerun works again, and its result counts', async () => {
+  test("an attempt that lost its job during the work stores nothing, and the rerun's result is kept", async () => {
     const rejections: unknown[] = [];
     await world.jobs.scope('').cancel('b');
     await start(async job => {
@@ -235,7 +235,7 @@ forEachDriver(driver => {
     expect(await claims()).toMatchObject([{ state: 'completed', value: '2' }]);
   });
 
-  test('an attempt whose claim expired and was taken gets what the other one stored', async () => {
+  test("an attempt whose key expired and was taken over gets the other attempt's result", async () => {
     const [began, gate] = [latch(), latch()];
     const got: unknown[] = [];
     await world.jobs.scope('').cancel('b');
@@ -262,7 +262,7 @@ forEachDriver(driver => {
     expect(got).toEqual([{ by: 'c' }, { by: 'c' }]);
   });
 
-  test('a result is stored although the claim expired and was forgotten meanwhile, and the work is not done again', async () => {
+  test('a result is stored even if the key expired and was pruned meanwhile, and the work is not repeated', async () => {
     await world.jobs.scope('').cancel('b');
     await start(job =>
       job.once('key', { ttl: '1h', claimTtl: '1m' }, async () => {
@@ -277,7 +277,7 @@ forEachDriver(driver => {
     expect(await claims()).toMatchObject([{ state: 'completed', value: '{"by":"a"}' }]);
   });
 
-  test('a result that the database can not take at first is written when it can, and the work is not done again', async () => {
+  test('a failed result write is retried, and the work is not repeated', async () => {
     let failures = 2;
     await world.jobs.scope('').cancel('b');
     await start(job => job.once('key', ttl, call(job)), {
@@ -290,7 +290,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['once_failed']);
   });
 
-  test('a result that was written although the answer got lost is the result', async () => {
+  test('a result is returned even if the response to its write was lost', async () => {
     const got: unknown[] = [];
     let isLost = true;
     await world.jobs.scope('').cancel('b');
@@ -308,7 +308,7 @@ forEachDriver(driver => {
     expect(calls).toEqual(['a1']);
   });
 
-  test('a result that can not be stored fails the job at once, and the key is free', async () => {
+  test('a result that cannot be stored fails the job immediately and releases the key', async () => {
     await world.jobs.scope('').cancel('b');
     const caught: unknown[] = [];
     await start(job =>
@@ -326,7 +326,7 @@ forEachDriver(driver => {
     expect(await claims()).toEqual([]);
   });
 
-  test('keys and options that can not be are refused before any SQL', async () => {
+  test('invalid keys and options are rejected before any SQL', async () => {
     const refusals: unknown[] = [];
     const asked: string[] = [];
     await world.jobs.scope('').cancel('b');
@@ -345,7 +345,7 @@ forEachDriver(driver => {
     expect([calls, asked]).toEqual([[], []]);
   });
 
-  test('it is refused inside of a transaction, before any SQL, and works after it', async () => {
+  test('job.once() is rejected inside a transaction, before any SQL, and works after it', async () => {
     const refusals: unknown[] = [];
     const asked: string[] = [];
     await world.jobs.scope('').cancel('b');
@@ -376,7 +376,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('it is refused beside a transaction that settles its attempt, which may have the only connection', async () => {
+  test('job.once() is rejected while job.transactional() is open, which may hold the only connection', async () => {
     let refusal: unknown;
     await world.jobs.scope('').cancel('b');
     await start(async job => {
@@ -396,7 +396,7 @@ forEachDriver(driver => {
     expect(calls).toEqual([]);
   });
 
-  test('an attempt does not work twice at once under a key, nor inside of its own work', async () => {
+  test('an attempt cannot use the same key in concurrent or nested calls', async () => {
     const refusals: unknown[] = [];
     await world.jobs.scope('').cancel('b');
     await start(async job => {
@@ -411,7 +411,7 @@ forEachDriver(driver => {
     expect(calls).toEqual(['a1']);
   });
 
-  test('a call that the handler does not wait for stores nothing once the attempt is over, and disturbs nobody', async () => {
+  test('an unawaited job.once() stores nothing after the attempt has ended, and has no side effects', async () => {
     const unhandled: unknown[] = [];
     const keep = (reason: unknown) => void unhandled.push(reason);
     process.on('unhandledRejection', keep);
@@ -443,7 +443,7 @@ forEachDriver(driver => {
     expect(await claims()).toMatchObject([{ state: 'in_progress', value: null }]);
   });
 
-  test('a PermanentError of the work is one for the job', async () => {
+  test('a PermanentError from the work fails the job permanently', async () => {
     await world.jobs.scope('').cancel('b');
     await start(job => job.once('key', ttl, () => Promise.reject(new PermanentError('declined'))));
     await untilEnded('a');
@@ -451,7 +451,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'permanent_error' });
   });
 
-  test('maintenance forgets results that have expired', async () => {
+  test('maintenance prunes expired results', async () => {
     await world.jobs.scope('').cancel('b');
     await start(async job => {
       await job.once('long', { ttl: '2h' }, call(job));
@@ -467,7 +467,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('beside a begin() on the only connection that nobody sees, it gives up', async () => {
+    test('job.once() times out when an undetected begin() holds the only connection', async () => {
       const jobs = new Jobs({ orm: world.orm, logger: new Log(), connectionTimeout: 1000 });
       let refusal: unknown;
       const hidden = async (job: Job) => {

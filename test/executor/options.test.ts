@@ -32,11 +32,11 @@ test('every option of an executor has a default', () => {
   expect(Object.isFrozen(options)).toBe(true);
 });
 
-test('an executor polls every second where no commit wakes it', () => {
+test('an executor polls every second when commits cannot wake it', () => {
   expect(resolveExecutorOptions({}, { ...local, wakeUp: 'none' }).pollIntervalMs).toBe(1000);
 });
 
-test('durations have units, a queue counts once', () => {
+test('durations accept units, and queues are deduplicated', () => {
   const given = { pollInterval: '2m', drainTimeout: 0, queues: ['mail', 'mail', 'bills'] } as const;
 
   const { pollIntervalMs, drainTimeoutMs, queues } = resolveExecutorOptions(given, local);
@@ -48,7 +48,7 @@ test('durations have units, a queue counts once', () => {
   });
 });
 
-test('a lease may be as short as its renewals and the skew of the clocks allow; without one nothing of it is checked', () => {
+test('the minimum lease depends on the renewal interval and clock skew; neither is checked without a lease', () => {
   expect(resolveExecutorOptions({ lease: '23s' }, local).leaseMs).toBe(23_000);
   expect(resolveExecutorOptions({ lease: false, renewEvery: '5m' }, local).leaseMs).toBeNull();
 });
@@ -84,7 +84,7 @@ test.each<[string, object]>([
   ['clockSkew', { clockSkew: -1 }],
   ['maintenanceInterval', { maintenanceInterval: 5 }],
   ['concurency', { concurency: 3 }],
-])('a bad %s is refused by name: %j', (option, options) => {
+])('an invalid %s is rejected by name: %j', (option, options) => {
   const refuse = () => resolveExecutorOptions(options as ExecutorOptions, local);
 
   expect(refuse).toThrow(InvalidOptionError);

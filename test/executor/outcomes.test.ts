@@ -34,7 +34,7 @@ forEachDriver(driver => {
     return world.job('a');
   }
 
-  test('a failed job is tried again when its policy says, until its starts are spent', async () => {
+  test('a failed job is retried according to its policy until its attempts are exhausted', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const fail = () => Promise.reject(new Error('no luck'));
 
@@ -52,7 +52,7 @@ forEachDriver(driver => {
     expect(last.lastError).toContain('no luck');
   });
 
-  test('the log has the first failure of a job and its last, and nothing of those between or of success', async () => {
+  test("a job's first and last failures are logged, but not those in between or a success", async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     for (const luck of ['no luck', 'still none', 'never']) {
       await runOnce(() => Promise.reject(new Error(luck)));
@@ -67,7 +67,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('a handler that asks for a later time is not logged as a failure', async () => {
+  test('a handler that reschedules its job is not logged as a failure', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
     await runOnce(() => Promise.reject(new RetryAfterError('1m')));
 
@@ -102,7 +102,7 @@ forEachDriver(driver => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  test('the retry policy of a submission goes before that of its definition', async () => {
+  test("a submission's retry policy overrides its definition's", async () => {
     await world.jobs.submit(work.create({}, { id: 'a', retry: false }));
 
     const job = await runOnce(() => Promise.reject(new Error('no')));
@@ -110,7 +110,7 @@ forEachDriver(driver => {
     expect(job).toMatchObject({ state: 'failed', failureReason: 'handler_error', attemptCount: 1 });
   });
 
-  test('a PermanentError fails the job at once', async () => {
+  test('a PermanentError fails the job immediately', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
 
     const job = await runOnce(() => Promise.reject(new PermanentError('card declined')));
@@ -118,7 +118,7 @@ forEachDriver(driver => {
     expect(job).toMatchObject({ state: 'failed', failureReason: 'permanent_error', attemptCount: 1 });
   });
 
-  test('a RetryAfterError reschedules for the time that it names', async () => {
+  test('a RetryAfterError reschedules the job for the given time', async () => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
 
     const job = await runOnce(() => Promise.reject(new RetryAfterError('2m')));
@@ -127,7 +127,7 @@ forEachDriver(driver => {
     expect(job.nextRunAt.getTime()).toBe(clock.now() / 1000 + 120 * second);
   });
 
-  test('a SnoozeError brings the job back later, without a failure and without a start spent', async () => {
+  test('a SnoozeError requeues the job for later, without a failure or a used attempt', async () => {
     await world.jobs.submit(work.create({}, { id: 'a', maxAttempts: 1 }));
 
     const job = await runOnce(() => Promise.reject(new SnoozeError('5m')));
@@ -184,7 +184,7 @@ forEachDriver(driver => {
       }),
     ],
     ['an AbortError of its own, with nothing aborted', () => Promise.reject(new DOMException('x', 'AbortError'))],
-  ])('a handler that throws %s has failed, and is tried again', async (_, run) => {
+  ])('a handler that throws %s fails and is retried', async (_, run) => {
     await world.jobs.submit(work.create({}, { id: 'a' }));
 
     const job = await runOnce(run);
@@ -195,7 +195,7 @@ forEachDriver(driver => {
   });
 
   test.each(['throws', 'returns'])(
-    'an attempt whose time is up fails as timed out, also when its handler then %s',
+    'an attempt past its timeout fails as timed out, even if its handler then %s',
     async how => {
       const hasty = defineJob<object>()({ name: 'work', timeout: '20ms' });
       let why: unknown;
@@ -211,7 +211,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('the timeout of a submission goes before that of its definition', async () => {
+  test("a submission's timeout overrides its definition's", async () => {
     const slow = defineJob<object>()({ name: 'work', timeout: '10d' });
     await world.jobs.submit(slow.create({}, { id: 'a', timeout: '20ms' }));
 
@@ -220,7 +220,7 @@ forEachDriver(driver => {
     expect(job).toMatchObject({ state: 'failed', failureReason: 'timeout' });
   });
 
-  test('a handler that ignores its timeout is waited for during `abortGrace`: its job ends when it does', async () => {
+  test('a handler that ignores its timeout is awaited during `abortGrace`, and its job ends with it', async () => {
     const hasty = defineJob<object>()({ name: 'work', timeout: '20ms' });
     const [timedOut, gate] = [latch(), latch()];
     await world.jobs.submit(hasty.create({}, { id: 'a' }));

@@ -16,7 +16,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver)));
   afterEach(() => world.close());
 
-  test('a thousand reports reach the store as one, with the last value', async () => {
+  test('a thousand progress reports are written once, with the last value', async () => {
     const sent: ProgressReport[][] = [];
     let ticks = 0;
     const [reported, gate] = [latch(), latch()];
@@ -77,7 +77,7 @@ forEachDriver(driver => {
     expect(reports).toBe(0);
   });
 
-  test('an attempt that could not begin, as nobody knows its definition, stops the progress of no other', async () => {
+  test('an attempt with an unknown definition does not block the progress of others', async () => {
     let claims = 0;
     await world.jobs.submit(work.create({}, { id: 'unknown' }));
     const executor = world.executor(
@@ -105,7 +105,7 @@ forEachDriver(driver => {
     await world.jobs.scope('').cancel('a');
   });
 
-  test('the last progress travels with the settlement, whatever the handler does', async () => {
+  test('the last progress is written with the outcome, however the handler ends', async () => {
     await world.jobs.submit([work.create({}, { id: 'a' }), work.create({}, { id: 'b', retry: false })]);
     let ended = 0;
     const executor = world.executor(
@@ -142,7 +142,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['late_progress']);
   });
 
-  test('a progress that is no number fails the attempt', async () => {
+  test('a progress value that is not a number fails the attempt', async () => {
     await world.jobs.submit(work.create({}, { id: 'a', retry: false }));
     const executor = world.executor([world.jobs.handler(work, async job => job.progress(NaN))]);
 
@@ -153,7 +153,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('nothing ticks while nothing runs', async () => {
+    test('no progress timer runs while no job runs', async () => {
       const timersWithout = timers();
       const [began, gate] = [latch(), latch()];
       const executor = world.executor(

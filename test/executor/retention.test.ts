@@ -59,7 +59,7 @@ forEachDriver(driver => {
     expect(await idsLeft()).toEqual(['failed', 'queued']);
   });
 
-  test('an executor that has been stopped for a week is forgotten', async () => {
+  test('an executor that has been stopped for a week is pruned', async () => {
     const first = world.executor([other()], { name: 'first', lease: '60s' });
     await first.start();
     await first.stop();
@@ -70,7 +70,7 @@ forEachDriver(driver => {
     expect((await world.jobs.admin.executors({ all: true })).map(({ name }) => name)).not.toContain('first');
   });
 
-  test('executors that live shorter than a lease go on deleting after one of them was killed', async () => {
+  test('executors that live shorter than a lease keep pruning after one of them was killed', async () => {
     await endedJobs();
     await aKilledExecutor('killed');
     await pruneWith({ lease: '60s' }, 5 * minute);
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     expect(await idsLeft()).toEqual(['failed', 'interrupted', 'queued']);
   });
 
-  test('while another executor may only seem dead, jobs are deleted by the time at which it started', async () => {
+  test("while another executor may only appear dead, retention is measured up to that executor's start", async () => {
     await endedJobs();
     clock.advance(8 * day);
     await aKilledExecutor('seems dead');
@@ -148,7 +148,7 @@ forEachDriver(driver => {
     expect(await store.pruneStatistics!(9)).toBe(1);
   });
 
-  test('nothing is retried later than its lifetime, and a resurrection sets no new one', async () => {
+  test('no retry is scheduled past the job\'s lifetime, and a resurrection sets no new lifetime', async () => {
     await world.jobs.submit(work.create({ orderId: '1' }, { id: 'a' }));
     const fail = () => Promise.reject(new Error('no luck'));
 
@@ -174,7 +174,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'retry_lifetime_expired' });
   });
 
-  test('a payload that never fitted the schema is repaired, and its handler runs with the repaired one', async () => {
+  test('a payload that failed validation is repaired, and the handler receives the repaired one', async () => {
     await world.jobs.submit(defineJob<object>()({ name: 'work' }).create({ order: 1 }, { id: 'a' }));
     await runOnce('a', () => Promise.resolve());
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'payload_invalid' });
@@ -285,7 +285,7 @@ function aFullStore(jobs: number) {
   };
 }
 
-test('a turn deletes batches of a thousand until there is no more, then rests for ten minutes', async () => {
+test('a pruning run deletes batches of a thousand until none is left, then sleeps for ten minutes', async () => {
   const [clock, store, log] = [new ManualClock(), aFullStore(2500), new Log()];
   const pruner = new Pruner({
     store,
@@ -317,7 +317,7 @@ test('a turn deletes batches of a thousand until there is no more, then rests fo
   expect(store.asked).toHaveLength(4);
 });
 
-test('a turn ends after twenty batches, and the next one goes on at once', async () => {
+test('a pruning run ends after twenty batches, and the next one starts immediately', async () => {
   const [clock, store] = [new ManualClock(), aFullStore(20_500)];
   const pruner = new Pruner({
     store,
@@ -336,7 +336,7 @@ test('a turn ends after twenty batches, and the next one goes on at once', async
   expect(store.asked).toHaveLength(21);
 });
 
-test('a clock that was set back by a year does not keep it from its work', async () => {
+test('pruning continues after the clock was set back by a year', async () => {
   const [clock, store] = [new ManualClock(), aFullStore(0)];
   const pruner = new Pruner({
     store,
@@ -354,7 +354,7 @@ test('a clock that was set back by a year does not keep it from its work', async
   expect(store.asked).toHaveLength(2);
 });
 
-test('a stop ends a turn with the batch that is under way', async () => {
+test('a stop ends a pruning run after the current batch', async () => {
   const [clock, stopping] = [new ManualClock(), new AbortController()];
   const { asked, prune } = aFullStore(20_000);
   const store = { prune: (policy: PrunePolicy) => (stopping.abort(), prune(policy)) };
@@ -386,7 +386,7 @@ test('a batch shrinks with each timeout, fails at one row, and grows again after
   expect(limits.slice(-2)).toEqual([1, 2]);
 });
 
-test('a jump that lasts for an hour is accepted, and a jump back suspends nothing', async () => {
+test('a forward clock jump is accepted after an hour, and a backward jump does not suspend pruning', async () => {
   const [monotonic, log] = [new ManualClock(), new Log()];
   let aheadMs = 0;
   const clock = { now: () => systemClock.now() + monotonic.now() + aheadMs * 1000 };

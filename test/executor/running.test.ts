@@ -18,7 +18,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver)));
   afterEach(() => world.close());
 
-  test('a due job runs, and what its handler returns is its result reference', async () => {
+  test("a due job runs, and the handler's return value is its result reference", async () => {
     const ran = latch();
     await world.jobs.submit(greet.create({ name: 'Ada' }, { id: 'a' }));
     const executor = world.executor([
@@ -37,7 +37,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual([]);
   });
 
-  test('an executor that Jobs makes runs what Jobs takes', async () => {
+  test('an executor created by Jobs runs the jobs submitted to it', async () => {
     const ran = latch();
     await world.jobs.submit(greet.create({ name: 'Ada' }, { id: 'a' }));
     const executor = world.jobs.executor({
@@ -52,7 +52,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a job has its EntityManager and its signal also when it is spread, inherited from or behind a proxy', async () => {
+  test('a job keeps its EntityManager and signal when it is spread, inherited from or proxied', async () => {
     const seen = latch<boolean[]>();
     await world.jobs.submit(greet.create({ name: 'Ada' }));
     const executor = world.executor([
@@ -67,7 +67,7 @@ forEachDriver(driver => {
     expect(await seen.opened).toEqual([true, true, true]);
   });
 
-  test('a handler is told all that its job says of itself, with functions that work detached', async () => {
+  test("a handler receives all of its job's fields, and methods that work unbound", async () => {
     const seen = latch<RunningJob<{ name: string }, unknown>>();
     const notBefore = new Date('2026-01-01T00:00:00Z');
     await world.jobs.submit(
@@ -117,7 +117,7 @@ forEachDriver(driver => {
     expect(Object.isFrozen(job)).toBe(true);
   });
 
-  test('an attempt has an EntityManager of its own, and injected repositories use it', async () => {
+  test('an attempt has its own EntityManager, and injected repositories use it', async () => {
     const managers: unknown[] = [];
     const bothIn = latch();
     await world.jobs.submit([greet.create({ name: 'Ada' }), greet.create({ name: 'Bob' })]);
@@ -140,7 +140,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual(['Ada', 'Bob']);
   });
 
-  test('an EntityManager is made for handlers that ask for one, and for no others', async () => {
+  test('an EntityManager is created only for handlers that access it', async () => {
     const made = jest.spyOn(world.orm.em, 'fork');
     await world.jobs.submit(['Ada', 'Bob', 'Cyd'].map(name => greet.create({ name })));
     const executor = world.executor([
@@ -156,7 +156,7 @@ forEachDriver(driver => {
     made.mockRestore();
   });
 
-  test('an EntityManager that is first asked for in a transaction leaves that one’s flush mode alone', async () => {
+  test("first accessing the EntityManager in a transaction does not change that transaction's flush mode", async () => {
     const found = latch<number>();
     const executor = world.executor([
       world.jobs.handler(greet, async job => {
@@ -176,7 +176,7 @@ forEachDriver(driver => {
     expect(await found.opened).toBe(0);
   });
 
-  test('what a handler persisted or removed and never flushed is told of, and nothing else', async () => {
+  test('only entities that a handler persisted or removed without flushing are logged as unflushed', async () => {
     const note = (em: EntityManager) => em.create(Note, { id: randomUUID(), text: '' }, { persist: false });
     const works: Record<string, (job: RunningJob<{ name: string }, EntityManager>) => Promise<unknown>> = {
       nothing: async () => {},
@@ -213,7 +213,7 @@ forEachDriver(driver => {
     expect(await world.orm.em.fork().count(Note, { id: 'beside' })).toBe(1);
   });
 
-  test('a transaction that a handler leaves open is rolled back and told of', async () => {
+  test('a transaction that a handler leaves open is rolled back and logged', async () => {
     const write = (em: EntityManager) => em.persist(em.create(Note, { id: randomUUID(), text: 'open' })).flush();
     const executor = world.executor([
       world.jobs.handler(greet, async ({ em, payload }) => {
@@ -269,7 +269,7 @@ forEachDriver(driver => {
     expect((await world.job('elsewhere')).state).toBe('queued');
   });
 
-  test('no more handlers run at once than the concurrency says', async () => {
+  test('no more handlers run at once than `concurrency` allows', async () => {
     let running = 0;
     let most = 0;
     let ended = 0;
@@ -328,7 +328,7 @@ forEachDriver(driver => {
     expect(await world.jobs.store.running({ limit: 1 })).toEqual([]);
   });
 
-  test('a payload that does not fit the schema fails its job without the handler', async () => {
+  test('a payload that fails validation fails its job without calling the handler', async () => {
     let calls = 0;
     const strict = defineJob({
       name: 'greet',
@@ -356,7 +356,7 @@ forEachDriver(driver => {
     expect(lastError).toContain('age is missing');
   });
 
-  test('a result that can be no reference fails the job, without retry', async () => {
+  test('a return value that is not a valid result reference fails the job without a retry', async () => {
     await world.jobs.submit(greet.create({ name: 'Ada' }, { id: 'a' }));
     const executor = world.executor([world.jobs.handler(greet, async () => 'x'.repeat(2049))]);
 

@@ -15,7 +15,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  test('SIGTERM lets the running handler end, and every executor stop; then the process exits with 143', async () => {
+  test('SIGTERM waits for the running handler and stops every executor; then the process exits with 143', async () => {
     const child = await program('graceful');
 
     child.process.kill('SIGTERM');
@@ -28,7 +28,7 @@ forEachDriver(driver => {
     expect(said(child, 'aborted')).toBe(0);
   });
 
-  test('a handler that ignores everything holds it up no longer than the stop allows, and its job is recovered', async () => {
+  test('a handler that ignores its signal delays the exit only until the deadline, and its job is recovered', async () => {
     const child = await program('deaf');
 
     child.process.kill('SIGINT');
@@ -51,7 +51,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
   });
 
-  test('a later Ctrl-C does not wait: what ran is left to recovery', async () => {
+  test('a later Ctrl-C exits without waiting, and running jobs are left to recovery', async () => {
     const child = await program('impatient');
 
     child.process.kill('SIGTERM');
@@ -64,7 +64,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'instance_restart' });
   });
 
-  test('where the host listens too, it decides how the process ends', async () => {
+  test('an application with its own signal listener decides how the process exits', async () => {
     const child = await program('host');
 
     child.process.kill('SIGTERM');
@@ -100,7 +100,7 @@ forEachDriver(driver => {
       expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
     });
 
-    test('once it is taken back, a signal does what it did before', async () => {
+    test('a signal has its previous behaviour after the listener is removed', async () => {
       const child = await program('taken back');
 
       child.process.kill('SIGTERM');
@@ -118,7 +118,7 @@ forEachDriver(driver => {
 });
 
 describe('stopOnSignals', () => {
-  test('listens only when it is asked, once a signal for all executors, and until the last of them takes it back', async () => {
+  test('listens only when called, once per signal for all executors, until the last one unsubscribes', async () => {
     const world = await World.open('sqlite');
     const [one, two] = [executorOf(world), executorOf(world)];
     const before = listeners();
@@ -138,7 +138,7 @@ describe('stopOnSignals', () => {
     await world.close();
   });
 
-  test.each([[[]], ['SIGTERM'], [['SIGNONE']], [['SIGKILL']], [['toString']]])('refuses %j', async signals => {
+  test.each([[[]], ['SIGTERM'], [['SIGNONE']], [['SIGKILL']], [['toString']]])('rejects %j', async signals => {
     const world = await World.open('sqlite');
 
     expect(() => executorOf(world).stopOnSignals(signals as never)).toThrow(

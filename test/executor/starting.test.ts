@@ -25,7 +25,7 @@ forEachDriver(driver => {
     await world.jobs.store.register({ id: 'killed', name: 'killed', host: 'h', leaseUntil: null, metadata: {} });
   }
 
-  test('what a killed process left running is recovered before the first claim, by its onInterrupt', async () => {
+  test('jobs left running by a killed process are recovered before the first claim, according to onInterrupt', async () => {
     const ran: string[] = [];
     const rerun = latch();
     await registerKilled();
@@ -79,7 +79,7 @@ forEachDriver(driver => {
     expect(Math.max(...pages)).toBe(100);
   });
 
-  test('where a store says that the record of an attempt is gone, the log does, and the others are recovered', async () => {
+  test('a missing attempt record is logged, and the other jobs are recovered', async () => {
     await registerKilled();
     await world.jobs.submit([held.create({}, { id: 'a' }), held.create({}, { id: 'b' })]);
     await leaveRunning('a');
@@ -118,7 +118,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a started executor is registered with what it serves, and logs how many connections it may use', async () => {
+  test('a started executor registers what it serves and logs how many connections it may use', async () => {
     const executor = world.executor([world.jobs.handler(held, async () => {})], {
       name: 'mailer',
       concurrency: 3,
@@ -139,7 +139,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('start is refused inside a transaction, before anything is sent', async () => {
+  test('start() is rejected inside a transaction, before any SQL', async () => {
     const executor = world.executor([world.jobs.handler(held, async () => {})]);
 
     await world.orm.em.transactional(async () => {
@@ -151,7 +151,7 @@ forEachDriver(driver => {
     expect(world.log.of('executor_started')).toHaveLength(1);
   });
 
-  test('handlers of an executor that was made inside a transaction are not left with its dead EntityManager', async () => {
+  test('handlers of an executor created inside a transaction do not inherit its finished EntityManager', async () => {
     const ran = latch<boolean>();
     const handlers = [world.jobs.handler(held, async job => ran.open(world.orm.em.getContext() === job.em))];
     const executor = await world.orm.em.transactional(async () => world.executor(handlers));
@@ -162,7 +162,7 @@ forEachDriver(driver => {
     expect(await ran.opened).toBe(true);
   });
 
-  test('handlers and their signals keep no async context of who made, started, woke or cancelled', async () => {
+  test('handlers and their signals inherit no async context from code that created, started, woke or cancelled them', async () => {
     const storage = new AsyncLocalStorage<string>();
     const seen: unknown[] = [];
     const [began, ended] = [latch(), latch()];
@@ -186,7 +186,7 @@ forEachDriver(driver => {
     expect(seen).toEqual([undefined, undefined]);
   });
 
-  test('a start that fails leaves nothing running and may be tried again', async () => {
+  test('a failed start() leaves nothing running and can be retried', async () => {
     let fails = true;
     let claims = 0;
     const executor = world.executor(
@@ -208,7 +208,7 @@ forEachDriver(driver => {
     await until(() => claims > 0);
   });
 
-  test('handlers that cannot work together are refused when the executor is made', () => {
+  test('conflicting handlers are rejected when the executor is created', () => {
     const handler = world.jobs.handler(held, async () => {});
 
     const refusal = (make: () => unknown) => {
@@ -232,7 +232,7 @@ forEachDriver(driver => {
 });
 
 forEachDriver(driver => {
-  test('start is refused where the tables are missing', async () => {
+  test('start() is rejected when the tables are missing', async () => {
     const orm = await createOrm(driver, entities, { createSchema: false });
     const world = new World(driver, orm, systemClock);
     const executor = world.executor([world.jobs.handler(held, async () => {})]);
@@ -245,7 +245,7 @@ forEachDriver(driver => {
 
 forEachDriver(driver => {
   if (driver === 'postgresql') {
-    test('an executor that needs more connections than the pool has says so, once', async () => {
+    test('an executor that needs more connections than the pool has warns once', async () => {
       const world = await World.open(driver, { pool: { min: 0, max: 4 } });
       await world.executor([world.jobs.handler(held, async () => {})], { concurrency: 3 }).start();
       await world.executor([world.jobs.handler(held, async () => {})], { concurrency: 2 }).start();

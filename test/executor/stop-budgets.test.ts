@@ -21,7 +21,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver, { file: true })));
   afterEach(() => world.close());
 
-  test('the signal fires when the drain is over, and the stop ends when the grace is over too, not before', async () => {
+  test('the signal aborts when the drain ends, and the stop resolves when the grace period ends, not before', async () => {
     const began = latch();
     let firedAt = 0;
     await world.jobs.submit(held.create({}, { id: 'a' }));
@@ -49,7 +49,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'shutdown' });
   });
 
-  test('a stop ends with its last handler: neither the drain nor the grace is waited out', async () => {
+  test('a stop resolves when its last handler ends, without waiting out the drain or the grace period', async () => {
     const began = latch();
     await world.jobs.submit([held.create({}, { id: 'returns' }), held.create({}, { id: 'throws' })]);
     let beginnings = 0;
@@ -71,7 +71,7 @@ forEachDriver(driver => {
     expect((await world.job('throws')).state).toBe('interrupted');
   });
 
-  test('a handler that never gives the thread back holds the stop up, and has succeeded when it returns', async () => {
+  test('a handler that blocks the event loop delays the stop, and succeeds when it returns', async () => {
     const [began, gate] = [latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -96,7 +96,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual([]);
   });
 
-  test('a transaction that heeds the signal is rolled back, and its job interrupted', async () => {
+  test('a transaction that honours the signal is rolled back, and its job is interrupted', async () => {
     const began = latch();
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('a transaction that ends in the grace is committed with its job', async () => {
+  test('a transaction that ends in the grace period is committed with its job', async () => {
     const began = latch();
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -144,7 +144,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual(['n']);
   });
 
-  test('a transaction that ignores the stop does not hold it up: what it wrote and its job end alike', async () => {
+  test('a transaction that ignores the stop does not delay it, and its writes stay consistent with its job', async () => {
     const [began, gate, ended] = [latch(), latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -177,7 +177,7 @@ forEachDriver(driver => {
     if (driver === 'postgresql') expect(isDone).toBe(false);
   });
 
-  test('work under a key that ignores the stop stores nothing when it ends, and is done again by the next start', async () => {
+  test('job.once() work that ignores the stop stores nothing, and runs again in the next attempt', async () => {
     const [began, gate, ended] = [latch(), latch(), latch()];
     const done: string[] = [];
     await world.jobs.submit(repeatable.create({}, { id: 'a' }));
@@ -206,7 +206,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ resultRef: 'attempt 2', attemptCount: 2 });
   });
 
-  test('work under a key that heeds the stop leaves the key free for the next start', async () => {
+  test('job.once() work that honours the stop releases the key for the next attempt', async () => {
     const began = latch();
     await world.jobs.submit(repeatable.create({}, { id: 'a' }));
     const handler = world.jobs.handler(repeatable, job => {
@@ -227,7 +227,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ resultRef: 'done', attemptCount: 2, failureCount: 0 });
   });
 
-  test('a progress that is on its way is waited for before the job is given up, and comes before its end', async () => {
+  test('an in-flight progress write completes before the job is abandoned', async () => {
     const [reported, answer] = [latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -261,7 +261,7 @@ forEachDriver(driver => {
   });
 
   test.each(['progress', 'settle', 'recover', 'retire'] as const)(
-    'a database that never answers %s holds no stop up for ever',
+    'a database that never responds to %s does not block the stop forever',
     async call => {
       const [began, answer] = [latch(), latch()];
       const timersBefore = timers();
@@ -290,7 +290,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('what a stop that gave up has left is recovered by the next start in the same process', async () => {
+  test('jobs abandoned by a timed-out stop are recovered by the next start in the same process', async () => {
     const [began, answer] = [latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor(
@@ -316,7 +316,7 @@ forEachDriver(driver => {
     await world.log.until('executor_stopped');
   });
 
-  test('a clock that is set back during a stop makes it no longer', async () => {
+  test('setting the clock back does not prolong a stop', async () => {
     let setBackBy = 0;
     const clock = { now: () => systemClock.now() - setBackBy };
     const elsewhere = await World.open(driver, { clock });
@@ -345,7 +345,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('outcomes that are tried again after a stop that gave up keep no process alive', async () => {
+    test('outcome retries after a timed-out stop do not keep the process alive', async () => {
       const [reported, answer] = [latch(), latch()];
       const timersBefore = timers();
       let isBack = false;
@@ -379,7 +379,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('a stop during a start that the database never answers gives up, and the executor stops once it has started', async () => {
+  test('a stop during a start that hangs on the database times out, and the executor stops once it has started', async () => {
     const [asked, answer] = [latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor([world.jobs.handler(held, async () => {})], shortest, {
@@ -427,7 +427,7 @@ forEachDriver(driver => {
 });
 
 forEachDriver(driver => {
-  test('while an executor drains, no other starts its job, however long that takes: its lease is renewed to the end', async () => {
+  test('a draining executor renews its lease to the end, so no other executor starts its job', async () => {
     const clock = new ManualClock();
     const world = await World.open(driver, { clock });
     const [began, gate] = [latch(), latch()];
@@ -493,7 +493,7 @@ forEachDriver(driver => {
     return { id: job.id, handler, executor };
   }
 
-  test('a stop waits for an outcome whose job somebody holds, and writes it when that is let go', async () => {
+  test('a stop waits for a locked job and writes its outcome when the lock is released', async () => {
     const { id, executor } = await withLockedJob({ drainTimeout: '5m' });
 
     const stopped = executor.stop();
@@ -505,7 +505,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual([]);
   });
 
-  test('a stop whose time is over gives that outcome up and says so, and the next start recovers the job', async () => {
+  test('a timed-out stop abandons and logs the outcome of a locked job, and the next start recovers the job', async () => {
     const { id, handler, executor } = await withLockedJob(shortest);
 
     await executor.stop();
@@ -519,7 +519,7 @@ forEachDriver(driver => {
     await next.stop();
   });
 
-  test('a stop without a database ends, and what it could not write is recovered by the next start', async () => {
+  test('a stop completes without a database, and unwritten outcomes are recovered by the next start', async () => {
     const [began, gate, dbName] = [latch(), latch(), dbNameOf(world.orm)];
     const ran: number[] = [];
     await world.jobs.submit([repeatable.create({}, { id: 'ended' }), repeatable.create({}, { id: 'deaf' })]);

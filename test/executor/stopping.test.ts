@@ -40,7 +40,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded', resultRef: 'done' });
   });
 
-  test('a handler that fails while its executor drains is retried as ever', async () => {
+  test('a handler that fails while its executor drains is retried as usual', async () => {
     const [began, gate] = [latch(), latch()];
     await world.jobs.submit(held.create({}, { id: 'a' }));
     const executor = world.executor([
@@ -60,7 +60,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'queued', failureReason: 'handler_error', failureCount: 1 });
   });
 
-  test('after the drain the signal fires; who throws then is interrupted or queued again, without a failure', async () => {
+  test('the signal aborts after the drain; a job that throws then is interrupted or requeued, without a failure', async () => {
     const began = [latch(), latch()];
     const whys: unknown[] = [];
     const run = async ({ signal, id, progress }: RunningJob<object, unknown>) => {
@@ -115,7 +115,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded', resultRef: 'in time' });
   });
 
-  test('a handler that ignores everything is given up: its job is recovered, and its late result is refused', async () => {
+  test('a handler that ignores the stop is abandoned: its job is recovered, and its late result is rejected', async () => {
     const began = [latch(), latch()];
     const [gate, ended] = [latch(), latch()];
     let lateTransaction: unknown;
@@ -151,7 +151,7 @@ forEachDriver(driver => {
     expect(await world.job('repeatable')).toMatchObject({ state: 'queued', resultRef: null });
   });
 
-  test('jobs whose claim comes back after the stop began are given back: no start is counted', async () => {
+  test('jobs whose claim returns after the stop began are released without using an attempt', async () => {
     const [claimed, answer] = [latch(), latch()];
     let calls = 0;
     await world.jobs.submit(held.create({}, { id: 'a' }));
@@ -180,7 +180,7 @@ forEachDriver(driver => {
     expect(await world.jobs.scope('').attempts('a')).toEqual([]);
   });
 
-  test('a stop amid jobs that come back again and again ends, and nothing is left running', async () => {
+  test('a stop completes while jobs keep being requeued, and leaves nothing running', async () => {
     let starts = 0;
     await world.jobs.submit(Array.from({ length: 20 }, () => held.create({})));
     const executor = world.executor([
@@ -278,7 +278,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('a stop that has nothing to wait for leaves no timer of its budget behind', async () => {
+    test('a stop with nothing to wait for leaves no deadline timer', async () => {
       const timersBefore = timers();
       const executor = world.executor([world.jobs.handler(held, async () => {})]);
       await executor.start();
@@ -290,7 +290,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('a process whose executor has stopped ends by itself, also when a handler never does', async () => {
+  test('a process exits after its executor has stopped, even if a handler never returns', async () => {
     const child = spawnNode('test/executor/programs/stop-and-exit.ts', [driver, dbNameOf(world.orm)]);
 
     const { code } = await child.exited;

@@ -12,7 +12,7 @@ import { World } from './support/world.ts';
 const work = defineJob<object>()({ name: 'work' });
 const foreign = defineJob<object>()({ name: 'foreign' });
 
-test('of thousands of commits since its last claim, an executor keeps only that there were some', () => {
+test('after thousands of commits since its last claim, an executor keeps only a flag, not every notification', () => {
   const told = new ToldLanes();
   told.take();
 
@@ -51,7 +51,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  test('an executor that rests claims what was committed in its process where it is told, and rests on', async () => {
+  test('a sleeping executor claims in-process commits from the notified lanes, without a poll query', async () => {
     await world.jobs.submit([work.create({}, { id: 'a' }), work.create({}, { id: 'b' })]);
     await until(() => ran.length === 2);
     await turns(200);
@@ -59,7 +59,7 @@ forEachDriver(driver => {
     expect(lanes).toEqual([undefined, [{ queue: 'default', name: 'work', version: '1', priority: 0, count: 2 }]]);
   });
 
-  test('jobs of several lanes begin by priority', async () => {
+  test('jobs of several lanes start in priority order', async () => {
     await world.jobs.submit([
       work.create({}, { id: 'low', priority: -1 }),
       work.create({}, { id: 'high', priority: 5, queue: 'urgent' }),
@@ -71,7 +71,7 @@ forEachDriver(driver => {
     expect(lanes.at(-1)).toHaveLength(3);
   });
 
-  test('what it has no handler for, or no queue of, costs no claim', async () => {
+  test('a notification for a definition or queue that is not served causes no claim', async () => {
     await world.jobs.submit(foreign.create({}));
     await world.jobs.submit(work.create({}, { queue: 'elsewhere' }));
     await turns(200);
@@ -79,7 +79,7 @@ forEachDriver(driver => {
     expect(lanes).toEqual([undefined]);
   });
 
-  test('a due time that it knew of is not forgotten over it', async () => {
+  test('a claim from notified lanes keeps the known next due time', async () => {
     stoodStillAt = systemClock.now();
     await world.jobs.submit(work.create({}, { id: 'later', notBefore: new Date(stoodStillAt / 1000 + 1000) }));
     await until(() => answered >= 2);
@@ -93,7 +93,7 @@ forEachDriver(driver => {
     expect(ran).toEqual(['now', 'later']);
   });
 
-  test('after the clock was set back it looks after all, instead of resting until it is again what it was', async () => {
+  test('after the clock was set back, the executor polls instead of sleeping until the old time', async () => {
     await world.jobs.submit([work.create({}), work.create({})]);
     await until(() => ran.length === 2);
     expect(lanes.at(-1)).toHaveLength(1);
@@ -107,7 +107,7 @@ forEachDriver(driver => {
     expect(lanes[0]).toBeUndefined();
   });
 
-  test('below a cap it looks after all', async () => {
+  test('notified jobs of a queue with a concurrency limit all run, in order', async () => {
     await world.jobs.queues.limit('default', 1);
 
     await world.jobs.submit([work.create({}, { id: 'a' }), work.create({}, { id: 'b' })]);

@@ -46,7 +46,7 @@ forEachDriver(driver => {
     });
   }); // prettier-ignore
 
-  test('a stored job keeps the trace of the request that made it', async () => {
+  test('a stored job keeps the trace context of the request that created it', async () => {
     const submission = work.create({}, { id: 'a' });
     await active.run(request, () => jobs.submit(submission));
     const again = await active.run(another, () => jobs.submit(submission));
@@ -63,7 +63,7 @@ forEachDriver(driver => {
     expect(await tracesOf(2)).toEqual({ parent: request, child: another });
   });
 
-  test('a recurring job’s occurrences have none, wherever it was set up and whoever fires them', async () => {
+  test('occurrences of a recurring job have no trace context, wherever they are scheduled or fired', async () => {
     await active.run(request, async () => {
       await jobs.recurring.upsert('nightly', {
         cron: '0 3 * * *',
@@ -75,7 +75,7 @@ forEachDriver(driver => {
     expect(await active.run(request, () => tracesOf(1))).toEqual({ nightly: null });
   });
 
-  test('a handler keeps no context of who woke its executor: what it stages has that of its own code', async () => {
+  test('a handler does not inherit the context that woke its executor: jobs that it stages get its own', async () => {
     const heard = new Heard(jobs.events);
     const executor = jobs.executor({
       handlers: [jobs.handler(work, async job => {
@@ -96,7 +96,7 @@ forEachDriver(driver => {
     expect(traces).toEqual({ first: request, bare: null, followed: request });
   });
 
-  test('a hook that throws costs no job', async () => {
+  test('a tracing hook that throws does not affect the job', async () => {
     const broken = () => {
       throw new Error('no tracer');
     };
@@ -124,7 +124,7 @@ forEachDriver(driver => {
   }
 });
 
-test('jobs in memory have traces and events as others do', async () => {
+test('in-memory jobs have traces and events too', async () => {
   const jobs = new MemoryJobs({ trace: () => active.getStore(), logger: new Log() });
   const heard = new Heard(jobs.events);
   const traces: Array<TraceContext | null> = [];

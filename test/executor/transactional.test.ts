@@ -41,7 +41,7 @@ forEachDriver(driver => {
 
   const write = async (em: EntityManager) => void em.persist(em.create(Note, { id: 'n', text: '' }));
 
-  test('what work writes, the jobs that it stages and the completion are committed together', async () => {
+  test("the callback's writes, its staged jobs and the job's completion are committed together", async () => {
     let during: unknown;
     await runOnce(
       async job => {
@@ -62,7 +62,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual([]);
   });
 
-  test('a handler that throws after the commit has succeeded all the same, and the error is logged', async () => {
+  test('a handler that throws after the commit still succeeds, and the error is logged', async () => {
     await runOnce(async job => {
       await job.transactional(write);
       job.progress(50);
@@ -74,7 +74,7 @@ forEachDriver(driver => {
     expect(world.log.troubles).toEqual(['late_progress', 'late_error']);
   });
 
-  test('an error of work rolls everything back and fails the attempt, also when the handler swallows it', async () => {
+  test('an error in the callback rolls back and fails the attempt, even if the handler swallows it', async () => {
     let caught: unknown;
     await runOnce(async job => {
       await job
@@ -91,7 +91,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('a statement that fails and is swallowed rolls everything back on PostgreSQL; SQLite goes on without it', async () => {
+  test('a swallowed statement error rolls everything back on PostgreSQL; SQLite commits the rest', async () => {
     await runOnce(async job => {
       await job.transactional(async em => {
         await em.insert(Note, { id: 'n', text: '' });
@@ -104,7 +104,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe(isCommitted ? 'succeeded' : 'queued');
   });
 
-  test('a handler that makes another error of the error of work decides with that', async () => {
+  test("if the handler replaces the callback's error, its own error decides the outcome", async () => {
     await runOnce(async job => {
       await job
         .transactional(() => Promise.reject(new Error('no')))
@@ -114,7 +114,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'permanent_error' });
   });
 
-  test('what the database refuses at the flush fails the attempt, and the job stays running until then', async () => {
+  test('a database error at flush fails the attempt, and the job stays running until then', async () => {
     await runOnce(async job => {
       await job
         .transactional(async em => {
@@ -128,7 +128,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('a cancel that came first rolls everything back; the call rejects and the job is cancelled', async () => {
+  test('an earlier cancel rolls everything back; the call rejects and the job is cancelled', async () => {
     const [began, cancelled] = [latch(), latch()];
     let rejection: unknown;
     const ran = runOnce(async job => {
@@ -150,7 +150,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('a cancel that no hint told of is found by the settlement itself', async () => {
+  test('a cancel without a notification is detected when the attempt settles', async () => {
     let why: unknown;
     await runOnce(async job => {
       await world.orm.em.fork().execute(`update durable_job set cancel_requested_at = 1 where id = 'a'`);
@@ -185,7 +185,7 @@ forEachDriver(driver => {
   });
 
   test.each(['commit', 'rollback', 'begin'] as const)(
-    'work that calls %s() on its EntityManager fails its attempt, and nothing of it is committed',
+    'a callback that calls %s() on its EntityManager fails the attempt and commits nothing',
     async call => {
       await runOnce(async job => {
         const endItself = async (em: EntityManager) => {
@@ -213,7 +213,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a second call is refused, whether the first was committed or not', async () => {
+  test('a second job.transactional() is rejected, whether or not the first committed', async () => {
     const refusals: unknown[] = [];
     const failure = new Error('x');
     let calls = 0;
@@ -235,7 +235,7 @@ forEachDriver(driver => {
     expect(calls).toBe(0);
   });
 
-  test('a second call beside the first is refused, and the first goes on', async () => {
+  test('a concurrent second job.transactional() is rejected, and the first continues', async () => {
     let refusal: unknown;
     await runOnce(async job => {
       const first = job.transactional(write);
@@ -250,7 +250,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a call between the end of the handler and the decision about its attempt begins nothing', async () => {
+  test('a call after the handler returns but before its outcome is decided starts no transaction', async () => {
     let [job, refusal]: unknown[] = [];
     let calls = 0;
     const callLate = () => (job as Job).transactional(async () => void calls++).catch(error => void (refusal = error));
@@ -270,7 +270,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded', resultRef: 'returned' });
   });
 
-  test('a call after the attempt is over is refused, and its work does not begin', async () => {
+  test('a call after the attempt has ended is rejected, and its callback does not run', async () => {
     let late: Job | undefined;
     let calls = 0;
     await runOnce(async job => void (late = job));
@@ -279,7 +279,7 @@ forEachDriver(driver => {
     expect(calls).toBe(0);
   });
 
-  test('a transaction that the handler does not wait for is waited for', async () => {
+  test('the executor waits for a transaction that the handler does not await', async () => {
     const gate = latch();
     const returned = latch();
     const ran = runOnce(async job => {
@@ -299,7 +299,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual(['n']);
   });
 
-  test('a floating transaction that fails fails the attempt, and nothing is left unhandled', async () => {
+  test('an unawaited transaction that fails also fails the attempt, without an unhandled rejection', async () => {
     const unhandled: unknown[] = [];
     const listener = (error: unknown) => void unhandled.push(error);
     process.on('unhandledRejection', listener);
@@ -313,7 +313,7 @@ forEachDriver(driver => {
     expect(unhandled).toEqual([]);
   });
 
-  test('a result that can be no reference rolls the work back and fails the job, whatever the handler makes of it', async () => {
+  test('an invalid result reference rolls back and fails the job, even if the handler catches the error', async () => {
     await runOnce(async job => {
       await job.transactional(async em => {
         await write(em);
@@ -325,7 +325,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
-  test('a transaction that is called after the timeout lets the database decide', async () => {
+  test('a transaction started after the timeout can still commit while the attempt owns the job', async () => {
     const hasty = defineJob<object>()({ name: 'hasty', timeout: '20ms' });
     const ended = latch();
     await world.jobs.submit(hasty.create({}, { id: 'h' }));
@@ -343,7 +343,7 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual(['n']);
   });
 
-  test('a reading of the marks between the commit and its answer does not call the attempt lost', async () => {
+  test('a status poll between the commit and its response does not report the attempt as lost', async () => {
     const [committed, statusRead, ended] = [latch(), latch(), latch()];
     let isCommitted = false;
     let aborted: unknown;
@@ -382,7 +382,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a handler that works on after its commit is told of a stop', async () => {
+  test('a handler that continues after its commit is still aborted by a stop', async () => {
     const committed = latch();
     let why: unknown;
     const executor = world.executor(
@@ -404,7 +404,7 @@ forEachDriver(driver => {
     expect((await world.job('a')).state).toBe('succeeded');
   });
 
-  test('a commit whose answer was lost stands: the job stays succeeded, and the attempt writes nothing more', async () => {
+  test('a commit whose response was lost stands: the job stays succeeded, and the attempt writes nothing more', async () => {
     await runOnce(job => job.transactional(write), {
       transactional: async call => {
         await call();
@@ -420,7 +420,7 @@ forEachDriver(driver => {
 
 forEachDriver(driver => {
   if (driver === 'postgresql') {
-    test('a cancel during the work is obeyed by its settlement', async () => {
+    test('a cancel during the transaction takes effect when it settles', async () => {
       const world = await World.open(driver);
       const [wrote, cancelled, ended] = [latch(), latch(), latch()];
       await world.jobs.submit(work.create({}, { id: 'a' }));

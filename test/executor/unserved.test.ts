@@ -15,7 +15,7 @@ forEachDriver(driver => {
     return world.executor([world.jobs.handler(definition, () => {})], { queues, maintenanceInterval: '50ms' });
   }
 
-  test('a forgotten handler and a misspelt queue are warned of, what another executor serves is not', async () => {
+  test('a missing handler and a misspelt queue cause warnings, but jobs that another executor serves do not', async () => {
     await world.jobs.submit([
       mail!.create({}, { queue: 'defualt' }),
       receipt!.create({}),
@@ -34,7 +34,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a job that is added later is warned of as well, once for each definition', async () => {
+  test('an unserved job added later also causes a warning, once per definition', async () => {
     await world.jobs.submit(receipt!.create({}));
     await executorOf().start();
     await world.log.until('jobs_unserved');

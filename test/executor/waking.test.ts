@@ -51,7 +51,7 @@ forEachDriver(driver => {
     await hasRun('a').opened;
   });
 
-  test('a job that is submitted, queued again or made due starts at once', async () => {
+  test('a job that is submitted, requeued or made due starts immediately', async () => {
     await world.jobs.submit(work.create({}, { id: 'submitted' }));
     await hasRun('submitted').opened;
 
@@ -65,7 +65,7 @@ forEachDriver(driver => {
     await hasRun('retried').opened;
   });
 
-  test('submit() stores a queued job beside an idle executor, and only a claim starts it', async () => {
+  test('submit() stores a job as queued even if an executor is idle, and only a claim starts it', async () => {
     const first = await world.jobs.submit(work.create({}));
     await until(async () => (await world.job(first.job.id)).state === 'succeeded');
     await turns(20);
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     await hasRun(job.id).opened;
   });
 
-  test('a job that is committed while the answer of a claim is on its way is not missed', async () => {
+  test("a job committed while a claim's response is in flight is not missed", async () => {
     const submitted = latch();
     afterClaim = () => {
       afterClaim = async () => {};
@@ -92,7 +92,7 @@ forEachDriver(driver => {
     await hasRun('meanwhile').opened;
   });
 
-  test('a job that becomes due while nothing else happens starts then', async () => {
+  test('a delayed job starts at its due time on an idle executor', async () => {
     const due = Date.now() + 60;
     await world.jobs.submit(work.create({}, { id: 'a', notBefore: new Date(due) }));
 
@@ -101,7 +101,7 @@ forEachDriver(driver => {
     expect(Date.now()).toBeGreaterThanOrEqual(due);
   });
 
-  test('an idle executor asks once and then sleeps, also before a job that is due in 60 days', async () => {
+  test('an idle executor polls once and then sleeps, even if the next job is due in 60 days', async () => {
     const warnings: unknown[] = [];
     const listener = (warning: Error) => void warnings.push(warning.name);
     process.on('warning', listener);

@@ -91,7 +91,7 @@ forEachDriver(driver => {
     ];
 
     for (const way of ['submitted', 'staged'] as const) {
-      test.each(before)(`${way} after a parent that is %s is answered as %s`, async (parent, child) => {
+      test.each(before)(`${way} after a parent that is %s is returned as %s`, async (parent, child) => {
         await aJobThatIs(parent);
 
         const { job: answered } = await (way === 'submitted'
@@ -105,7 +105,7 @@ forEachDriver(driver => {
       });
     }
 
-    test('waits while a parent is interrupted, and goes on with it', async () => {
+    test('waits while a parent is interrupted, and continues when the parent does', async () => {
       await first().jobs.submit([job('a'), job('child', 'a')]);
       await end('a', 'interrupted');
       await store().resolve({ limit: 100 });
@@ -151,7 +151,7 @@ forEachDriver(driver => {
       expect(await first().jobs.submit(step.create({ n: 1 }, { uniqueKey: 'k' }))).toMatchObject({ created: true });
     });
 
-    test('that waits is what the same request answers, whatever parents that one names', async () => {
+    test('that is waiting is returned for the same request, whichever parents that request names', async () => {
       await first().jobs.submit([job('a'), job('b'), job('child', 'a')]);
 
       expect(await first().jobs.submit(job('child', 'b'))).toMatchObject({ created: false, matched: 'identity', job: { state: 'awaiting' } }); // prettier-ignore
@@ -168,7 +168,7 @@ forEachDriver(driver => {
       expect(await store().tryStart(key('child'), 'e')).toBeNull();
     });
 
-    test('may be made to run only by its parents: not by runNow, not by a claim', async () => {
+    test('is released only by its parents, not by runNow or a claim', async () => {
       await first().jobs.submit([job('a'), job('child', 'a')]);
 
       expect(await store().runNow(key('child'))).toBe('not_queued');
@@ -179,7 +179,7 @@ forEachDriver(driver => {
   });
 
   describe('a retry', () => {
-    test('of a child looks at its parents again', async () => {
+    test('of a child checks its parents again', async () => {
       await first().jobs.submit([job('a'), job('b', 'a'), job('c', 'b')]);
       await end('a', 'failed');
       expect([await stateOf('b'), await stateOf('c')]).toEqual(['cancelled', 'cancelled']);
@@ -205,7 +205,7 @@ forEachDriver(driver => {
   });
 
   describe('a cancel', () => {
-    test('of one in the middle takes what waits for it, and nothing else', async () => {
+    test('of a job in the middle cancels its descendants and nothing else', async () => {
       await first().jobs.submit([job('a'), job('b', 'a'), job('c', 'b'), job('d', 'c'), job('sibling', 'a'), job('both', 'sibling', 'd')]); // prettier-ignore
 
       expect(await store().cancel(key('b'), { reason: 'enough' })).toBe('cancelled');
@@ -216,7 +216,7 @@ forEachDriver(driver => {
       expect(await first().jobs.scope('').get('d')).toMatchObject({ failureReason: 'cancelled_by_parent' });
     });
 
-    test('of a running parent takes its children when it has ended, not before', async () => {
+    test('of a running parent cancels its children when it has ended, not before', async () => {
       await first().jobs.submit([job('a'), job('b', 'a')]);
       const attempt = (await store().tryStart(key('a'), 'e'))!;
 
@@ -228,7 +228,7 @@ forEachDriver(driver => {
   });
 
   describe('a cascade', () => {
-    test('goes down five hundred levels', async () => {
+    test('reaches five hundred levels deep', async () => {
       await first().jobs.submit([job('0'), ...range(1, 500).map(n => job(`${n}`, `${n - 1}`))]);
 
       await end('0', 'failed');
@@ -236,7 +236,7 @@ forEachDriver(driver => {
       expect(await countOf('cancelled')).toBe(500);
     });
 
-    test('takes five hundred children and their children', async () => {
+    test('cancels five hundred children and their children', async () => {
       const children = range(1, 500).flatMap(n => [job(`c${n}`, 'root'), job(`g${n}`, `c${n}`)]);
       await first().jobs.submit([job('root'), ...children]);
 
@@ -245,7 +245,7 @@ forEachDriver(driver => {
       expect(await countOf('cancelled')).toBe(1000);
     });
 
-    test('moves on five hundred children at once', async () => {
+    test('queues five hundred children at once', async () => {
       await first().jobs.submit([job('root'), ...range(1, 500).map(n => job(`c${n}`, 'root'))]);
 
       await end('root', 'succeeded');
@@ -253,7 +253,7 @@ forEachDriver(driver => {
       expect([await countOf('queued'), await countOf('awaiting')]).toEqual([500, 0]);
     });
 
-    test('moves on more children than one statement moves', async () => {
+    test('queues more children than fit in one statement', async () => {
       await first().jobs.submit([job('root'), ...range(1, 10_001).map(n => job(`c${n}`, 'root'))]);
 
       await end('root', 'succeeded');
@@ -262,7 +262,7 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('moves on all of them when somebody else moves one meanwhile', async () => {
+      test('queues all children when another transaction changes one meanwhile', async () => {
         await first().jobs.submit([job('root'), ...range(1, 10_001).map(n => job(`c${n}`, 'root'))]);
         const em = hosts[2]!.orm.em.fork();
         await em.begin();
@@ -276,8 +276,8 @@ forEachDriver(driver => {
     }
   });
 
-  describe('what can’t be', () => {
-    test('a parent that is nowhere takes the batch back and leaves the host’s transaction usable', async () => {
+  describe('invalid and rolled-back dependencies', () => {
+    test("a missing parent undoes the batch and leaves the caller's transaction usable", async () => {
       const { jobs, orm } = first();
 
       await orm.em.fork().transactional(async em => {
@@ -294,7 +294,7 @@ forEachDriver(driver => {
       expect(await jobs.scope('').get('x')).toBeNull();
     });
 
-    test('a conflict takes the dependencies of its batch back', async () => {
+    test('a conflict removes the dependencies of its batch', async () => {
       const { jobs, orm } = first();
       await jobs.submit(job('taken'));
 
@@ -307,7 +307,7 @@ forEachDriver(driver => {
       expect(await dependencies()).toEqual([]);
     });
 
-    test('a rollback leaves no job and no dependency, nor does one of a savepoint', async () => {
+    test('rolling back a transaction or savepoint leaves no job and no dependency', async () => {
       const { jobs, orm } = first();
 
       await orm.em.fork().transactional(async em => {
@@ -330,7 +330,7 @@ forEachDriver(driver => {
       expect(await dependencies()).toEqual(['c <- a']);
     });
 
-    test('a parent of another scope is refused, and one of the same id there is none', async () => {
+    test('a parent in another scope is rejected, and a job with the same id there is not a parent', async () => {
       await first().jobs.submit(step.create({ n: 1 }, { id: 'a', scope: 'tenant' }));
 
       expect(() => step.create({ n: 1 }, { after: [{ scope: 'tenant', id: 'a' }] })).toThrow(
@@ -339,7 +339,7 @@ forEachDriver(driver => {
       await expect(first().jobs.submit(job('b', 'a'))).rejects.toMatchObject({ code: 'PARENT_NOT_FOUND' });
     });
 
-    test('more than a hundred parents are refused, a hundred are waited for, one named twice is one', async () => {
+    test('a hundred parents are accepted, more are rejected, and duplicates count once', async () => {
       const parents = range(1, 101).map(n => `p${n}`);
       expect(() => job('child', ...parents)).toThrow(
         expect.objectContaining({ code: 'INVALID_SUBMISSION', field: 'after' }),
@@ -353,7 +353,7 @@ forEachDriver(driver => {
       expect(await stateOf('child')).toBe('queued');
     });
 
-    test('jobs that would wait for each other are refused', async () => {
+    test('a dependency cycle is rejected', async () => {
       const circle = [job('a', 'c'), job('b', 'a'), job('c', 'b')];
 
       await expect(first().jobs.submit(circle)).rejects.toMatchObject({ code: 'INVALID_SUBMISSION', field: 'after' });
@@ -364,8 +364,8 @@ forEachDriver(driver => {
     });
   });
 
-  describe('none is left behind', () => {
-    test('when its parent ends beside the transaction that stages it, in a process that runs no executor', async () => {
+  describe('no child is left waiting', () => {
+    test('when its parent ends concurrently with the transaction that stages it, in a process without an executor', async () => {
       await eachRound(async round => {
         const attempt = await aRunning(`p${round}`);
         await Promise.all([
@@ -396,7 +396,7 @@ forEachDriver(driver => {
       });
 
       test.each(['alone', 'in a group, behind another'] as const)(
-        'when it is committed while somebody holds a job of the settlement that ends its parent: %s',
+        'when it is committed while a job in the batch that settles its parent is locked: %s',
         async how => {
           const [locked, parent] = [await aRunning('a'), await aRunning('b')];
           const held = how === 'alone' ? parent : locked;
@@ -417,7 +417,7 @@ forEachDriver(driver => {
         },
       );
 
-      test('when its parent is recovered, or released with a cancel mark, behind a lock', async () => {
+      test('when its parent is recovered, or released with a cancel request, after a lock wait', async () => {
         for (const how of ['recover', 'release'] as const) {
           const [locked, parent] = [await aRunning(`a-${how}`), await aRunning(`b-${how}`)];
           await store().cancel(key(`b-${how}`), {});
@@ -439,7 +439,7 @@ forEachDriver(driver => {
       });
     }
 
-    test('by a crash between its commit and the look at its parents: one sweep finds it', async () => {
+    test('by a crash between its commit and the check of its parents: one sweep finds it', async () => {
       await first().jobs.submit([job('a'), job('b'), job('c', 'a'), job('d', 'b'), job('e', 'd')]);
       const ended = `unique_hash = null, finished_at = 1`;
       await first().orm.em.fork().execute(`update durable_job set state = 'succeeded', ${ended} where id = 'a'`);
@@ -454,7 +454,7 @@ forEachDriver(driver => {
       ]);
     });
 
-    test('when its parent ends beside the submit', async () => {
+    test('when its parent ends concurrently with the submit', async () => {
       await eachRound(async round => {
         const attempt = await aRunning(`p${round}`);
         await Promise.all([
@@ -481,7 +481,7 @@ forEachDriver(driver => {
       expect(await countOf('queued')).toBe(rounds);
     });
 
-    test('when it is staged under one that is cancelled beside it', async () => {
+    test('when it is staged under a parent that is cancelled concurrently', async () => {
       await eachRound(async round => {
         await first().jobs.submit([job(`a${round}`), job(`b${round}`, `a${round}`)]);
         await Promise.all([
@@ -494,7 +494,7 @@ forEachDriver(driver => {
       expect(await countOf('cancelled')).toBe(3 * rounds);
     });
 
-    test('when it is staged under one that is marked as succeeded beside it', async () => {
+    test('when it is staged under a parent that is marked as succeeded concurrently', async () => {
       await eachRound(async round => {
         const attempt = await aRunning(`p${round}`);
         await store().recover([attempt], { requeue: 'never', reason: 'shutdown' });
@@ -509,7 +509,7 @@ forEachDriver(driver => {
 
     if (driver === 'postgresql') {
       test.each(['the child', 'the parent'])(
-        'when it is staged under one that a transaction beside it marks as succeeded, and %s is committed first',
+        'when it is staged under a parent that a concurrent transaction marks as succeeded, and %s is committed first',
         async which => {
           await store().recover([await aRunning('parent')], { requeue: 'never', reason: 'shutdown' });
           const [staging, marking] = [first().orm.em.fork(), hosts[1]!.orm.em.fork()];

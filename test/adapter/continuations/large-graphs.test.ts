@@ -17,7 +17,7 @@ forEachDriver(driver => {
     expect((await on.jobs.admin.counts()).byState).toMatchObject({ queued: 99, cancelled: 501 });
   });
 
-  test('more children of one job than a statement takes are stored, and cancelled with it', async () => {
+  test('more children than fit in one statement are stored, and cancelled with their parent', async () => {
     const parent = aSubmission();
     await on.jobs.submit([parent, ...Array.from({ length: 11_000 }, () => aSubmission({ after: [parent] }))]);
 
@@ -53,7 +53,7 @@ forEachDriver(driver => {
   }
 });
 
-test('a statement can hold more values than a call can take as arguments', () => {
+test('a statement can bind more values than a function call can take as arguments', () => {
   const rows = Array.from({ length: 200_000 }, (_, index) => [index]);
 
   expect(sql`select * from (${values(rows)})`.params).toHaveLength(rows.length);

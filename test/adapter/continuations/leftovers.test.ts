@@ -8,8 +8,8 @@ const again = { scope: '', id: 'again' };
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  describe('a job that is submitted again after it was deleted by hand, but for what it waited for', () => {
-    test('waits for its own parents alone', async () => {
+  describe('a job resubmitted after a manual delete that left its dependency rows', () => {
+    test('waits only for its new parents', async () => {
       await deletedChildOf(await aJobIn(on, 'interrupted'));
       const parent = await aJobIn(on, 'succeeded');
 

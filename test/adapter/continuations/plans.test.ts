@@ -16,7 +16,7 @@ forEachDriver(driver => {
   afterAll(() => dropOrm(on.orm));
 
   describe.each(['without statistics', 'with statistics'])('%s', statistics => {
-    test('the cancel of a parent reads each of its children a few times, not all that wait for each of them', async () => {
+    test('cancelling a parent reads each child a few times, not all waiting jobs once per child', async () => {
       const [parent, stranger] = [aSubmission(), aSubmission()];
       const children = someSubmissions(count, { after: [parent] });
       await on.store.submit([parent, stranger, ...children, ...someSubmissions(count, { after: [stranger] })]);
@@ -38,7 +38,7 @@ forEachDriver(driver => {
   });
 
   test.each(['without statistics', 'with statistics'])(
-    'whoever brings children back reads each of them a few times, not all that were cancelled: %s',
+    'requeueing children reads each of them a few times, not all cancelled jobs: %s',
     async statistics => {
       const [parent, stranger] = [aSubmission(), aSubmission()];
       const children = someSubmissions(count, { after: [parent] });
@@ -67,7 +67,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('whether an ended job has children is looked up by index, also where one parent has nearly all children', async () => {
+  test('the children of a finished job are looked up by index, even if one parent has nearly all children', async () => {
     await on.orm.em.fork().execute(
       `insert into durable_job_dependency (scope_hash, job_id, parent_id)
        with recursive n(i) as (select 1 union all select i + 1 from n where i < 20000)
@@ -91,7 +91,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('the same look-up reads nothing of what was deleted, which an old transaction keeps in the index', async () => {
+    test('the child lookup skips deleted rows that an old transaction keeps in the index', async () => {
       await on.store.submit([aSubmission({ id: 'x' })]);
       await on.orm.em.fork().execute(
         `insert into durable_job_dependency (scope_hash, job_id, parent_id)

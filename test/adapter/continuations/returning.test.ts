@@ -9,7 +9,7 @@ const rounds = 20;
 forEachDriver(driver => {
   const [one, other] = useSeveralJobs(driver, 2) as [ReturnType<typeof useSeveralJobs>[0], ReturnType<typeof useSeveralJobs>[0]];
 
-  test('a child that comes back while another parent of its fails is cancelled again, not left waiting', async () => {
+  test('a child requeued while another of its parents fails is cancelled again, not left waiting', async () => {
     for (let round = 0; round < rounds; round++) {
       const [failed, running] = [await aRunningJob(one), await aRunningJob(one)];
       const child = aSubmission({ after: [keyOf(failed), keyOf(running)] });
@@ -28,7 +28,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('two parents that come back at once both get through, and a repeated call brings back what waits for both', async () => {
+  test('two parents requeued concurrently both succeed, and a repeated call requeues their shared child', async () => {
     for (let round = 0; round < rounds; round++) {
       const parents = [await aRunningJob(one), await aRunningJob(one)] as const;
       const children = someSubmissions(10, { after: parents.map(keyOf) });

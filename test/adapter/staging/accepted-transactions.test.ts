@@ -129,7 +129,7 @@ forEachDriver(driver => {
       expect([await orderIds(host), await jobIds(host)]).toEqual([['order-1'], ['order-1:mail']]);
     });
 
-    test('the job vanishes with a flush that fails', async () => {
+    test('the job is rolled back with a flush that fails', async () => {
       await host.orm.em.fork().persist(anOrder('order-2')).flush();
       const em = host.orm.em.fork({ freshEventManager: true });
       em.getEventManager().registerSubscriber(staging(host, 'beforeUpdate'));
@@ -146,7 +146,7 @@ forEachDriver(driver => {
     });
 
     test.each(['beforeFlush', 'onFlush', 'afterFlush'] as const)(
-      '%s runs outside that transaction, and stage() refuses there',
+      '%s runs outside that transaction, and stage() throws there',
       async hook => {
         const em = host.orm.em.fork({ freshEventManager: true });
         em.getEventManager().registerSubscriber({
@@ -160,7 +160,7 @@ forEachDriver(driver => {
       },
     );
 
-    test('beforeFlush inside an explicit transaction writes in that', async () => {
+    test('beforeFlush inside an explicit transaction writes in that transaction', async () => {
       const em = host.orm.em.fork({ freshEventManager: true });
       em.getEventManager().registerSubscriber({
         beforeFlush: async (args: FlushEventArgs) => {

@@ -18,7 +18,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   describe.each(ways)('a batch by $title', ({ send }) => {
-    test('is answered by position', async () => {
+    test('returns results in input order', async () => {
       const stored = aSubmission({ id: 'stored' });
       await host.jobs.submit(stored);
 
@@ -31,7 +31,7 @@ forEachDriver(driver => {
       ]);
     });
 
-    test('with one request twice creates it once, and answers the first as created', async () => {
+    test('with the same request twice creates one job, and reports the first as created', async () => {
       const twice = aSubmission({ id: 'twice' });
 
       const results = await send(host, [twice, aSubmission({ id: 'once' }), aSubmission({ id: 'twice' })]);
@@ -71,11 +71,11 @@ forEachDriver(driver => {
       ]);
     });
 
-    test('of nothing is answered with nothing', async () => {
+    test('that is empty returns an empty array', async () => {
       expect(await send(host, [])).toEqual([]);
     });
 
-    test('of several thousand jobs is all there, in the order of the batch', async () => {
+    test('of several thousand jobs is stored completely and in order', async () => {
       const batch = someSubmissions(2500, { payload: { text: 'x'.repeat(50) } });
 
       const results = await send(host, batch);
@@ -89,7 +89,7 @@ forEachDriver(driver => {
       { title: 'first', place: 0 },
       { title: 'in the middle', place: 1 },
       { title: 'last', place: 2 },
-    ])('that meets a conflict $title leaves nothing of itself', async ({ place }) => {
+    ])('with a conflict $title stores nothing', async ({ place }) => {
       await host.jobs.submit(aSubmission({ id: 'm', payload: 'stored' }));
       const batch = [aSubmission({ id: 'a' }), aSubmission({ id: 'z' })].toSpliced(
         place,
@@ -102,7 +102,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual(['m']);
     });
 
-    test('that meets a conflict in its last statement leaves nothing of the earlier ones', async () => {
+    test('with a conflict in its last statement undoes the earlier statements', async () => {
       await host.jobs.submit(aSubmission({ id: 'stored', payload: 'stored' }));
       const batch = [...someSubmissions(1500), aSubmission({ id: 'stored', payload: 'other' })];
 
@@ -112,7 +112,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a conflict that the host swallows leaves nothing of the batch, and the rest of the transaction commits', async () => {
+  test('a conflict that the caller swallows undoes the batch, and the rest of the transaction commits', async () => {
     const stored = aSubmission({ id: 'stored' });
     await host.jobs.submit(stored);
 
@@ -131,7 +131,7 @@ forEachDriver(driver => {
     expect([await jobIds(host), await orderIds(host)]).toEqual([['after', 'kept', 'stored'], ['order-1']]);
   });
 
-  test('a conflict that the host does not swallow takes the whole transaction with it', async () => {
+  test('a conflict that the caller does not swallow rolls back the whole transaction', async () => {
     await host.jobs.submit(aSubmission({ id: 'stored' }));
 
     const failed = host.orm.em.fork().transactional(async em => {

@@ -19,16 +19,19 @@ forEachDriver(driver => {
     { killed: 'before stage()', step: 'stage', left: nothing },
     { killed: 'after stage(), before the business row', step: 'order', left: nothing },
     { killed: 'after the commit', step: 'end', left: everything },
-  ])('of a process that is killed $killed, order and jobs are there together or not at all', async ({ step, left }) => {
-    const child = place(step);
-    await child.line(`reached ${step}`);
+  ])(
+    'when a process is killed $killed, the order and its jobs are stored together or not at all',
+    async ({ step, left }) => {
+      const child = place(step);
+      await child.line(`reached ${step}`);
 
-    expect(await child.kill()).toMatchObject({ signal: 'SIGKILL' });
+      expect(await child.kill()).toMatchObject({ signal: 'SIGKILL' });
 
-    expect(await stored()).toEqual(left);
-  });
+      expect(await stored()).toEqual(left);
+    },
+  );
 
-  test('so it is after both, before the commit; and the process that comes back writes everything, once', async () => {
+  test('a kill after both writes but before the commit stores nothing, and the restarted process writes everything once', async () => {
     const child = place('commit');
     await child.line('reached commit');
     await child.kill();

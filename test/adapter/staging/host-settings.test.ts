@@ -88,7 +88,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('stage() and submit() work beside an entity Job and a table job of the host', async () => {
+  test('stage() and submit() work when the application has its own Job entity and job table', async () => {
     const host = await createHost(driver, { entities: [hostJobSchema, orderSchema, ...jobEntities] });
     await host.orm.em
       .fork()
@@ -159,7 +159,7 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
-    test('what waits in the schema of such an EntityManager is looked after there when it has committed', async () => {
+    test("waiting jobs in an EntityManager's own schema are resolved there after the commit", async () => {
       const host = await createHost(driver);
       await host.orm.em.execute('create schema tenant_a');
       for (const table of ['durable_job', 'durable_job_attempt', 'durable_job_dependency']) {
@@ -192,7 +192,7 @@ forEachDriver(driver => {
       beforeEach(() => first.orm.em.execute('delete from durable_job'));
       afterAll(() => dropOrm(first.orm));
 
-      test('submit() creates, finds and refuses as under read committed', async () => {
+      test('submit() creates, deduplicates and rejects as under read committed', async () => {
         const submissions = someSubmissions(5);
 
         const [same, batches] = await Promise.all([
@@ -212,7 +212,7 @@ forEachDriver(driver => {
         });
       });
 
-      test.each([1, 2])('submit() of %i jobs that had to wait for another transaction is not repeated', async count => {
+      test.each([1, 2])('submit() of %i jobs that had to wait for another transaction is not retried', async count => {
         const submissions = someSubmissions(count);
         const em = first.orm.em.fork();
         await em.begin();

@@ -6,7 +6,7 @@ import { jobIds, sentDuring, useHost } from './host.ts';
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test('submits of one moment are one insert, and each is answered with its own job', async () => {
+  test('simultaneous submits share one insert, and each returns its own job', async () => {
     const submissions = Array.from({ length: 10 }, () => sendMail.create({}));
 
     const results: unknown[] = [];
@@ -19,7 +19,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(submissions.map(({ id }) => id).sort());
   });
 
-  test('they were created in the order of their calls, whatever was sent beside them', async () => {
+  test('jobs are created in call order, whichever submits were batched with them', async () => {
     const results = await Promise.all([
       host.jobs.submit(sendMail.create({})),
       host.jobs.submit(aSubmission()),
@@ -31,7 +31,7 @@ forEachDriver(driver => {
     expect(times).toEqual([...times].sort((a, b) => a - b));
   });
 
-  test('the same submission twice in one moment is one job', async () => {
+  test('the same submission sent twice simultaneously creates one job', async () => {
     const submission = sendMail.create({});
 
     const results = await Promise.all([host.jobs.submit(submission), host.jobs.submit(submission)]);
@@ -43,7 +43,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual([submission.id]);
   });
 
-  test('a submission that is repeated is answered with the stored job', async () => {
+  test('a repeated submission returns the stored job', async () => {
     const submission = sendMail.create({});
     await host.jobs.submit(submission);
 
@@ -58,7 +58,7 @@ forEachDriver(driver => {
 
   // The client of PostgreSQL needs the ticks itself: its pool would hand out a connection after ten seconds.
   if (driver === 'sqlite') {
-    test('a submit resolves while a test stops the ticks of Node, as fake timers do', async () => {
+    test('a submit resolves while fake timers replace process.nextTick', async () => {
       const stopped = jest.spyOn(process, 'nextTick').mockImplementation(() => {});
 
       await host.jobs.submit(sendMail.create({})).finally(() => stopped.mockRestore());
@@ -67,7 +67,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('what somebody else may hold goes by itself: a given identity, a unique key', async () => {
+  test('a submit that could block on an explicit id or a unique key is sent separately', async () => {
     const sent = await sentDuring(host, () =>
       Promise.all([
         host.jobs.submit(sendMail.create({})),
@@ -79,7 +79,7 @@ forEachDriver(driver => {
     expect(inserts(sent)).toHaveLength(3);
   });
 
-  test('one that the database refuses takes no other with it', async () => {
+  test('a submit that the database rejects does not fail the rest of its batch', async () => {
     await refuse('poison');
 
     const results = await Promise.allSettled([

@@ -7,7 +7,7 @@ import { anOrder } from './order.ts';
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test('ten parallel stages of one request make one job, and one of them is told so', async () => {
+  test('ten parallel stages of one request create one job, and one call reports it as created', async () => {
     const results = await host.orm.em
       .fork()
       .transactional(em =>
@@ -19,7 +19,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['job-1']);
   });
 
-  test('parallel stages of single jobs and of batches are all there after the commit', async () => {
+  test('parallel stages of single jobs and of batches are all stored after the commit', async () => {
     const batches = [someSubmissions(1), someSubmissions(5), someSubmissions(1), someSubmissions(20)];
 
     await host.orm.em
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     expect(await orderIds(host)).toEqual(['order-1']);
   });
 
-  test('a batch that is taken back takes nothing from a stage beside it', async () => {
+  test('undoing a batch does not affect a concurrent stage', async () => {
     const shared = aSubmission({ id: 'shared' });
     await host.jobs.submit(aSubmission({ id: 'stored' }));
 
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['shared', 'stored']);
   });
 
-  test('parallel stages in an outer transaction and after each other in its savepoints are all there', async () => {
+  test('parallel stages in an outer transaction and sequential ones in its savepoints are all stored', async () => {
     await host.orm.em.fork().transactional(async outer => {
       await Promise.all([
         host.jobs.stage(outer, aSubmission({ id: 'a' })),
@@ -85,7 +85,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual([]);
   });
 
-  test('parallel submits are all there, each as often as it was asked for', async () => {
+  test('parallel submits each store exactly the requested jobs', async () => {
     const submissions = someSubmissions(6);
 
     const results = await Promise.all([...submissions, ...submissions].map(each => host.jobs.submit(each)));

@@ -35,7 +35,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   test.each(naughty.map(text => [JSON.stringify(text), text] as const))(
-    'the text %s is stored as it is, wherever it stands',
+    'the string %s is stored unchanged in every field',
     async (_, text) => {
       const key = text || 'a key is never empty';
       const submission = aSubmission({
@@ -61,7 +61,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('every printable ASCII character may stand in an id', async () => {
+  test('an id can contain every printable ASCII character', async () => {
     const id = Array.from({ length: 94 }, (_, index) => String.fromCharCode(33 + index)).join('');
 
     await host.jobs.submit(aSubmission({ id }));
@@ -86,10 +86,10 @@ forEachDriver(driver => {
     { title: 'a number beyond every double', text: '1e400' },
     { title: 'many digits', text: '0.1000000000000000055511151231257827021181583404541015625' },
     { title: 'white space and the order of keys', text: ' {\n"b" : 1,\t"a":2 , "1":3, "0":4}\r\n' },
-    { title: 'a key that stands there twice', text: '{"a":1,"a":2}' },
+    { title: 'a duplicate key', text: '{"a":1,"a":2}' },
     { title: 'escapes that are not needed', text: '"\\u0041\\/"' },
     { title: 'a minus before zero', text: '-0' },
-    { title: 'nothing but null', text: 'null' },
+    { title: 'a bare null', text: 'null' },
   ])('raw JSON text keeps $title', async ({ text }) => {
     await host.jobs.submit(sendMail.createFromJson(text, { id: 'job-1' }));
 
@@ -97,13 +97,13 @@ forEachDriver(driver => {
     expect((await host.jobs.submit(sendMail.createFromJson(text, { id: 'job-1' }))).matched).toBe('identity');
   });
 
-  test('the order of keys is that of the object, integer-like ones first, as JavaScript has them', async () => {
+  test("keys are stored in JavaScript's property order, integer-like keys first", async () => {
     await host.jobs.submit(aSubmission({ payload: { b: 1, a: 2, 10: 3, 9: 4 } }));
 
     expect((await rows(host))[0]!.payload).toBe('{"9":4,"10":3,"b":1,"a":2}');
   });
 
-  test('the code of a payload runs once, when the submission is made, however often that is sent', async () => {
+  test('a payload is serialised once, when the submission is created, however often it is sent', async () => {
     let calls = 0;
     const value = {
       get cents() {
@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect((await rows(host))[0]!.payload).toBe('{"cents":1,"nested":2}');
   });
 
-  test('what happens to its parts after a submission was made changes nothing', async () => {
+  test('mutating the inputs after a submission was created has no effect', async () => {
     const value = { list: [1] };
     const notBefore = new Date('2031-01-01T00:00:00Z');
     const metadata: Record<string, string> = { a: '1' };
@@ -148,7 +148,7 @@ forEachDriver(driver => {
 
   // Cutting a batch is the same on every database; parsing so much is slow on some.
   if (driver === 'sqlite') {
-    test('a batch may be larger than one statement carries', async () => {
+    test('a batch can be larger than one statement', async () => {
       const batch = Array.from({ length: 17 }, (_, index) =>
         aSubmission({ id: `job-${index + 10}`, payload: 'x'.repeat(999_000) }),
       );

@@ -29,7 +29,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toHaveLength(200);
   });
 
-  test('a transaction of the host with one job in it is one begin, one insert and one commit', async () => {
+  test("a caller's transaction with one job is one begin, one insert and one commit", async () => {
     const sent = await sentDuring(host, () =>
       host.orm.em.fork().transactional(em => host.jobs.stage(em, aSubmission())),
     );
@@ -53,7 +53,7 @@ forEachDriver(driver => {
   });
 
   describe.each([FlushMode.AUTO, FlushMode.COMMIT, FlushMode.ALWAYS])('in flush mode %s', flushMode => {
-    test('what the caller has persisted, changed or removed stays pending, and is written by the flush of the caller', async () => {
+    test("the caller's persisted, changed and removed entities stay pending until the caller flushes", async () => {
       await host.orm.em
         .fork()
         .persist([anOrder('changed'), anOrder('removed')])
@@ -106,7 +106,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('the answer is a frozen snapshot', async () => {
+  test('the result is a frozen snapshot', async () => {
     const { result, list } = await host.orm.em.fork().transactional(async em => ({
       result: await host.jobs.stage(em, aSubmission()),
       list: await host.jobs.stage(em, someSubmissions(2)),

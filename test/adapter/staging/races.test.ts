@@ -8,8 +8,8 @@ import { createHost, jobIds, openHost, untilBlocked, useHost, type Host } from '
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  describe('of two transactions that stage one identity at once', () => {
-    test('the second waits for the first, and is answered with its job when that commits', async () => {
+  describe('when two transactions stage the same identity concurrently', () => {
+    test('the second waits for the first, and returns its job when it commits', async () => {
       const { first, second } = await twoStages(host, aSubmission({ id: 'job-1' }), aSubmission({ id: 'job-1' }));
 
       await first.commit();
@@ -18,7 +18,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual(['job-1']);
     });
 
-    test('the second waits for the first, and is refused when that commits another request', async () => {
+    test('the second waits for the first, and is rejected when it commits a different request', async () => {
       const { first, second } = await twoStages(
         host,
         aSubmission({ id: 'job-1' }),
@@ -31,7 +31,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual(['job-1']);
     });
 
-    test('the second waits for the first, and creates the job when that rolls back', async () => {
+    test('the second waits for the first, and creates the job when it rolls back', async () => {
       const { first, second } = await twoStages(
         host,
         aSubmission({ id: 'job-1' }),
@@ -45,7 +45,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('of sixteen parallel submits of one request one creates the job, and all are answered with it', async () => {
+  test('of sixteen parallel submits of one request, one creates the job and all return it', async () => {
     const results = await Promise.all(
       Array.from({ length: 16 }, () => host.jobs.submit(aSubmission({ id: 'job-1', payload: 'same' }))),
     );
@@ -55,7 +55,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['job-1']);
   });
 
-  test('of sixteen parallel submits of different requests under one identity one creates the job, the others are refused', async () => {
+  test('of sixteen parallel submits of different requests with one identity, one creates the job and the rest are rejected', async () => {
     const results = await Promise.allSettled(
       Array.from({ length: 16 }, (_, payload) => host.jobs.submit(aSubmission({ id: 'job-1', payload }))),
     );
@@ -66,7 +66,7 @@ forEachDriver(driver => {
     ).toHaveLength(15);
   });
 
-  test('parallel submits of overlapping batches in any order are all answered, and each job is created once', async () => {
+  test('parallel submits of overlapping batches in any order all resolve, and each job is created once', async () => {
     const submissions = Array.from({ length: 10 }, (_, index) => aSubmission({ id: `job-${index}` }));
 
     const results = await Promise.all(
@@ -80,7 +80,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('beside the transaction of another process, stage() fails with the error by which its host repeats it', async () => {
+    test("during another process's transaction, stage() fails with an error that the caller can retry", async () => {
       const first = await createHost(driver, { file: true });
       const second = await openHost(first);
       await second.orm.em.execute('pragma busy_timeout = 0');
@@ -99,7 +99,7 @@ forEachDriver(driver => {
       await dropOrm(first.orm);
     });
 
-    test('beside the transaction of another process, submit() waits, and leaves the busy timeout of its host as it was', async () => {
+    test("during another process's transaction, submit() waits, and leaves the application's busy timeout unchanged", async () => {
       const first = await createHost(driver, { file: true });
       const second = await openHost(first);
       const writing = first.orm.em.fork();
@@ -119,7 +119,7 @@ forEachDriver(driver => {
   }
 
   if (driver === 'postgresql') {
-    test('of two transactions that stage two jobs in opposite orders, one gets the deadlock, and its host repeats it', async () => {
+    test('of two transactions that stage two jobs in opposite orders, one deadlocks and its caller retries it', async () => {
       const [a, b] = [aSubmission({ id: 'a' }), aSubmission({ id: 'b' })];
       const [one, two] = [host.orm.em.fork(), host.orm.em.fork()];
       await one.begin();
@@ -149,7 +149,7 @@ forEachDriver(driver => {
       }
     });
 
-    test('a submit() that the database gives up as the victim of a deadlock is repeated, and succeeds', async () => {
+    test('a submit() chosen as a deadlock victim is retried and succeeds', async () => {
       const { holding, gate, submitted } = await submitBehindGate(host);
       await untilBlocked(host);
 
@@ -171,7 +171,7 @@ forEachDriver(driver => {
     describe.each([IsolationLevel.REPEATABLE_READ, IsolationLevel.SERIALIZABLE])(
       'in a %s transaction',
       isolationLevel => {
-        test('stage() creates jobs, and finds those that are there', async () => {
+        test('stage() creates new jobs and returns existing ones', async () => {
           const stored = aSubmission({ id: 'stored' });
           await host.jobs.submit(stored);
 
@@ -182,7 +182,7 @@ forEachDriver(driver => {
           expect(results.map(({ matched }) => matched)).toEqual(['identity', 'none']);
         });
 
-        test('stage() finds a job that was written since the snapshot, as the snapshot has it', async () => {
+        test("stage() returns the snapshot's version of a job that has changed since", async () => {
           const stored = aSubmission({ id: 'stored' });
           await host.jobs.submit(stored);
           const em = host.orm.em.fork();
@@ -196,7 +196,7 @@ forEachDriver(driver => {
           expect(found).toMatchObject({ created: false, matched: 'identity', job: { state: 'queued' } });
         });
 
-        test('stage() refuses another request as in any other transaction', async () => {
+        test('stage() rejects a conflicting request as in any other transaction', async () => {
           await host.jobs.submit(aSubmission({ id: 'stored' }));
 
           const refused = host.orm.em
@@ -208,7 +208,7 @@ forEachDriver(driver => {
           await expect(refused).rejects.toMatchObject({ code: 'JOB_IDENTITY_CONFLICT' });
         });
 
-        test('a job that was committed since the snapshot is a serialization failure, which its host repeats', async () => {
+        test('a job committed since the snapshot causes a serialization failure, which the caller retries', async () => {
           const submission = aSubmission({ id: 'job-1' });
           const em = host.orm.em.fork();
           await em.begin({ isolationLevel });

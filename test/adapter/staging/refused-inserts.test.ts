@@ -30,7 +30,7 @@ const raising: Record<Driver, string[]> = {
 const guarded = () => aSubmission({ id: 'guarded', queue: 'guarded' });
 
 forEachDriver(driver => {
-  describe('where the database skips a job without a word', () => {
+  describe('when the database silently skips an insert', () => {
     test('submit() fails with an error that names the job, and stores nothing of its batch', async () => {
       const host = await hostWith(driver, skipping);
       const refused = {
@@ -46,7 +46,7 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
-    test('stage() takes back its batch, and leaves the transaction usable', async () => {
+    test('stage() undoes its batch and leaves the transaction usable', async () => {
       const host = await hostWith(driver, skipping);
 
       await host.orm.em.fork().transactional(async em => {
@@ -61,7 +61,7 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
-    test('so it is with a unique index of the host’s on the table of jobs', async () => {
+    test("a skip caused by the application's own unique index on the jobs table fails too", async () => {
       const host = await hostWith(driver, {
         sqlite: ['create unique index one_a_queue on durable_job (queue)'],
         postgresql: ['create unique index one_a_queue on durable_job (queue)'],
@@ -75,7 +75,7 @@ forEachDriver(driver => {
     });
   });
 
-  describe('where the database raises an error', () => {
+  describe('when the database raises an error', () => {
     test('submit() and stage() fail with that error, and nothing is stored', async () => {
       const host = await hostWith(driver, raising);
       const raised = {

@@ -83,7 +83,7 @@ const refusals: {
     },
   },
   {
-    title: 'the fork is the outer one, whose transactional() handed its callback another',
+    title: 'the fork is the outer one, whose transactional() passed another to its callback',
     code: 'ENTITY_MANAGER_MISMATCH',
     message: /Pass the one that `transactional\(\)` passes to its callback: `jobs\.stage\(em, …\)`/,
     open: ({ orm }, stage) => {
@@ -98,7 +98,7 @@ const refusals: {
     open: ({ orm }, stage) => orm.em.fork().transactional(em => stage(em.fork())),
   },
   {
-    title: 'the EntityManager is that of the outer transaction, beside an open savepoint',
+    title: 'the EntityManager belongs to the outer transaction while a savepoint is open',
     code: 'ENTITY_MANAGER_MISMATCH',
     message: /from outside the open transaction/,
     open: ({ orm }, stage) => orm.em.fork().transactional(outer => outer.transactional(() => stage(outer))),
@@ -214,7 +214,7 @@ const refusals: {
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test.each(refusals)('stage() refuses, before any SQL, when $title', async ({ code, message, open }) => {
+  test.each(refusals)('stage() throws before any SQL when $title', async ({ code, message, open }) => {
     let sent: readonly string[] = ['nothing was staged'];
     const refused = open(host, async em => {
       const staged = host.jobs.stage(em, aSubmission());
@@ -234,7 +234,7 @@ forEachDriver(driver => {
   test.each([
     { title: 'of another ORM', contextName: 'other' },
     { title: 'of another ORM with the same context name', contextName: 'default' },
-  ])('stage() refuses an EntityManager $title, also inside its transaction', async ({ contextName }) => {
+  ])('stage() rejects an EntityManager $title, even inside its transaction', async ({ contextName }) => {
     const other = await createHost(driver, { contextName });
     const stage = (em: EntityManager) => host.jobs.stage(em, aSubmission());
     const mismatch = {
@@ -254,7 +254,7 @@ forEachDriver(driver => {
     await dropOrm(other.orm);
   });
 
-  test('the global EntityManager is not taken for this ORM where it resolves to the transaction of another', async () => {
+  test("the global EntityManager is rejected when it resolves to another ORM's transaction", async () => {
     const other = await createHost(driver);
     const staged = other.orm.em.transactional(() => host.jobs.stage(host.orm.em, aSubmission()));
 
@@ -263,7 +263,7 @@ forEachDriver(driver => {
     await dropOrm(other.orm);
   });
 
-  test('a transaction of another ORM around this one is no obstacle', async () => {
+  test('stage() works inside an enclosing transaction of another ORM', async () => {
     const other = await createHost(driver);
 
     await other.orm.em.transactional(() =>

@@ -21,7 +21,7 @@ forEachDriver(driver => {
     await Promise.allSettled(asked);
   }
 
-  test('of stages at once, one of which conflicts, none is left when the transaction has rolled back', async () => {
+  test('when one of several concurrent stages conflicts, the rollback leaves no job', async () => {
     for (let round = 0; round < rounds; round++) {
       await host.jobs.submit(aSubmission({ id: `charge-${round}`, queue: 'one' }));
 
@@ -34,7 +34,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('of stages at once beside something else that fails, none is left when the transaction has rolled back', async () => {
+  test('when other work fails during concurrent stages, the rollback leaves no job', async () => {
     for (let round = 0; round < rounds; round++) {
       await rolledBack((em, asked) => {
         asked.push(...someSubmissions(5).map(submission => host.jobs.stage(em, submission)));
@@ -45,7 +45,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('nor of those in a savepoint, though the transaction commits', async () => {
+  test('a savepoint rollback during concurrent stages leaves no job, though the transaction commits', async () => {
     for (let round = 0; round < rounds; round++) {
       await host.orm.em.fork().transactional(async outer => {
         const asked: Array<Promise<unknown>> = [];
@@ -62,7 +62,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('nor of one in a savepoint whose outer transaction rolls back', async () => {
+  test('an outer rollback during a stage in a savepoint leaves no job', async () => {
     // Of its own: knex (MikroORM 6) may end the savepoint later, in the transaction that is open on SQLite's connection by then.
     const own = await createHost(driver);
     for (let round = 0; round < 5 * rounds; round++) {
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     await dropOrm(own.orm);
   });
 
-  test('a stage that nobody waits for is committed whole', async () => {
+  test('an unawaited stage is committed completely', async () => {
     const parent = aSubmission({ id: 'parent' });
     await host.jobs.submit(parent);
 
@@ -93,7 +93,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('no job lands in the transaction that has the connection next', async () => {
+    test('no job is written to the next transaction on the same connection', async () => {
       const single = await createHost(driver, { pool: { min: 1, max: 1 } });
       const stages: Array<Promise<unknown>> = [];
 

@@ -59,7 +59,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   describe.each(ways)('by $title', ({ send }) => {
-    test('the same request again is answered with the stored job, and changes nothing', async () => {
+    test('repeating a request returns the stored job and changes nothing', async () => {
       const first = await send(host, request());
       host.clock.advance(60_000);
 
@@ -71,7 +71,7 @@ forEachDriver(driver => {
     });
 
     test.each(others)(
-      'another $field is a conflict that names it',
+      'a different $field is a conflict that names the field',
       async ({ field, submission, stored, submitted }) => {
         await send(host, request());
         const before = await row(host);
@@ -97,7 +97,7 @@ forEachDriver(driver => {
       { title: 'timeout', other: { timeout: '5s' } },
       { title: 'retry policy', other: { retry: false } },
       { title: 'onInterrupt', other: { onInterrupt: 'requeue' } },
-    ])('another $title is the same request, and what is stored stays', async ({ other }) => {
+    ])('a different $title counts as the same request, and the stored job is unchanged', async ({ other }) => {
       await send(host, request());
       const before = await row(host);
 
@@ -117,7 +117,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('no not-before and one at the instant of the creation are two requests', async () => {
+    test('no not-before and a not-before equal to the creation time are different requests', async () => {
       const { job } = await send(host, aSubmission({ id: 'now' }));
       await send(host, aSubmission({ id: 'then', notBefore: job.nextRunAt }));
 
@@ -129,7 +129,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('a not-before that lies in the past is kept', async () => {
+    test('a not-before in the past is kept', async () => {
       const past = new Date('1970-01-01T00:00:00.000Z');
 
       expect((await send(host, aSubmission({ id: 'job-1', notBefore: past }))).job).toMatchObject({
@@ -145,7 +145,7 @@ forEachDriver(driver => {
       { title: 'spelling of a number', again: '{"a":1.0,"b":2}' },
       { title: 'escaping of a character', again: '{"\\u0061":1,"b":2}' },
       { title: 'end of line', again: '{"a":1,"b":2}\n' },
-    ])('another $title in the JSON text is another request', async ({ again }) => {
+    ])('a different $title in the JSON text is a different request', async ({ again }) => {
       await send(host, charge.createFromJson('{"a":1,"b":2}', { id: 'job-1' }));
 
       await expect(send(host, charge.createFromJson(again, { id: 'job-1' }))).rejects.toMatchObject({
@@ -157,7 +157,7 @@ forEachDriver(driver => {
       { title: 'case', scopes: ['Owner', 'owner'] },
       { title: 'composition', scopes: ['caf\u00e9', 'cafe\u0301'] },
       { title: 'white space at the end', scopes: ['owner', 'owner '] },
-      { title: 'being there', scopes: ['', '0'] },
+      { title: 'being empty or not', scopes: ['', '0'] },
       { title: 'a letter that folds to two', scopes: ['straße', 'strasse'] },
       { title: 'length beyond any column', scopes: ['s'.repeat(5000), 's'.repeat(5001)] },
     ])('scopes that differ in $title hold two jobs with one id', async ({ scopes: [a, b] }) => {
@@ -175,7 +175,7 @@ forEachDriver(driver => {
       expect(await send(host, aSubmission({ id: 'a' }))).toMatchObject({ created: true, job: { id: 'a' } });
     });
 
-    test('the same request after a retry that moved its run time is answered with the job as it is now', async () => {
+    test('repeating a request after a retry moved its run time returns the current job', async () => {
       const later = new Date('2040-01-01T00:00:00Z');
       await send(host, request());
       await host.jobs.scope('acme').cancel('job-1');
@@ -188,7 +188,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('the same request after the job has ended is answered with the ended job', async () => {
+    test('repeating a request after the job has finished returns the finished job', async () => {
       await send(host, request());
       await host.jobs.scope('acme').cancel('job-1', { reason: 'no longer wanted' });
 
@@ -199,7 +199,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('the same request after an operator repaired the payload is the same request, and the repaired one is not', async () => {
+    test('after an operator repaired the payload, the original request still matches and the repaired one conflicts', async () => {
       await send(host, request());
       await host.orm.em.execute('update durable_job set payload_override = ?', ['{"card":"repaired"}']);
 
@@ -222,7 +222,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['job-1']);
   });
 
-  test('what stage() stored, submit() finds, and the other way round', async () => {
+  test('submit() finds a job stored by stage(), and vice versa', async () => {
     await host.orm.em.fork().transactional(em => host.jobs.stage(em, aSubmission({ id: 'staged' })));
     await host.jobs.submit(aSubmission({ id: 'submitted' }));
 
@@ -231,7 +231,7 @@ forEachDriver(driver => {
     expect([found.created, (await host.jobs.submit(aSubmission({ id: 'staged' }))).created]).toEqual([false, false]);
   });
 
-  test('one submission object may be sent again, also one whose id was made for it', async () => {
+  test('a submission object can be sent again, even with a generated id', async () => {
     const submission = charge.create({}, { delay: '1m' });
 
     const first = await host.jobs.submit(submission);
@@ -248,7 +248,7 @@ forEachDriver(driver => {
     expect((await row(host)).scope_hash).toBe('be5fcce123be7e44e901237ea8a008d2447106b5339bec8ec0a96a1d93000f7f');
   });
 
-  test('a job keeps everything that its submission said', async () => {
+  test('a job stores every field of its submission', async () => {
     host.clock.advance(60_000);
     await host.jobs.submit(
       charge.create(payload, {
@@ -298,7 +298,7 @@ forEachDriver(driver => {
     expect(await row(host)).toMatchObject({ initial_not_before: null });
   });
 
-  test('the answer for a new job is what a later read gives', async () => {
+  test('the result for a new job equals a later read', async () => {
     const { job } = await host.jobs.submit(
       aSubmission({ id: 'job-1', metadata: { a: '1' }, uniqueKey: 'key-1', notBefore, priority: 3 }),
     );

@@ -9,7 +9,7 @@ import { orderSchema } from './order.ts';
 
 forEachDriver(driver => {
   describe('without the tables', () => {
-    test('stage() and submit() fail with an error that names the command which makes them', async () => {
+    test('stage() and submit() fail with an error that names the command to create the tables', async () => {
       const host = await createHost(driver, { createSchema: false });
       const missing = {
         code: 'SCHEMA_MISSING',
@@ -25,7 +25,7 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
-    test('they work as soon as the tables are there', async () => {
+    test('stage() and submit() work as soon as the tables exist', async () => {
       const host = await createHost(driver, { createSchema: false });
       await expect(host.jobs.submit(aSubmission())).rejects.toMatchObject({ code: 'SCHEMA_MISSING' });
       const schema = host.orm.schema as { update?(): Promise<void>; updateSchema?(): Promise<void> };
@@ -37,7 +37,7 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
-    test('so it is with a table that lacks a column', async () => {
+    test('a missing column is reported like a missing table', async () => {
       const host = await createHost(driver);
       await host.orm.em.execute('alter table durable_job drop column retry_until');
 
@@ -46,7 +46,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('Jobs refuses an ORM that does not know all entities, and names those that are missing', async () => {
+  test('Jobs rejects an ORM that lacks some of the entities, and names them', async () => {
     const without = await createOrm(driver, [orderSchema]);
     const incomplete = await createOrm(driver, [orderSchema, jobEntities[0]!]);
 
@@ -64,7 +64,7 @@ forEachDriver(driver => {
     await dropOrm(incomplete);
   });
 
-  test('Jobs refuses a driver that it has no statements for', async () => {
+  test('Jobs rejects an unsupported driver', async () => {
     const orm = await createOrm(driver, [orderSchema, ...jobEntities]);
     class MySqlPlatform extends Platform {}
     class MySqlDriver {}
@@ -85,7 +85,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  test('Jobs refuses what is no initialised ORM', async () => {
+  test('Jobs rejects anything but an initialised ORM', async () => {
     const orm = await createOrm(driver, [orderSchema, ...jobEntities], { createSchema: false });
 
     for (const given of [undefined, {}, { orm: orm.em }, { orm: Promise.resolve(orm) }]) {
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  test('Jobs sends nothing when it is made', async () => {
+  test('the Jobs constructor sends no SQL', async () => {
     const host = await createHost(driver, { createSchema: false });
     const before = host.statements.length;
 

@@ -17,7 +17,7 @@ const report = defineJob<unknown>()({
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test('jobs of one kind are stored as each of them alone would be', async () => {
+  test('a batch of similar jobs is stored exactly as individual jobs would be', async () => {
     await host.jobs.submit(report.create({ n: 0 }));
     const results = await host.jobs.submit([1, 2, 3].map(n => report.create({ n })));
 
@@ -40,7 +40,7 @@ forEachDriver(driver => {
     expect((await rowsIn(host)).map(({ payload }) => payload)).toEqual(texts);
   });
 
-  test('when some of thousands are there already, the others are added once', async () => {
+  test('when some of thousands of jobs already exist, the others are added once', async () => {
     const batch = reports(2500);
     await host.jobs.submit(batch.at(-1)!);
 
@@ -52,7 +52,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(batch.map(({ id }) => id).sort());
   });
 
-  test('a batch that is repeated in a transaction doesn’t end that', async () => {
+  test('repeating a batch in a transaction does not abort the transaction', async () => {
     const batch = reports(3);
     await host.jobs.submit(batch);
 
@@ -66,7 +66,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a thousand of one kind are one statement, which names each id once', async () => {
+    test('a thousand similar jobs take one statement, which contains each id once', async () => {
       const batch = reports(1000);
 
       const sent = await sentDuring(host, () => host.jobs.submit(batch));

@@ -14,7 +14,7 @@ forEachDriver(driver => {
     heard = new Heard(host.jobs.events);
   });
 
-  test('a staged job is told of when its transaction has committed, and not before', async () => {
+  test('job_staged is emitted after the transaction commits, and not before', async () => {
     const em = host.orm.em.fork();
     await em.begin();
     await host.jobs.stage(em, aSubmission({ id: 'a', scope: 'tenant', queue: 'slow' }));
@@ -37,7 +37,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('all that one transaction staged is told of with its commit, each job once', async () => {
+  test('job_staged is emitted once for each job of a transaction, on commit', async () => {
     await host.orm.em.fork().transactional(async em => {
       await host.jobs.stage(em, [aSubmission({ id: 'a' }), aSubmission({ id: 'b' })]);
       await host.jobs.stage(em, aSubmission({ id: 'a' }));
@@ -48,7 +48,7 @@ forEachDriver(driver => {
     expect(heard.of('job_staged')[2]).toMatchObject({ state: 'awaiting' });
   });
 
-  test('nothing is told of what was rolled back', async () => {
+  test('job_staged is not emitted after a rollback', async () => {
     const rolledBack = host.orm.em.fork().transactional(async em => {
       await host.jobs.stage(em, aSubmission());
       throw new Error('x');
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     expect(heard.all).toEqual([]);
   });
 
-  test('nothing is told of what went with its savepoint, or with one around it, though the transaction commits', async () => {
+  test("job_staged is not emitted after a rollback of the job's savepoint or an enclosing one, though the transaction commits", async () => {
     await host.orm.em.fork().transactional(async em => {
       await host.jobs.stage(em, aSubmission({ id: 'outer' }));
       const gone = em.transactional(async inner => {
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     expect(ids()).toEqual(['outer', 'inner', 'innermost']);
   });
 
-  test('a submitted job is told of, alone, with others at once, and in a batch; one that was there is not', async () => {
+  test('job_staged is emitted for single, simultaneous and batch submits, but not for an existing job', async () => {
     const [one, ...rest] = someSubmissions(5);
 
     await host.jobs.submit(one!);
@@ -91,7 +91,7 @@ forEachDriver(driver => {
     expect(ids().sort()).toEqual([one!.id, ...rest.map(({ id }) => id), 'new'].sort());
   });
 
-  test('a job that a unit of work stages is told of with its commit', async () => {
+  test('job_staged is emitted when a unit of work commits', async () => {
     await host.jobs.unitOfWork.execute(async ({ stage }) => {
       await stage(aSubmission({ id: 'a' }));
       expect(heard.all).toEqual([]);
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     expect(ids()).toEqual(['a']);
   });
 
-  test('a submitted job is told of before its attempts, also when others of its call wait for it', async () => {
+  test("job_staged precedes a job's attempt events, even if other jobs of the call depend on it", async () => {
     const jobs = new Jobs({ orm: host.orm, notifications: false });
     const told = new Heard(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(sendMail, () => {})] });
@@ -115,7 +115,7 @@ forEachDriver(driver => {
     expect(ofParent.map(({ event }) => event)).toEqual(['job_staged', 'attempt_started', 'attempt_settled']);
   });
 
-  test('a cancel is told of with its answer', async () => {
+  test('a cancel emits an event with its result', async () => {
     await host.jobs.submit(aSubmission({ id: 'a' }));
     const control = host.jobs.scope('');
 

@@ -5,7 +5,7 @@ import { dropOrm, forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
 import { createHost, jobIds, sentDuring, untilBlocked, type Host, type HostOptions } from './host.ts';
 
 forEachDriver(driver => {
-  test('beside a bare begin() on the only connection, submit() gives up, and nothing is inserted later', async () => {
+  test('while a bare begin() holds the only connection, submit() times out and inserts nothing later', async () => {
     const host = await createHost(driver, oneConnection());
     const em = host.orm.em.fork();
     await em.begin();
@@ -20,7 +20,7 @@ forEachDriver(driver => {
     await dropOrm(host.orm);
   });
 
-  test('beside a bare begin() on the only connection, every other call gives up as well, and works afterwards', async () => {
+  test('while a bare begin() holds the only connection, every other call times out too, and works afterwards', async () => {
     const { jobsOptions, ...pool } = oneConnection();
     const host = await createHost(driver, { ...pool, jobsOptions: { ...jobsOptions, logger: new Log() } });
     const { jobs } = host;
@@ -67,7 +67,7 @@ forEachDriver(driver => {
 
   // MikroORM 6 waits for its pool within the statement, and logs it.
   if (mikroOrmMajor === 7) {
-    test('what it gave up is not in the log of the ORM either', async () => {
+    test("a timed-out statement does not appear in the ORM's query log", async () => {
       const host = await createHost(driver, oneConnection());
       await host.jobs.submit(aSubmission());
       const em = host.orm.em.fork();
@@ -84,7 +84,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('after it gave up, the same submission can be submitted', async () => {
+  test('a submission can be sent again after a timeout', async () => {
     const host = await createHost(driver, oneConnection());
     const submission = aSubmission({ id: 'job-1' });
     const em = host.orm.em.fork();
@@ -97,7 +97,7 @@ forEachDriver(driver => {
     await dropOrm(host.orm);
   });
 
-  test('a transaction that ends in time is waited for', async () => {
+  test('submit() waits for a transaction that ends before the timeout', async () => {
     const host = await createHost(driver, { pool: { min: 0, max: 1 } });
     const em = host.orm.em.fork();
     await em.begin();
@@ -109,7 +109,7 @@ forEachDriver(driver => {
     await dropOrm(host.orm);
   });
 
-  test('stage() needs no connection beside that of its transaction', async () => {
+  test("stage() needs no connection other than its transaction's", async () => {
     const host = await createHost(driver, oneConnection());
     const submission = aSubmission({ id: 'job-1' });
 
@@ -123,7 +123,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test.each([1, 3])('a lock is waited for longer than a connection: submit() of %i jobs has one', async count => {
+    test.each([1, 3])('submit() of %i jobs waits for a lock beyond the connection timeout', async count => {
       const host = await createHost(driver, { jobsOptions: { connectionTimeout: 400 } });
       const submissions = someSubmissions(count);
       const em = host.orm.em.fork();

@@ -55,7 +55,7 @@ forEachDriver(driver => {
     expect(await jobIds(other)).toEqual(['job-1']);
   });
 
-  test.each(ambient)('submit() is refused, before any SQL, in $title', async ({ open }) => {
+  test.each(ambient)('submit() throws before any SQL in $title', async ({ open }) => {
     let sent: readonly string[] = ['submit() was never called'];
     const refused = open(host, async () => {
       const submitted = host.jobs.submit(aSubmission());
@@ -72,7 +72,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual([]);
   });
 
-  test('submit() is refused in a hook of a flush that the request context makes', async () => {
+  test('submit() throws in a flush hook of the request context', async () => {
     const submit: { (): Promise<unknown> }[] = [];
     const subscriber = { afterCreate: async () => void (await submit[0]!()) };
     const other = await createHost(driver, { subscribers: [subscriber] });
@@ -87,7 +87,7 @@ forEachDriver(driver => {
     await dropOrm(other.orm);
   });
 
-  test('an empty list is refused there as well', async () => {
+  test('submit() of an empty list also throws in a transaction', async () => {
     const refused = host.orm.em.fork().transactional(() => host.jobs.submit([]));
 
     await expect(refused).rejects.toMatchObject({ code: 'AMBIENT_TRANSACTION' });
@@ -117,7 +117,7 @@ forEachDriver(driver => {
     expect((await later).created).toBe(true);
   });
 
-  test('what the caller has pending is neither flushed nor lost', async () => {
+  test("the caller's pending changes are neither flushed nor lost", async () => {
     await host.orm.em.fork().persist(anOrder('order-1')).flush();
 
     await RequestContext.create(host.orm.em, async () => {
@@ -150,7 +150,7 @@ forEachDriver(driver => {
     expect(await orderIds(host)).toEqual(['order-1']);
   });
 
-  test('one job, then the same ids again and again, needs no clearing of anything', async () => {
+  test('the same ids can be submitted repeatedly without clearing the EntityManager', async () => {
     for (let round = 0; round < 3; round++) {
       for (const id of ['a', 'b']) {
         expect((await host.jobs.submit(aSubmission({ id }))).created).toBe(true);
@@ -159,7 +159,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('submit() sends nothing in a transaction of the ORM’s own events, so subscribers of the host hear nothing', async () => {
+  test("submit() triggers no ORM transaction events in the application's subscribers", async () => {
     const heard: string[] = [];
     const names = ['beforeFlush', 'onFlush', 'afterFlush', 'beforeCreate', 'afterCreate', 'beforeTransactionStart', 'afterTransactionCommit']; // prettier-ignore
     const subscriber = Object.fromEntries(

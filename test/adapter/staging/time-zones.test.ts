@@ -7,7 +7,7 @@ import { createHost, openHost } from './host.ts';
 const notBefore = new Date('2031-03-09T02:30:00.123Z');
 
 forEachDriver(driver => {
-  test('neither the time zone of a process nor that of a database session moves an instant', async () => {
+  test('timestamps are independent of the process and database session time zones', async () => {
     const first = await createHost(driver, { file: true });
     if (driver === 'postgresql') {
       await first.orm.em.execute(`alter database ${dbNameOf(first.orm)} set timezone = 'Asia/Tokyo'`);

@@ -20,7 +20,7 @@ const refusedStage = ({ jobs }: Host, em: EntityManager) => jobs.stage(em, aSubm
 const forgotten: readonly Forgotten[] = [
   { title: 'a stage with a conflict', call: refusedStage, error: conflict },
   {
-    title: 'a stage that was asked for what it made',
+    title: 'a stage with a then() but no catch()',
     call: (host, em) => refusedStage(host, em).then(({ job }) => job.id),
     error: conflict,
   },
@@ -30,7 +30,7 @@ const forgotten: readonly Forgotten[] = [
     error: { code: 'INVALID_SUBMISSION' },
   },
   {
-    title: 'a cancel with an option that is none',
+    title: 'a cancel with an unknown option',
     call: ({ jobs }, em) =>
       jobs
         .scope('')
@@ -47,7 +47,7 @@ forEachDriver(driver => {
   // Jest fails a test that leaves a rejection unhandled, if it is still there to see it.
   afterEach(() => nextTurn());
 
-  describe('a refusal that nobody awaits or catches', () => {
+  describe('an unhandled rejection', () => {
     test.each(forgotten)('rolls the transaction back, which rejects with it: $title', async ({ call, error }) => {
       const order = host.orm.em.fork().transactional(async em => {
         em.persist(anOrder('order-1'));
@@ -58,7 +58,7 @@ forEachDriver(driver => {
       expect([await orderIds(host), await jobIds(host)]).toEqual([[], [taken]]);
     });
 
-    test('refuses the commit() after a begin(), each time', async () => {
+    test('makes every commit() after a begin() reject', async () => {
       const em = host.orm.em.fork();
       await em.begin();
       em.persist(anOrder('order-1'));
@@ -90,7 +90,7 @@ forEachDriver(driver => {
       expect(await orderIds(host)).toEqual([]);
     });
 
-    test('in a savepoint that is rolled back for another reason is forgotten with it', async () => {
+    test('is discarded with a savepoint that is rolled back for another reason', async () => {
       await host.orm.em.fork().transactional(async outer => {
         outer.persist(anOrder('order-1'));
         const inner = outer.transactional(async em => {
@@ -132,7 +132,7 @@ forEachDriver(driver => {
       },
     ],
     ['looked at among others', (em: EntityManager) => Promise.allSettled([refusedStage(host, em)])],
-  ])('a refusal that is %s leaves the transaction to whoever did that', async (_, work) => {
+  ])('a rejection that is %s leaves the transaction to the caller', async (_, work) => {
     await host.orm.em.fork().transactional(async em => {
       em.persist(anOrder('order-1'));
       await work(em);

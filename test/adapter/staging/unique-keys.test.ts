@@ -20,7 +20,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   describe.each(ways)('by $title', ({ send }) => {
-    test('a key that an active job holds is answered with that job, whatever else was asked for', async () => {
+    test('a key held by an active job returns that job, whatever else was requested', async () => {
       await send(host, [keyed('first')]);
 
       const results = await send(host, [keyed('second', 'key-1', { definition: buildReport, payload: 'other' })]);
@@ -29,7 +29,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual(['first']);
     });
 
-    test('identity is judged before the key', async () => {
+    test('identity is checked before the unique key', async () => {
       await send(host, [keyed('first'), keyed('second', 'key-2')]);
 
       expect(told(await send(host, [keyed('first')]))).toEqual(['first identity']);
@@ -39,7 +39,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('a finished job has given its key back', async () => {
+    test('a finished job releases its key', async () => {
       await send(host, [keyed('first')]);
       await host.jobs.scope('').cancel('first');
 
@@ -47,7 +47,7 @@ forEachDriver(driver => {
       expect(told(await send(host, [keyed('third')]))).toEqual(['second uniqueKey']);
     });
 
-    test('a finished job that is retried does not take its key from the one that has it now', async () => {
+    test('a finished job that is retried does not take its key from the current holder', async () => {
       await send(host, [keyed('first')]);
       await host.jobs.scope('').cancel('first');
       await send(host, [keyed('second')]);
@@ -56,7 +56,7 @@ forEachDriver(driver => {
       expect(told(await send(host, [keyed('third')]))).toEqual(['second uniqueKey']);
     });
 
-    test('each scope has its own keys, however scope and key are cut', async () => {
+    test('each scope has its own keys, even if scope and key concatenate to the same string', async () => {
       const submissions = [
         keyed('1', 'key', { scope: '' }),
         keyed('2', 'key', { scope: 'a' }),
@@ -79,7 +79,7 @@ forEachDriver(driver => {
     test.each([
       { title: 'rising', ids: ['a', 'b', 'c'] },
       { title: 'falling', ids: ['c', 'b', 'a'] },
-    ])('of one key twice in a batch of $title ids the first one is stored', async ({ ids }) => {
+    ])('for a duplicate key in a batch of $title ids, the first job is stored', async ({ ids }) => {
       const results = await send(
         host,
         ids.map(id => keyed(id)),
@@ -89,7 +89,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual([ids[0]]);
     });
 
-    test('many keys twice in a batch cost no statement of their own', async () => {
+    test('duplicate keys in a batch cost no extra statements', async () => {
       const batch = [0, 1].flatMap(turn =>
         Array.from({ length: 50 }, (_, key) => keyed(`${key}-${turn}`, `key-${key}`)),
       );
@@ -103,7 +103,7 @@ forEachDriver(driver => {
       expect((await jobIds(host)).every(id => id.endsWith('-1'))).toBe(true);
     });
 
-    test('a batch with a conflict gives back the keys that it took', async () => {
+    test('a batch with a conflict releases the keys that it took', async () => {
       await send(host, [aSubmission({ id: 'stored' })]);
 
       await expect(send(host, [keyed('first'), aSubmission({ id: 'stored', payload: 'other' })])).rejects.toMatchObject(
@@ -114,7 +114,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('of sixteen parallel submits with one key and ids of their own one creates its job, and all are answered with it', async () => {
+  test('of sixteen parallel submits with one key and different ids, one creates its job and all return it', async () => {
     const results = await Promise.all(
       Array.from({ length: 16 }, (_, index) => host.jobs.submit(keyed(`job-${index}`))),
     );
@@ -125,7 +125,7 @@ forEachDriver(driver => {
     expect(results.filter(({ created }) => created)).toHaveLength(1);
   });
 
-  test('of two transactions that stage one key, the second waits, and is answered with the holder when the first commits', async () => {
+  test('of two transactions that stage one key, the second waits, and returns the holder when the first commits', async () => {
     const { first, second } = await twoStages(host);
 
     await first.commit();
@@ -134,7 +134,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['first']);
   });
 
-  test('of two transactions that stage one key, the second waits, and has it when the first rolls back', async () => {
+  test('of two transactions that stage one key, the second waits, and takes the key when the first rolls back', async () => {
     const { first, second } = await twoStages(host);
 
     await first.rollback();
@@ -143,14 +143,14 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['second']);
   });
 
-  test('a key is free for the next one as soon as its holder is cancelled, again and again', async () => {
+  test('a key is free again each time its holder is cancelled', async () => {
     for (let round = 0; round < 5; round++) {
       expect(told([await host.jobs.submit(keyed(`job-${round}`))])).toEqual([`job-${round} none`]);
       await host.jobs.scope('').cancel(`job-${round}`);
     }
   });
 
-  test('a key that changes hands while many ask for it is always answered with a job that has or had it', async () => {
+  test('concurrent submits of a key whose holder keeps changing always return a current or former holder', async () => {
     await host.jobs.submit(keyed('holder'));
 
     const asked = Promise.all(Array.from({ length: 8 }, (_, index) => host.jobs.submit(keyed(`job-${index}`))));

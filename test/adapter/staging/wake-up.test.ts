@@ -14,7 +14,7 @@ forEachDriver(driver => {
   // A connection that begins to listen gives a hint of its own.
   const host = useHost(driver, { jobsOptions: { notifications: false } });
 
-  test('a listener hears of a staged job when its transaction has committed, not when it is staged or flushed', async () => {
+  test('a listener is notified of a staged job on commit, not on stage or flush', async () => {
     const hints = listening(host);
     const em = host.orm.em.fork();
     await em.begin();
@@ -28,7 +28,7 @@ forEachDriver(driver => {
     await hints.stop();
   });
 
-  test('at that time every other connection sees the job', async () => {
+  test('the job is visible to other connections when the listener is notified', async () => {
     const other = driver === 'postgresql' ? await openHost(host) : host;
     let seen: Promise<string[]> | undefined;
     const stop = host.jobs.store.subscribe(() => {
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     await stop();
   });
 
-  test('a listener hears of what is committed through another Jobs on its ORM, and not when it has stopped', async () => {
+  test('a listener is notified of commits through another Jobs on the same ORM, until it stops', async () => {
     const hints = listening(host);
     const another = new Jobs({ orm: host.orm, notifications: false });
 
@@ -54,7 +54,7 @@ forEachDriver(driver => {
     expect([...hints]).toEqual([due, due]);
   });
 
-  test('several stages in one transaction are one wake-up', async () => {
+  test('several stages in one transaction send one notification', async () => {
     const hints = listening(host);
 
     await host.orm.em.fork().transactional(async em => {
@@ -98,10 +98,10 @@ forEachDriver(driver => {
       run: ({ orm }: Host) => orm.em.fork().transactional(async em => void em.persist(anOrder('order-1'))),
     },
     {
-      title: 'a refused stage()',
+      title: 'a rejected stage()',
       run: ({ orm, jobs }: Host) => jobs.stage(orm.em.fork(), aSubmission()),
     },
-  ])('a listener hears nothing of $title', async ({ run }) => {
+  ])('a listener is not notified after $title', async ({ run }) => {
     const hints = listening(host);
 
     await run(host).catch(() => {});
@@ -110,7 +110,7 @@ forEachDriver(driver => {
     await hints.stop();
   });
 
-  test('a stage that finds its job wakes nobody', async () => {
+  test('staging an existing job sends no notification', async () => {
     const submission = aSubmission();
     await host.jobs.submit(submission);
     const hints = listening(host);
@@ -122,7 +122,7 @@ forEachDriver(driver => {
     await hints.stop();
   });
 
-  test('submit() wakes when it resolves', async () => {
+  test('submit() notifies listeners when it resolves', async () => {
     const hints = listening(host);
 
     await host.jobs.submit(aSubmission());
@@ -132,7 +132,7 @@ forEachDriver(driver => {
     await hints.stop();
   });
 
-  test('a submit() that has committed answers and wakes, also when the look at its parents after that fails', async () => {
+  test('a committed submit() resolves and notifies, even if the check of its parents then fails', async () => {
     let looks = 0;
     const other = await createHost(driver, {
       jobsOptions: { notifications: false, logger: silent },
@@ -156,7 +156,7 @@ forEachDriver(driver => {
     await dropOrm(other.orm);
   });
 
-  test('a submit() that is refused wakes nobody', async () => {
+  test('a rejected submit() sends no notification', async () => {
     await host.jobs.submit(aSubmission({ id: 'job-1' }));
     const hints = listening(host);
 
@@ -175,23 +175,26 @@ forEachDriver(driver => {
       fork: ({ orm }: Host) => orm.em.fork({ freshEventManager: true }),
     },
   ])('in savepoints of $title', ({ fork }) => {
-    test.each([1, 2, 3])('a listener hears of a job staged %i levels deep after the real commit', async depth => {
-      const hints = listening(host);
-      const heardBefore: number[] = [];
-      const nest = async (em: ReturnType<typeof fork>, level: number): Promise<void> => {
-        if (level === 0) return void (await host.jobs.stage(em, aSubmission()));
-        await em.transactional(inner => nest(inner, level - 1));
-        heardBefore.push([...hints].length);
-      };
+    test.each([1, 2, 3])(
+      'a listener is notified of a job staged %i levels deep after the outermost commit',
+      async depth => {
+        const hints = listening(host);
+        const heardBefore: number[] = [];
+        const nest = async (em: ReturnType<typeof fork>, level: number): Promise<void> => {
+          if (level === 0) return void (await host.jobs.stage(em, aSubmission()));
+          await em.transactional(inner => nest(inner, level - 1));
+          heardBefore.push([...hints].length);
+        };
 
-      await fork(host).transactional(outer => nest(outer, depth));
+        await fork(host).transactional(outer => nest(outer, depth));
 
-      expect(heardBefore).toEqual(Array.from({ length: depth }, () => 0));
-      expect([...hints]).toEqual([due]);
-      await hints.stop();
-    });
+        expect(heardBefore).toEqual(Array.from({ length: depth }, () => 0));
+        expect([...hints]).toEqual([due]);
+        await hints.stop();
+      },
+    );
 
-    test('a listener hears of a job staged in a savepoint after begin() when that commits', async () => {
+    test('a listener is notified of a job staged in a savepoint after begin() when the transaction commits', async () => {
       const hints = listening(host);
       const em = fork(host);
       await em.begin();
@@ -213,7 +216,7 @@ forEachDriver(driver => {
         RequestContext.create(orm.em, () => orm.em.transactional(() => jobs.stage(orm.em, aSubmission()))),
     },
     {
-      title: 'one EntityManager in two transactions after each other',
+      title: 'one EntityManager in two consecutive transactions',
       run: async ({ orm, jobs }: Host) => {
         const em = orm.em.fork();
         await em.begin();
@@ -224,7 +227,7 @@ forEachDriver(driver => {
         await em.commit();
       },
     },
-  ])('a listener hears of a job staged by $title', async ({ run }) => {
+  ])('a listener is notified of a job staged by $title', async ({ run }) => {
     const hints = listening(host);
 
     await run(host);
@@ -233,7 +236,7 @@ forEachDriver(driver => {
     await hints.stop();
   });
 
-  test('a listener hears of a job staged in a hook of an implicit flush after that flush', async () => {
+  test('a listener is notified of a job staged in a hook of an implicit flush after that flush', async () => {
     const other = await createHost(driver, {
       jobsOptions: { notifications: false },
       subscribers: [{ afterCreate: async ({ em }) => void (await other.jobs.stage(em, aSubmission())) }],
@@ -246,7 +249,7 @@ forEachDriver(driver => {
     await dropOrm(other.orm);
   });
 
-  test('a listener that has unsubscribed hears nothing', async () => {
+  test('an unsubscribed listener is not notified', async () => {
     const hints = listening(host);
     await hints.stop();
 

@@ -8,7 +8,7 @@ import { anOrder } from './order.ts';
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test('a staged job is there when the transaction has committed, with what was written beside it', async () => {
+  test("a staged job is committed together with the transaction's other writes", async () => {
     const result = await host.orm.em.fork().transactional(async em => {
       em.persist(anOrder('order-1'));
       return host.jobs.stage(em, aSubmission({ id: 'job-1' }));
@@ -18,7 +18,7 @@ forEachDriver(driver => {
     expect(await stored(host)).toEqual({ jobs: ['job-1'], orders: ['order-1'] });
   });
 
-  test('it vanishes with a transaction whose callback throws', async () => {
+  test("a staged job is rolled back when the transaction's callback throws", async () => {
     const failed = host.orm.em.fork().transactional(async em => {
       em.persist(anOrder('order-1'));
       await host.jobs.stage(em, aSubmission());
@@ -29,7 +29,7 @@ forEachDriver(driver => {
     expect(await stored(host)).toEqual({ jobs: [], orders: [] });
   });
 
-  test('it vanishes with rollback(), and no later flush or transaction of that EntityManager revives it', async () => {
+  test('rollback() removes a staged job, and no later flush or transaction of that EntityManager restores it', async () => {
     const em = host.orm.em.fork();
     await em.begin();
     await host.jobs.stage(em, aSubmission());
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     expect(await stored(host)).toEqual({ jobs: [], orders: ['order-1', 'order-2'] });
   });
 
-  test('it can be staged again after a rollback, and is then created', async () => {
+  test('a job can be staged again after a rollback, and is then created', async () => {
     const em = host.orm.em.fork();
     const submission = aSubmission({ id: 'job-1' });
     await em.begin();
@@ -56,7 +56,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['job-1']);
   });
 
-  test('it vanishes with a flush that fails at the commit', async () => {
+  test('a staged job is rolled back when the flush at commit fails', async () => {
     await host.orm.em.fork().persist(anOrder('order-1')).flush();
 
     const failed = host.orm.em.fork().transactional(async em => {
@@ -68,7 +68,7 @@ forEachDriver(driver => {
     expect(await stored(host)).toEqual({ jobs: [], orders: ['order-1'] });
   });
 
-  test('it vanishes with a transaction that the host rolls back after a failed flush, to use the EntityManager again', async () => {
+  test('a staged job is removed when the caller rolls back after a failed flush and reuses the EntityManager', async () => {
     await host.orm.em.fork().persist(anOrder('order-1')).flush();
     const em = host.orm.em.fork();
 
@@ -85,7 +85,7 @@ forEachDriver(driver => {
   });
 
   describe('with savepoints', () => {
-    test('a job vanishes with its savepoint, and the rest commits', async () => {
+    test('a job is rolled back with its savepoint, and the rest commits', async () => {
       await host.orm.em.fork().transactional(async outer => {
         await host.jobs.stage(outer, aSubmission({ id: 'before' }));
         await outer
@@ -102,7 +102,7 @@ forEachDriver(driver => {
       expect(await stored(host)).toEqual({ jobs: ['after', 'before'], orders: ['order-2'] });
     });
 
-    test('a job of a released savepoint vanishes with the outer transaction', async () => {
+    test('a job in a released savepoint is rolled back with the outer transaction', async () => {
       const failed = host.orm.em.fork().transactional(async outer => {
         await outer.transactional(inner => host.jobs.stage(inner, aSubmission()));
         throw new Error('outer failed');
@@ -112,7 +112,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual([]);
     });
 
-    test('what a rolled-back savepoint took away is created when it is staged again', async () => {
+    test('a job rolled back with a savepoint is created when it is staged again', async () => {
       const submission = aSubmission({ id: 'job-1' });
 
       const again = await host.orm.em.fork().transactional(async outer => {
@@ -158,7 +158,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['second']);
   });
 
-  test('an error that the host swallows leaves job and business row together: both or neither', async () => {
+  test('after an error that the caller swallows, the job and the business row are both stored or neither is', async () => {
     await host.orm.em.fork().persist(anOrder('order-1')).flush();
 
     await host.orm.em
@@ -176,7 +176,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('stage() after an error that the host swallowed fails, and saves nothing', async () => {
+    test('stage() after an error that the caller swallowed fails and stores nothing', async () => {
       const failed = host.orm.em.fork().transactional(async em => {
         await em.execute('select 1 / 0').catch(() => {});
         await host.jobs.stage(em, aSubmission());
@@ -186,7 +186,7 @@ forEachDriver(driver => {
       expect(await jobIds(host)).toEqual([]);
     });
 
-    test('it vanishes with a COMMIT that fails on a deferred constraint', async () => {
+    test('a staged job is rolled back when COMMIT fails on a deferred constraint', async () => {
       await host.orm.em.execute('create table deferred_ (id varchar primary key deferrable initially deferred)');
 
       const failed = host.orm.em.fork().transactional(async em => {
@@ -199,7 +199,7 @@ forEachDriver(driver => {
       expect(await stored(host)).toEqual({ jobs: [], orders: [] });
     });
 
-    test('it vanishes with a connection that is cut before COMMIT', async () => {
+    test('a staged job is rolled back when the connection is lost before COMMIT', async () => {
       const cut = await openHost(host);
       await forgetCutConnections(cut);
 

@@ -139,7 +139,7 @@ const wrong: [title: string, field: string, make: () => unknown][] = [
 forEachDriver(driver => {
   const host = useHost(driver);
 
-  test.each(wrong)('%s is refused as `%s`, before any SQL', async (_title, field, make) => {
+  test.each(wrong)('%s is rejected as `%s`, before any SQL', async (_title, field, make) => {
     const refused = { code: 'INVALID_SUBMISSION', field, name: 'InvalidSubmissionError' };
 
     const sent = await sentDuring(host, async () => {
@@ -153,7 +153,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual([]);
   });
 
-  test('a batch with one thing that is no submission is refused by stage() before any SQL', async () => {
+  test('stage() rejects a batch with an item that is not a submission, before any SQL', async () => {
     await host.orm.em.fork().transactional(async em => {
       const sent = await sentDuring(host, async () => {
         await expect(host.jobs.stage(em, [aSubmission(), {} as Submission])).rejects.toMatchObject({
@@ -168,7 +168,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual([]);
   });
 
-  test('what is just within the limits is stored as it is', async () => {
+  test('values just within the limits are stored unchanged', async () => {
     const astral = '\u{1f600}'.repeat(127) + 'x';
     const definition = defineJob<unknown>()({ name: 'n'.repeat(255), version: 'v'.repeat(64) });
     const submission = definition.create('é'.repeat(499_999), {

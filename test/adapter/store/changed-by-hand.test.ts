@@ -24,14 +24,14 @@ import { insertMany } from './many-jobs.ts';
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  test('an attempt whose job was set back has ended', async () => {
+  test('an attempt whose job was reset manually is reported as ended', async () => {
     const attempt = await aRunningJob(on);
     await setColumns(on.orm, attempt, { state: 'queued', attempt_token: null, executor_id: null });
 
     expect(await on.store.status([attempt])).toEqual(['ended']);
   });
 
-  test('what is held by an executor that was deleted is held without a lease, like what a stopped one holds', async () => {
+  test('jobs held by a deleted executor count as unleased, like those of a stopped one', async () => {
     for (const id of ['leased', 'stopped', 'deleted']) {
       await on.store.register(anExecutor({ id, leaseUntil: id === 'stopped' ? null : 1 }));
       await on.store.tryStart(await aDueJob(on, { id }), id);
@@ -45,7 +45,7 @@ forEachDriver(driver => {
   });
 
   test.each(['job', 'nothing'] as const)(
-    'a start that a failover lost does not take the success of the next one for its own, where %s remains',
+    "an attempt lost in a failover does not mistake the next attempt's success for its own, keeping %s",
     async keep => {
       const [lost] = await someRunningJobs(on, 1, { keep });
       const unstarted = { state: 'queued', attempt_token: null, executor_id: null, attempt_count: 0, revision: 1 };
@@ -106,7 +106,7 @@ forEachDriver(driver => {
       },
     );
 
-    test('thousands of such jobs block neither their lane nor a capped queue beside a busy one', async () => {
+    test('thousands of invalid jobs block neither their lane nor a limited queue next to a busy one', async () => {
       const { store } = new Jobs({ orm: on.orm, clock: on.clock, logger: new Log() });
       await insertMany(on.orm, 'spent', 2500, { queue: `'capped'` });
       await on.orm.em.fork().execute('update durable_job set attempt_count = attempt_limit');

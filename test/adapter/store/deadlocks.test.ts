@@ -5,7 +5,7 @@ import { closeOrm, dropOrm, forEachDriver } from '../../support/orm.ts';
 import { countJobs, keyOf, someRunningJobs, succeeded } from './given.ts';
 
 forEachDriver(driver => {
-  test('groups that touch the same jobs in opposite orders never fail, nor do they deadlock', async () => {
+  test('batches that touch the same jobs in opposite orders neither fail nor deadlock', async () => {
     const on = await createJobs(driver, { file: true });
     const others = [await openJobs(on), await openJobs(on)];
     const rounds = driver === 'sqlite' ? 5 : 30;

@@ -165,7 +165,7 @@ forEachDriver(driver => {
     ['is gone', 'delete from durable_job_attempt'],
     ['has another token', `update durable_job_attempt set token = 'another'`],
     ['says that it has ended', `update durable_job_attempt set state = 'interrupted', ended_at = 1`],
-  ])('while an attempt runs its job tells of it, also where its row %s', async (_, change) => {
+  ])('the job row decides whether an attempt is active, even if the attempt row %s', async (_, change) => {
     for (const { ask, owner } of calls) {
       const attempt = await aRunningJob(on);
       await on.store.progress([{ ...attempt, value: 10, message: null }]);
@@ -177,7 +177,7 @@ forEachDriver(driver => {
   });
 
   test.each(calls)(
-    '$call changes nothing for an attempt with a wrong ordinal beside others',
+    '$call changes nothing for an attempt with a wrong ordinal in a batch',
     async ({ ask, owner, lost }) => {
       const attempt = await aRunningJob(on);
       const before = await stored(on, attempt);
@@ -189,7 +189,7 @@ forEachDriver(driver => {
   );
 
   test.each(calls)(
-    '$call judges the stale attempt of a job and its owner each by itself',
+    "$call checks a job's stale attempt and its current attempt separately",
     async ({ ask, owner, lost }) => {
       const stale = await aRunningJob(on);
       await on.store.recover([stale], { requeue: 'always', reason: 'shutdown' });
@@ -208,7 +208,7 @@ forEachDriver(driver => {
   );
 
   test.each(calls)(
-    '$call takes a thousand attempts, and no other along with a stale one',
+    '$call accepts a thousand attempts, and a stale one does not affect the others',
     async ({ ask, owner, lost }) => {
       const fine = await aRunningJob(on);
       const stale = Array.from({ length: 999 }, (_, index) => ({ ...refOf(fine), id: `nobody-${index}` }));

@@ -17,7 +17,7 @@ forEachDriver(driver => {
     ['a failure', attempt => on.store.settle([ended(attempt, 'failed')])],
     ['a recovery', attempt => on.store.recover([attempt], { requeue: 'always', reason: 'shutdown' })],
     ['progress', attempt => on.store.progress([{ ...attempt, value: 50, message: null }])],
-  ])('where its attempt cannot be written, %s is not written on the job either', async (_, write) => {
+  ])('if the attempt row cannot be written, %s is not written to the job either', async (_, write) => {
     const attempt = await aRunningJob(on);
     await aDueJob(on, due);
     const before = [await stored(on, attempt), await stored(on, due)];

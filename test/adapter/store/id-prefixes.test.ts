@@ -35,7 +35,7 @@ forEachDriver(driver => {
   }); // prettier-ignore
 
   if (driver === 'postgresql') {
-    test('collations have such a range unless they take two letters for one', async () => {
+    test('a collation supports prefix ranges unless it treats two letters as one', async () => {
       const named = sql`
         select collname as name from pg_collation
         where collname in ('C', 'en-x-icu', 'de-x-icu', 'et-x-icu', 'cs-x-icu', 'da-x-icu', 'hu-x-icu', 'en_US.utf8')

@@ -29,7 +29,7 @@ forEachDriver(driver => {
     await on.store.register(executor);
   });
 
-  test('after a claim that came back full, the next ones are sent without a look, for 50 ms', async () => {
+  test('after a full claim, claims skip the poll query for 50 ms', async () => {
     await dueJobs(on, sixJobs());
     await claimTwo();
 
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     expect(await isLooked()).toBe(true);
   });
 
-  test('a job that is given back is claimed in the same moment, when the lane has no more', async () => {
+  test('a released job is claimed immediately when its lane has no other jobs', async () => {
     await dueJobs(on, sixJobs().slice(0, 4));
     const [a] = (await on.store.claim(twoJobs())).attempts;
     await on.store.release([a!]);
@@ -51,7 +51,7 @@ forEachDriver(driver => {
     expect(ids.sort()).toEqual(['a', 'c', 'd']);
   });
 
-  test('so is one that comes back when the lane gave less than was asked for', async () => {
+  test('a requeued job is claimed immediately when its lane returned fewer jobs than requested', async () => {
     await dueJobs(on, sixJobs().slice(0, 3));
     const [a] = (await on.store.claim(twoJobs())).attempts;
     await on.store.release([a!]);
@@ -62,7 +62,7 @@ forEachDriver(driver => {
     expect([...second, ...third]).toEqual(driver === 'postgresql' ? ['c', 'a'] : ['a', 'c']);
   });
 
-  test('what comes to stand before the last claim has its turn after 50 ms, however much is behind it', async () => {
+  test('a job that sorts before the claim cursor is claimed after 50 ms, however long the backlog', async () => {
     await dueJobs(on, sixJobs());
     const [a] = (await on.store.claim(twoJobs())).attempts;
     await on.store.release([a!]);
@@ -74,7 +74,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a job that a slow transaction staged earlier and commits later has its turn after 50 ms', async () => {
+    test('a job that a slow transaction staged earlier and commits later is claimed after 50 ms', async () => {
       const em = on.orm.em.fork();
       await em.begin();
       await on.jobs.stage(em, aSubmission({ id: 'slow', notBefore: dueSince }));
@@ -88,7 +88,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('of jobs of one due time and one creation time, those that the last claim left are next', async () => {
+  test('among jobs with equal due and creation times, those that the last claim left are next', async () => {
     await dueJobs(on, sixJobs());
     await on.orm.em
       .fork()
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     expect(ids.slice(3)).toEqual(['d', 'e', 'f']);
   });
 
-  test('lanes are not known for longer because the clock was set back', async () => {
+  test('setting the clock back does not extend the lane cache', async () => {
     await dueJobs(on, sixJobs());
     await claimTwo();
     on.clock.advance(-3_600_000);
@@ -109,7 +109,7 @@ forEachDriver(driver => {
     expect(await claimTwo()).toEqual(['important', 'c']);
   });
 
-  test('nor because it was set forward during a look', async () => {
+  test('setting the clock forward during a poll does not extend the lane cache', async () => {
     await dueJobs(on, sixJobs());
     afterLook = () => on.clock.advance(3_600_000);
     await claimTwo();
@@ -122,7 +122,7 @@ forEachDriver(driver => {
   test.each([
     ['queues', { queues: ['reports'] }, aSubmission({ id: 'other', queue: 'reports' })],
     ['definitions', { definitions: [buildReport] }, aSubmission({ id: 'other', definition: buildReport })],
-  ])('a claim for other %s gets nothing of the lanes that are known', async (_, request, other) => {
+  ])('a claim for other %s does not use the cached lanes', async (_, request, other) => {
     await dueJobs(on, [...sixJobs(), other]);
     await claimTwo();
 
@@ -131,7 +131,7 @@ forEachDriver(driver => {
     expect(attempts.map(({ id }) => id)).toEqual(['other']);
   });
 
-  test('each executor goes on from where it ended itself', async () => {
+  test('each executor continues from its own cursor', async () => {
     await dueJobs(on, sixJobs());
     await claimTwo();
     const [c] = (await on.store.claim(twoJobs('executor-2'))).attempts;

@@ -9,7 +9,7 @@ forEachDriver(driver => {
   const log = new StatementLog();
   const on = useJobs(driver, log.options);
 
-  test('each of many lanes is listed once, whatever its name is made of', async () => {
+  test('each of many lanes is listed once, whatever characters its name contains', async () => {
     const names = ['a', 'a b', 'A', 'ä', '"a"', "a'b", '[1]', 'a\\', '日本', '😀', ' '];
     await insertMany(on.orm, 'x', 1200, { queue: `'tenant-' || i` });
     await on.jobs.submit(names.flatMap(queue => someSubmissions(2, { queue })));
@@ -21,7 +21,7 @@ forEachDriver(driver => {
     expect(lanes.filter(({ due }) => due === 2).map(({ queue }) => queue)).toEqual([...names].sort());
   });
 
-  test('of lanes with many jobs only a part is counted, and whoever uses that says so', async () => {
+  test('counts of large lanes are bounded, and reported as such', async () => {
     await insertMany(on.orm, 'big', 10_001, { queue: `'big'` });
     await insertMany(on.orm, 'full', 10_000, { queue: `'full'` });
     await insertMany(on.orm, 'later', 10_001, { queue: `'later'`, nextRunAt: 'i + 9000000000000000' });
@@ -49,7 +49,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('lanes are counted to the end where all of them together have less than is counted', async () => {
+  test('lanes are counted exactly when their total is below the limit', async () => {
     await insertMany(on.orm, 'x', 40_000, { queue: `'tenant-' || (i % 200)` });
 
     const lanes = await on.jobs.admin.lanes();
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     expect(lanes.every(({ due, hasMoreDue }) => due === 200 && !hasMoreDue)).toBe(true);
   });
 
-  test('of lanes that are served, unknown counts no jobs', async () => {
+  test('unknown() counts no jobs in lanes that are served', async () => {
     await on.jobs.submit([...someSubmissions(3, { queue: 'served' }), ...someSubmissions(2, { queue: 'forgotten' })]);
     await on.orm.em.fork().execute('delete from durable_executor');
     await on.store.register(anExecutor({ metadata: { queues: ['served'] } }));
@@ -83,7 +83,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('a backlog that nobody waits for any more sends no further statements', async () => {
+  test('a backlog query whose caller gave up sends no further statements', async () => {
     await on.jobs.submit(someSubmissions(3));
     const late = new AbortController();
 
@@ -96,7 +96,7 @@ forEachDriver(driver => {
     expect(statements).toHaveLength(1);
   });
 
-  test('of more lanes than are listed, lag and unknown know all the same', async () => {
+  test('lag() and unknown() cover more lanes than lanes() lists', async () => {
     await insertMany(on.orm, 'x', 10_001, { queue: `'tenant-' || i` });
     await on.orm.em.fork().execute('delete from durable_executor');
 

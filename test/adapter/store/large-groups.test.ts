@@ -6,7 +6,7 @@ import { keyOf, someRunningJobs, stored } from './given.ts';
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  test('a thousand attempts are told their status in one call, each in its position', async () => {
+  test('one status call returns the status of a thousand attempts, in input order', async () => {
     const attempts = await someRunningJobs(on, 1000);
     const cancelled = attempts[500]!;
     await on.store.cancel(keyOf(cancelled), {});

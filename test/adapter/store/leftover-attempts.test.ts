@@ -7,8 +7,8 @@ import { aJobIn, aRunningJob, deleteAttempts, dueJobs, ended, keyOf, stored, suc
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  describe('a job that is submitted again after it was deleted by hand, but for its attempts', () => {
-    test('stops no other: both are claimed', async () => {
+  describe('a job resubmitted after a manual delete that left its attempt rows', () => {
+    test('does not block another job: both are claimed', async () => {
       await leftovers('gone');
       await dueJobs(on, [aSubmission({ id: 'other' })]);
 
@@ -27,7 +27,7 @@ forEachDriver(driver => {
       ]);
     });
 
-    test('is claimed below a cap, and where a hint told of it', async () => {
+    test('is claimed under a concurrency limit, and from a notified lane', async () => {
       await on.jobs.queues.limit('mail', 5);
       await leftovers('gone', 'mail');
       expect((await on.store.claim(aClaim())).attempts).toMatchObject([{ id: 'gone', attempt: 1 }]);
@@ -43,7 +43,7 @@ forEachDriver(driver => {
       expect(await on.store.tryStart({ scope: '', id: 'gone' }, 'executor-1')).toMatchObject({ attempt: 1 });
     });
 
-    test('costs no attempt of another', async () => {
+    test("does not remove another job's attempts", async () => {
       const retried = await aJobIn(on, 'failed', { id: 'retried' });
       await on.store.retry(retried, {});
       const running = await aRunningJob(on);

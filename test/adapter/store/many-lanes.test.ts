@@ -27,7 +27,7 @@ forEachDriver(driver => {
     expect(queuesIn(next)).toBe(8);
   });
 
-  test('priorities that are claimed empty are not read again', async () => {
+  test('exhausted priorities are not read again', async () => {
     await dueJobs(
       on,
       oneJobEachOf(30).map((job, index) => ({ ...job, priority: -index })),
@@ -53,7 +53,7 @@ forEachDriver(driver => {
     expect(ids).toEqual(jobs.map(({ id }) => id));
   });
 
-  test('an executor is told of more queues than one claim reads, and starts the most urgent job first', async () => {
+  test('an executor notified of more queues than one claim reads starts the most urgent job first', async () => {
     const jobs = [...oneJobEachOf(250), aSubmission({ queue: 'vip', priority: 1 })];
     await dueJobs(on, jobs);
     const lanes = jobs.map(({ queue, name, version, priority }) => ({ queue, name, version, priority, count: 1 }));
@@ -64,7 +64,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('where others hold the first jobs, a claim goes on with the queues after them', async () => {
+    test('when the first jobs are locked, a claim continues with the following queues', async () => {
       const jobs = oneJobEachOf(40);
       await dueJobs(on, jobs);
       const em = on.orm.em.fork();

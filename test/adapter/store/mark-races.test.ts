@@ -8,7 +8,7 @@ forEachDriver(driver => {
   const isSqlite = driver === 'sqlite';
   const [on, other] = useSeveralJobs(driver, 2) as [TestJobs, TestJobs];
 
-  test.each(['retry', 'resurrect'] as const)('a %s and a mark as succeeded meet: one of them wins', async call => {
+  test.each(['retry', 'resurrect'] as const)('a %s races with marking as succeeded: exactly one wins', async call => {
     const attempts = await someRunningJobs(on, isSqlite ? 20 : 100);
     await on.store.settle(attempts.map(attempt => ended(attempt, 'interrupted')));
 

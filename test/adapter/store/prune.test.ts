@@ -15,7 +15,7 @@ forEachDriver(driver => {
     for (const statement of undo.splice(0)) await on.orm.em.fork().execute(statement);
   });
 
-  test('nothing of a deleted job is left in any table, and nothing of another one is gone', async () => {
+  test('deleting a job removes its rows from every table, and no rows of other jobs', async () => {
     const [parent, other] = [await aDueJob(on), await aDueJob(on)];
     const child = aSubmission({ after: [parent, other] });
     const bystander = aSubmission({ after: [other] });
@@ -35,7 +35,7 @@ forEachDriver(driver => {
     expect(await counts()).toEqual({ jobs: 0, attempts: 0, dependencies: 0 });
   });
 
-  test('jobs that a foreign key of the application refers to stay, are reported, and hold up no others', async () => {
+  test("jobs referenced by an application's foreign key are kept and reported, and do not block others", async () => {
     const em = on.orm.em.fork();
     const jobs: JobKey[] = [];
     while (jobs.length < 9) jobs.push(await aJobIn(on, jobs.length < 8 ? 'succeeded' : 'cancelled'));
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     expect(await on.store.prune(everything)).toMatchObject({ jobs: 5 });
   });
 
-  test('a family that ended is deleted together', async () => {
+  test('a finished dependency graph is deleted together', async () => {
     const parent = await aDueJob(on);
     const child = aSubmission({ after: [parent] });
     await on.store.submit([child]);
@@ -70,7 +70,7 @@ forEachDriver(driver => {
     expect(await counts()).toEqual({ jobs: 0, attempts: 0, dependencies: 0 });
   });
 
-  test('a child that is committed while its parent is deleted is looked at at once', async () => {
+  test('a child committed while its parent is being deleted is resolved immediately', async () => {
     const parent = await aJobIn(on, 'interrupted');
     const child = aSubmission({ after: [parent] });
     await on.store.submit([child]);
@@ -86,7 +86,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a job that somebody holds is left alone, and nobody is waited for', async () => {
+    test('a locked job is skipped without waiting', async () => {
       const [held, free] = [await aJobIn(on, 'failed'), await aJobIn(on, 'failed')];
       const other = await openJobs(on);
       const transaction = other.orm.em.fork();
@@ -103,7 +103,7 @@ forEachDriver(driver => {
       expect(await on.store.prune(everything)).toMatchObject({ jobs: 1 });
     });
 
-    test('a job that is retried while the deletion waits to read it is judged as it is then', async () => {
+    test('a job retried while the deletion waits to read it is checked in its new state', async () => {
       const key = await aJobIn(on, 'failed');
       const other = await openJobs(on);
       const transaction = other.orm.em.fork();

@@ -34,7 +34,7 @@ forEachDriver(driver => {
   // Whatever won: no half of a move is left.
   afterEach(async () => expect(await inconsistencies(on)).toEqual([]));
 
-  test('of many who claim at once, on connections of their own, each job goes to one', async () => {
+  test('concurrent claims on separate connections get each job exactly once', async () => {
     await dueJobs(on, [...someSubmissions(150, { queue: 'a' }), ...someSubmissions(150, { queue: 'b', priority: 1 })]);
     const claimAll = async (claimer: number) => {
       const claimed: Attempt[] = [];
@@ -56,7 +56,7 @@ forEachDriver(driver => {
   });
 
   if (!isSqlite) {
-    test('a claim locks what it takes and nothing above: who comes meanwhile gets the rest', async () => {
+    test('a claim locks only the jobs that it takes, and a concurrent claim gets the rest', async () => {
       await dueJobs(on, someSubmissions(10));
       const first = await openTransaction(on);
 
@@ -69,7 +69,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('of many who start one job at once, on connections of their own, one gets it', async () => {
+  test('of many concurrent starts of one job on separate connections, one succeeds', async () => {
     const keys = someSubmissions(isSqlite ? 5 : 20).map(keyOf);
     await dueJobs(
       on,
@@ -102,7 +102,7 @@ forEachDriver(driver => {
     expect(await countJobs(on, 'cancelled')).toBe(10);
   });
 
-  test('of a claim and a start of one job, one gets it', async () => {
+  test('a claim races with a start of the same job: exactly one wins', async () => {
     await dueJobs(on, someSubmissions(rounds));
     const keys = (await allKeys(on)).map(keyOf);
 
@@ -118,7 +118,7 @@ forEachDriver(driver => {
     expect(counts.reduce((sum, count) => sum + count, 0)).toBe(await countJobs(on, 'running'));
   });
 
-  test('a cancel and a success meet: either came first, and the job shows which', async () => {
+  test("a cancel races with a success: the job's state shows which won", async () => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -142,7 +142,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a cancel and a reschedule meet: the job is never left queued with a mark, nor told finished', async () => {
+  test('a cancel races with a reschedule: the job never stays queued with a cancel request, nor is it reported as finished', async () => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -158,7 +158,7 @@ forEachDriver(driver => {
   });
 
   test.each(['claim', 'start'] as const)(
-    'a cancel and a %s meet: the job is cancelled unstarted, or runs and is told',
+    'a cancel races with a %s: the job is cancelled before it starts, or runs with a cancel request',
     async by => {
       await dueJobs(on, someSubmissions(rounds));
       const keys = await allKeys(on);
@@ -181,7 +181,7 @@ forEachDriver(driver => {
     },
   );
 
-  test.each(['release', 'recover'] as const)('a cancel and a %s meet: in the end the job is cancelled', async by => {
+  test.each(['release', 'recover'] as const)('a cancel races with a %s: the job ends up cancelled', async by => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -199,7 +199,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a settlement and a recovery meet: one of them ends the attempt', async () => {
+  test('a settlement races with a recovery: exactly one ends the attempt', async () => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -213,7 +213,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('of several settlements of one attempt the first counts', async () => {
+  test('the first of several settlements of one attempt wins', async () => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -232,7 +232,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a retry and a failure meet: the job is queued or was not finished, never out of starts', async () => {
+  test('a retry races with a failure: the job is queued or reported as unfinished, never out of attempts', async () => {
     const attempts = await someRunningJobs(on, rounds);
 
     await inParallel(attempts, atOnce, async (attempt, round) => {
@@ -247,7 +247,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a cancel and a submission meet: the job is cancelled or was not there, never finished', async () => {
+  test('a cancel races with a submission: the job is cancelled or not found, never reported as finished', async () => {
     await inParallel(someSubmissions(rounds), atOnce, async (submission, round) => {
       const [cancelled] = await race(
         round,
@@ -262,7 +262,7 @@ forEachDriver(driver => {
     });
   });
 
-  test("a submission and the end of a key's holder meet: the key has one active job, and every answer is one that held it", async () => {
+  test("a submission races with the end of its key's holder: the key has one active job, and every result is a holder", async () => {
     for (let round = 0; round < rounds / 3; round++) {
       const uniqueKey = `key-${round}`;
       const holder = await aRunningJob(on, { uniqueKey });
@@ -283,7 +283,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('equal submissions meet: one of them makes the job, all get it', async () => {
+  test('equal submissions race: one creates the job, and all return it', async () => {
     for (let round = 0; round < rounds / 6; round++) {
       const submission = aSubmission();
 
@@ -294,7 +294,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('who reads while jobs move sees job and attempt together, and never "interrupted" before "queued"', async () => {
+  test('a read during transitions sees job and attempt consistently, and never "interrupted" before "queued"', async () => {
     const attempts = await someRunningJobs(on, isSqlite ? 30 : 100);
     let isDone = false;
     const seen = new Set<string>();

@@ -28,7 +28,7 @@ forEachDriver(driver => {
     ['runNow', 'queued'],
     ['retry', 'failed'],
     ['markSucceeded', 'failed'],
-  ] as const)('%s() of a job whose updates the database skips ends with an error that says so', async (call, id) => {
+  ] as const)("%s() throws a descriptive error when the database skips the job's updates", async (call, id) => {
     await expect(on.jobs.scope('')[call](id)).rejects.toMatchObject({
       code: 'UPDATE_REFUSED',
       key: { scope: '', id },

@@ -9,7 +9,7 @@ const plain = (attempt: Attempt) => succeeded(attempt, { resultRef: null });
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  describe.each(['everything', 'job', 'nothing'] as const)('where %s remains', keep => {
+  describe.each(['everything', 'job', 'nothing'] as const)('keeping %s', keep => {
     async function twoInOnePlace(): Promise<{ lost: Attempt; other: Attempt }> {
       const em = on.orm.em.fork();
       // Not `vacuum`: it frees no place while any older transaction on the server might still see the row.
@@ -26,7 +26,7 @@ forEachDriver(driver => {
       return { lost, other };
     }
 
-    test('a lost attempt doesn’t end the job that is stored where its own one was', async () => {
+    test('a lost attempt does not settle another job that reuses its row id', async () => {
       const { lost, other } = await twoInOnePlace();
 
       expect(await on.store.settle([plain(lost)])).toMatchObject([{ answer: 'lost' }]);
@@ -34,7 +34,7 @@ forEachDriver(driver => {
       expect(await on.store.get(keyOf(other))).toMatchObject({ state: 'running' });
     });
 
-    test('in one group with the attempt of that job, each gets its own answer', async () => {
+    test('a lost attempt and the attempt that reuses its row id get their own results in one batch', async () => {
       const { lost, other } = await twoInOnePlace();
 
       expect(await on.store.settle([plain(other), plain(lost)])).toMatchObject([

@@ -25,7 +25,7 @@ forEachDriver(driver => {
   const log = new StatementLog();
   const on = useJobs(driver, log.options);
 
-  test('a plain success writes exactly this on its job, and the attempt', async () => {
+  test('a plain success writes exactly the expected job and attempt rows', async () => {
     const attempt = await aRunningJob(on);
 
     expect(await changesOf(on, attempt, () => on.store.settle([plain(attempt)]))).toEqual({
@@ -34,7 +34,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('of a group, each is judged by what has become of it', async () => {
+  test('each attempt in a batch is settled according to its current status', async () => {
     const attempts = await someRunningJobs(on, 8);
     const [cancelled, stale, moved, recovered, written, ...others] = attempts as [
       Attempt,
@@ -66,7 +66,7 @@ forEachDriver(driver => {
     expect(await on.store.settle(attempts.slice(4).map(plain))).toEqual(attempts.slice(4).map(() => settled));
   });
 
-  test('an attempt that a job deleted by hand has left is no obstacle to the group', async () => {
+  test('an attempt row left by a manually deleted job does not block the batch', async () => {
     const attempts = await someRunningJobs(on, 3);
     await deleteAttempts(on.orm, attempts[1]!);
     await on.orm.em.fork().execute(
@@ -84,7 +84,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('a job of which nothing remains leaves no row of its wait for a parent', async () => {
+  test('a job deleted on success leaves no dependency rows', async () => {
     const parent = await aRunningJob(on);
     const child = await aDueJob(on, { keep: 'nothing', after: [keyOf(parent)] });
     await on.store.settle([plain(parent)]);
@@ -98,7 +98,7 @@ forEachDriver(driver => {
   test.each([
     ['job', ['succeeded']],
     ['nothing', []],
-  ] as const)('where %s remains, an attempt that got a row does not stay running', async (keep, states) => {
+  ] as const)('keeping %s, an existing attempt row does not stay running', async (keep, states) => {
     const attempt = await aRunningJob(on, { keep });
     await on.store.progress([{ ...attempt, value: 0, message: null }]);
 
@@ -107,7 +107,7 @@ forEachDriver(driver => {
     expect((await stored(on, attempt)).attempts.map(({ state }) => state)).toEqual(states);
   });
 
-  test.each(['job', 'nothing'] as const)('where %s remains of a success, a cancel that came first wins', async keep => {
+  test.each(['job', 'nothing'] as const)('when a success keeps %s, an earlier cancel wins', async keep => {
     const attempt = await aRunningJob(on, { keep });
     await on.store.cancel(keyOf(attempt), {});
 
@@ -115,7 +115,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a group of plain successes is one statement', async () => {
+    test('a batch of plain successes takes one statement', async () => {
       const attempts = await someRunningJobs(on, 20);
 
       const statements = await log.of(() => on.store.settle(attempts.map(plain)));
@@ -123,7 +123,7 @@ forEachDriver(driver => {
       expect(statements).toEqual([expect.stringContaining('ctid')]);
     });
 
-    test('nobody is waited for: what is locked is answered as such, or settled when it is free', async () => {
+    test('settling does not wait for locks: a locked job is reported as locked, or settled once it is free', async () => {
       const attempts = await someRunningJobs(on, 3);
       const other = on.orm.em.fork();
       await other.begin();

@@ -24,7 +24,7 @@ const settlements: Array<{
     attempt: { state: 'succeeded', result_ref: 'mail/1', progress: 90, progress_message: 'sent' },
   },
   {
-    title: 'a success without one',
+    title: 'a success without a result',
     settle: attempt => succeeded(attempt, { resultRef: null }),
     job: { state: 'succeeded', finished_at: now, unique_hash: null, failure_reason: null },
     attempt: { state: 'succeeded' },
@@ -72,7 +72,7 @@ forEachDriver(driver => {
     };
 
     test.each(settlements)(
-      '$title writes exactly this on job and attempt',
+      '$title writes exactly the expected job and attempt rows',
       async ({ settle: settlementOf, job, attempt }) => {
         const ending = await running(on);
 
@@ -84,7 +84,7 @@ forEachDriver(driver => {
     );
 
     test.each(Object.entries(outcomes))(
-      'a job that is to be cancelled is cancelled by "%s", which leaves its error and nothing else',
+      'a job with a cancel request is cancelled by "%s", which stores only its error',
       async (_, settlementOf) => {
         const ending = await marked(on);
         const settlement = settlementOf(ending);

@@ -98,7 +98,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
     ],
   ];
 
-  test.each(writes)('%s waits for another process without stopping this one', async (_, prepare) => {
+  test.each(writes)('%s waits for another process without blocking the event loop', async (_, prepare) => {
     const write = await prepare(on);
     const holder = other.orm.em.fork();
     await holder.begin();
@@ -117,7 +117,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
     expect(turnsTookMs).toBeLessThan(hostsTimeout / 2);
   });
 
-  test.each(writes)('%s leaves the host its own busy_timeout', async (_, prepare) => {
+  test.each(writes)("%s preserves the application's busy_timeout", async (_, prepare) => {
     const write = await prepare(on);
 
     await write();
@@ -125,7 +125,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
     expect(await busyTimeout(on.orm)).toBe(hostsTimeout);
   });
 
-  test('in rollback-journal mode a commit waits for a reader without stopping this process', async () => {
+  test('in rollback-journal mode a commit waits for a reader without blocking the event loop', async () => {
     const journaled = await createJobs(driver, { file: true });
     const reading = await openWithoutWal(journaled.orm);
     // Who waited for the reader as long as the host would, in the commit, would outlast this test.
@@ -149,7 +149,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
     await dropOrm(journaled.orm);
   });
 
-  test('a write that is refused leaves the host its own busy_timeout, and nothing written', async () => {
+  test("a rejected write preserves the application's busy_timeout and writes nothing", async () => {
     const attempt = await aRunningJob(on, { maxAttempts: 1 });
     const before = await stored(on, attempt);
 
@@ -159,7 +159,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
     expect(await stored(on, attempt)).toEqual(before);
   });
 
-  test('reads go on while another process writes', async () => {
+  test('reads continue while another process writes', async () => {
     const attempt = await aRunningJob(on);
     const holder = other.orm.em.fork();
     await holder.begin();

@@ -79,19 +79,16 @@ forEachDriver(driver => {
     expect(statements.filter(statement => databaseClock.test(statement))).toEqual([]);
   });
 
-  test.each([...withoutPayload, ...withPayload])(
-    '$call takes a transaction for granted nowhere: it begins with a write',
-    async ({ ask }) => {
-      const attempt = await aRunningJob(on);
+  test.each([...withoutPayload, ...withPayload])('$call begins each transaction with a write', async ({ ask }) => {
+    const attempt = await aRunningJob(on);
 
-      const statements = (await log.of(() => ask(on, attempt))).filter(statement => !/^(pragma|set) /i.test(statement));
+    const statements = (await log.of(() => ask(on, attempt))).filter(statement => !/^(pragma|set) /i.test(statement));
 
-      const afterBegin = statements.filter((_, index) => /^begin/i.test(statements[index - 1] ?? ''));
-      expect(
-        afterBegin.filter(statement => !/^(commit|update|insert|with .*\b(update|insert) )/is.test(statement)),
-      ).toEqual([]);
-    },
-  );
+    const afterBegin = statements.filter((_, index) => /^begin/i.test(statements[index - 1] ?? ''));
+    expect(
+      afterBegin.filter(statement => !/^(commit|update|insert|with .*\b(update|insert) )/is.test(statement)),
+    ).toEqual([]);
+  });
 
   test('an idle claim is one plain read', async () => {
     await aRunningJob(on);
@@ -109,13 +106,13 @@ forEachDriver(driver => {
     ['settle', store => store.settle([])],
     ['release', store => store.release([])],
     ['recover', store => store.recover([], { requeue: 'always', reason: 'shutdown' })],
-  ])('%s of nothing is answered without asking the database', async (_, ask) => {
+  ])('%s with empty input sends no SQL', async (_, ask) => {
     const statements = await log.of(async () => expect(await ask(on.store)).toEqual([]));
 
     expect(statements).toEqual([]);
   });
 
-  test('the number of statements does not grow with the group', async () => {
+  test('the number of statements does not grow with the batch size', async () => {
     const count = async (size: number) => {
       const attempts: Attempt[] = [];
       for (let index = 0; index < size; index++) attempts.push(await aRunningJob(on));

@@ -165,7 +165,7 @@ forEachDriver(driver => {
   const on = useJobs(driver);
 
   test.each([...ofAttempts, ...ofJobs] as Array<Move<JobKey>>)(
-    '$move writes exactly this on job and attempts',
+    '$move writes exactly the expected job and attempt rows',
     async ({ from, make, job, attempts }) => {
       const given = await from(on);
       const revision = (await on.store.get(keyOf(given)))!.revision + 1;
@@ -177,7 +177,7 @@ forEachDriver(driver => {
   test.each([
     ['a claim', async () => (await on.store.claim(aClaim())).attempts[0]!],
     ['a start by its key', async (job: JobKey) => (await on.store.tryStart(job, 'executor-1'))!],
-  ])('%s writes exactly this on the job, and the attempt', async (_, startIt) => {
+  ])('%s writes exactly the expected job and attempt rows', async (_, startIt) => {
     const { scope, id } = await queued(on, now);
     let token: string | undefined;
 
@@ -218,7 +218,7 @@ forEachDriver(driver => {
   test.each([
     ['alone', 0],
     ['in a batch', 1],
-  ])('a job that is submitted %s is exactly this row', async (_, others) => {
+  ])('a job submitted %s is stored as exactly the expected row', async (_, others) => {
     const submission = aSubmission({
       ...{ scope: 'acme', payload: { to: 'ann' }, metadata: { tenant: 'acme' }, uniqueKey: 'ann', queue: 'mail' },
       ...{ priority: 3, maxAttempts: 4, timeout: '2s', onInterrupt: 'requeue', retry: { base: '1s', lifetime: '1h' } },
@@ -245,7 +245,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('an executor that registers is exactly this row, and stopped when it retires', async () => {
+  test('registering an executor writes exactly the expected row, and retiring marks it as stopped', async () => {
     await on.store.register(anExecutor({ id: 'mailer', leaseUntil: later, metadata: { queues: ['mail'] } }));
     const read = async () => {
       const [row] = await on.orm.em.fork().execute(`select * from durable_executor where id = 'mailer'`);

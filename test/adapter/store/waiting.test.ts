@@ -214,7 +214,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
     const named = cases.map(one => ({ ...one, held: one.first[0], comes: one.second[0] }));
 
     test.each(named.filter(({ meanwhile }) => meanwhile === undefined))(
-      'a $comes that waits behind a $held is judged by how that ended',
+      'a $comes that waits for a $held sees its result',
       async ({ first, second, of, ...expected }) => {
         for (const end of ['commit', 'rollback'] as const) {
           const attempt = await aJobFor(on, of);
@@ -231,7 +231,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
     );
 
     test.each(named.filter(({ meanwhile }) => meanwhile !== undefined))(
-      'a $comes that meets an open $held changes nothing, and is judged by how that ended when it comes again',
+      'a $comes during an open $held changes nothing, and sees its result when retried',
       async ({ first, second, of, ...expected }) => {
         for (const end of ['commit', 'rollback'] as const) {
           const attempt = await aJobFor(on, of);
@@ -252,7 +252,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
     test.each([
       { held: 'cancel', hold: cancel, afterCommit: { state: 'cancelled', progress: 0 } },
       { held: 'progress of 80', hold: report(80), afterCommit: { state: 'succeeded', progress: 80 } },
-    ])('in a group of successes only the one that meets an open $held has to come again', async one => {
+    ])('in a batch of successes, only the one blocked by an open $held must be retried', async one => {
       for (const end of ['commit', 'rollback'] as const) {
         const group = [await aRunningJob(on), await aRunningJob(on), await aRunningJob(on)];
         const transaction = await openTransaction(on);
@@ -283,7 +283,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
       expect(isPinned).toBe(level !== 'read committed');
     });
 
-    test('a claim passes what another transaction holds, and says that it is due', async () => {
+    test('a claim skips a job locked by another transaction and reports it as due', async () => {
       const held = await aDueJob(on, { queue: 'held' });
       const free = await aDueJob(on, { queue: 'held' });
       const due = Number((await stored(on, held)).job!.next_run_at);
@@ -300,7 +300,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
       expect(third.attempts).toMatchObject([held]);
     });
 
-    test('reads wait for nobody', async () => {
+    test('reads do not wait for locks', async () => {
       const attempt = await aRunningJob(on);
       const transaction = await openTransaction(on);
       await transaction.store.cancel(keyOf(attempt), {});

@@ -31,7 +31,7 @@ describe('on postgresql', () => {
   if (!drivers.includes('postgresql')) return;
 
   describe('an application whose role has a `search_path` of its own', () => {
-    test('has its jobs where its other entities are, whatever `public` has', async () => {
+    test('stores its jobs in the schema of its other entities, whatever `public` contains', async () => {
       orm = await createOrm('postgresql', jobEntities);
 
       await asRole(async shop => {
@@ -46,7 +46,7 @@ describe('on postgresql', () => {
       });
     });
 
-    test('wakes nobody but itself, and those in `public` as every earlier version did', async () => {
+    test("notifies only its own schema's channel, and `public` keeps the channel of earlier versions", async () => {
       orm = await createOrm('postgresql', jobEntities);
 
       await asRole(async (shop, schema) => {
@@ -110,7 +110,7 @@ describe('on postgresql', () => {
     expect(await countIn(orm, 'app', 'tenant_a')).toEqual([3, 1]);
   });
 
-  test('tables that the host has renamed are found', async () => {
+  test('tables renamed by the application are found', async () => {
     orm = await createOrm(
       'postgresql',
       jobEntities,

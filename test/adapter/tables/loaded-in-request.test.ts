@@ -24,7 +24,7 @@ const Order = defineEntity({
 let orm: TestOrm;
 afterEach(() => dropOrm(orm));
 
-test('a library that was loaded in a request’s transaction has handlers that know neither', async () => {
+test('handlers inherit neither the request nor the transaction in which the library was loaded', async () => {
   const { jobEntities } = await import('../../../src/entities/index.ts');
   orm = await createOrm('sqlite', [Invoice, ...jobEntities]);
   await orm.em.fork().insertMany(Invoice, [
@@ -52,7 +52,7 @@ test('a library that was loaded in a request’s transaction has handlers that k
 });
 
 // As outside of any request. With no arguments in their place it would show everybody's rows, or none.
-test('a filter that needs arguments refuses a handler, unless middleware gives them', async () => {
+test('a filter that needs arguments fails a handler, unless middleware provides them', async () => {
   const { defineJob, jobEntities, Jobs } = await import('../../../src/index.ts');
   orm = await createOrm('sqlite', [Order, ...jobEntities]);
   await orm.em.fork().insertMany(Order, [

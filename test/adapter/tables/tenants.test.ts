@@ -14,7 +14,7 @@ let orm: TestOrm;
 afterEach(() => dropOrm(orm));
 
 describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a schema for each tenant', () => {
-  test('a request’s schema is for what it stages, also when `Jobs` was made and started in it', async () => {
+  test("a request's schema applies only to its stages, even if `Jobs` was created and started in it", async () => {
     await createTenants();
     const jobs = await inRequest('tenant_a', async () => new Jobs({ orm, notifications: false }));
     const ran: string[] = [];
@@ -47,7 +47,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
     ['sets its EntityManager’s schema', async (em: TestOrm['em']) => void (em.schema = 'tenant_a')],
     ['sets `search_path`', async (em: TestOrm['em']) => void (await em.execute('set local search_path = tenant_a'))],
   ])('a transaction that %s', (_, turnToTenant) => {
-    test('stages where it finds jobs itself', async () => {
+    test('stages jobs in the schema that it reads them from', async () => {
       await createTenants();
       const jobs = new Jobs({ orm, notifications: false });
 
@@ -61,7 +61,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
       expect(await countIn(orm, 'public', ...tenants)).toEqual([0, 1, 0]);
     });
 
-    test('ends the job that it belongs to', async () => {
+    test('still completes its own job', async () => {
       await createTenants();
       const jobs = new Jobs({ orm, notifications: false });
       const handler = jobs.handler(report, job => job.transactional(turnToTenant));
@@ -75,7 +75,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
       expect(state).toBe('succeeded');
     });
 
-    test('keeps the receipt of its message where the next delivery looks for it', async () => {
+    test("stores its message's receipt where the next delivery reads it", async () => {
       await createTenants();
       const { unitOfWork } = new Jobs({ orm, notifications: false });
       const message = { id: 'm-1', name: 'paid', version: '1', content: '{}' };
@@ -86,7 +86,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
     });
   });
 
-  test('a handler turns to the schema of its tenant', async () => {
+  test("a handler can switch to its tenant's schema", async () => {
     await createTenants();
     const jobs = new Jobs({ orm, notifications: false });
     const handler = jobs.handler(report, async job => {
@@ -103,7 +103,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
     expect(await countIn(orm, 'public', ...tenants)).toEqual([1, 1, 0]);
   });
 
-  test('a host that keeps its contexts itself gives them the handler’s EntityManager by middleware', async () => {
+  test("an application with its own context storage can pass it the handler's EntityManager through middleware", async () => {
     const contexts = new AsyncLocalStorage<TestOrm['em']>();
     orm = await createOrm('postgresql', jobEntities, { context: () => contexts.getStore() });
     for (const schema of tenants) await createTablesIn(orm, schema);
