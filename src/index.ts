@@ -10,7 +10,7 @@ export {
   type PayloadInput,
 } from './core/job/definition.ts';
 export type { Duration } from './core/basics/duration.ts';
-export type { Identity, OnInterrupt, Submission, SubmissionOptions } from './core/job/submission.ts';
+export type { Identity, Submission, SubmissionOptions } from './core/job/submission.ts';
 export type { ResolvedRetryPolicy, RetryPolicy } from './core/job/retry-policy.ts';
 export type { StandardSchema } from './core/job/standard-schema.ts';
 export type { Keep } from './core/job/keep.ts';
@@ -23,6 +23,7 @@ export {
   type AttemptState,
   type FinishedState,
   type JobState,
+  type OnInterrupt,
 } from './core/job/states.ts';
 export { failureReasons, type FailureReason } from './core/job/failure-reason.ts';
 export type { JobDetails, JobEdge, JobFamily } from './core/job/job-details.ts';
@@ -35,9 +36,9 @@ export type {
   ResurrectOptions,
   RetryOptions,
   SingleJobs,
-} from './control/job-control.ts';
-export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letter-groups.ts';
-export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters.ts';
+} from './control/jobs/job-control.ts';
+export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letters/dead-letter-groups.ts';
+export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters/dead-letters.ts';
 export type { Retention } from './core/attempts/retention.ts';
 export type {
   CancelAnswer,
@@ -45,15 +46,15 @@ export type {
   ResurrectAnswer,
   RetryAnswer,
   RunNowAnswer,
-} from './core/contracts/job-store.ts';
-export type { Repair, RepairAnswer } from './core/contracts/repair.ts';
+} from './core/contracts/operator-answers.ts';
+export type { Repair, RepairAnswer, Resurrection } from './core/contracts/repair.ts';
 export { Executor } from './executor/executor.ts';
 export type { Relay } from './relay/relay.ts';
 export type { RelayOptions } from './relay/relay-options.ts';
-export type { InboxControl, InboxPage } from './control/inbox-control.ts';
-export type { DeadLetteredMessage, InboxFilter, ReplayAnswer } from './core/contracts/inbox-queries.ts';
-export type { OutboxControl, OutboxPage } from './control/outbox-control.ts';
-export type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot } from './core/contracts/outbox-queries.ts';
+export type { InboxControl, InboxPage } from './control/messages/inbox-control.ts';
+export type { DeadLetteredMessage, InboxFilter, ReplayAnswer } from './core/contracts/messages/inbox-queries.ts';
+export type { OutboxControl, OutboxPage } from './control/messages/outbox-control.ts';
+export type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot } from './core/contracts/messages/outbox-queries.ts';
 export { outboxStates, stopCodes, type OutboxState, type StopCode } from './core/messages/outbox-states.ts';
 export type { FromJson, OnceOptions } from './core/attempts/once-options.ts';
 export type { HandlerResult, RegisteredHandler, RunningJob } from './core/attempts/handler.ts';
@@ -128,7 +129,7 @@ export type {
   HealthOptions,
   HealthStatus,
   QueueHealth,
-} from './control/health.ts';
+} from './control/monitoring/health.ts';
 export type { TraceContext } from './core/job/trace-context.ts';
 export type { TraceHook } from './core/job/tracing.ts';
 export type { JobsTelemetry, MeasuredJobs, ReceivedMessage, Telemetry } from './core/telemetry/telemetry.ts';
@@ -153,7 +154,6 @@ export type {
   ReleaseAnswer,
   RenewAnswer,
   ResolveAnswer,
-  Resurrection,
   RunningFilter,
   SettleAnswer,
   StoreCapabilities,
@@ -171,30 +171,34 @@ export type {
 } from './core/contracts/attempt.ts';
 export type { DueLane } from './core/contracts/due-lane.ts';
 export type { OfferedSlot, SlotOffer } from './core/contracts/slot-offer.ts';
+export type { JobFilter, SearchedText } from './core/contracts/queries/job-filter.ts';
 export type {
   Backlog,
   ExecutorSnapshot,
   JobCount,
-  JobFilter,
   JobQueries,
   ListedJob,
   ListedQueries,
   ListPosition,
   ReasonCount,
-} from './core/contracts/job-queries.ts';
+} from './core/contracts/queries/job-queries.ts';
 export type { ExecutorProblem } from './core/contracts/executor-problem.ts';
-export type { AwaitedParent, BoundedCount, Lane, LaneList, LaneQueries } from './core/contracts/lane-queries.ts';
+export type {
+  AwaitedParent,
+  BoundedCount,
+  Lane,
+  LaneList,
+  LaneQueries,
+} from './core/contracts/queries/lane-queries.ts';
 export type {
   BriefJob,
   JobOrder,
   OperatorQueries,
   SearchAnswer,
-  SearchedText,
   SearchPosition,
   SearchRequest,
-} from './core/contracts/operator-queries.ts';
-export type { StatisticsOptions } from './control/statistics.ts';
-export type { AttemptCounts, Buckets } from './core/contracts/attempt-counts.ts';
+} from './core/contracts/queries/operator-queries.ts';
+export type { StatisticsOptions } from './control/monitoring/statistics.ts';
 export type { AuditPage } from './control/audit-page.ts';
 export {
   auditActions,
@@ -215,22 +219,23 @@ export type {
   Quantiles,
   Statistics,
   StatisticsQueries,
-} from './core/contracts/statistics-queries.ts';
-export type { NotServed, WaitingReason } from './core/contracts/waiting-reason.ts';
-export type { WhyWaiting } from './control/why-waiting.ts';
+  AttemptCounts,
+  Buckets,
+} from './core/contracts/queries/statistics-queries.ts';
+export type { NotServed, WaitingReason } from './control/monitoring/waiting-reason.ts';
+export type { WhyWaiting } from './control/monitoring/why-waiting.ts';
 export type { Admin } from './control/admin.ts';
-export type { UnknownJobs } from './core/contracts/unserved-jobs.ts';
-export type { BulkAnswer, BulkOptions } from './control/bulk.ts';
-export type { JobCounts } from './control/job-counts.ts';
-export type { JobPage, PageOptions } from './control/job-page.ts';
-export type { Overview, OverviewOptions } from './control/overview.ts';
-export type { Problem } from './control/problems.ts';
-export type { QueueLag } from './control/queue-lag.ts';
-export { WaitTimeoutError } from './control/wait.ts';
+export type { UnknownJobs } from './core/monitoring/unserved-jobs.ts';
+export type { BulkAnswer, BulkOptions } from './control/jobs/bulk-options.ts';
+export type { JobCounts } from './control/jobs/job-counts.ts';
+export type { JobPage, PageOptions } from './control/jobs/job-page.ts';
+export type { Overview, OverviewOptions } from './control/monitoring/overview.ts';
+export type { Problem } from './control/monitoring/problems.ts';
+export type { QueueLag } from './control/monitoring/queue-lag.ts';
+export { WaitTimeoutError } from './control/jobs/wait.ts';
 export type { ClaimKeyAnswer, IdempotencyStore } from './core/contracts/idempotency-store.ts';
 export type { QueueSettings, QueueStore } from './core/contracts/queue-store.ts';
 export type { ActorOption, QueueControl, QueueLoad } from './control/queue-control.ts';
-export type { Missed } from './core/contracts/schedule.ts';
 export type {
   Firing,
   JobTemplate,
@@ -240,17 +245,18 @@ export type {
   RecurringUpsert,
   PutBack,
   Resumption,
+  Missed,
 } from './core/contracts/recurring-store.ts';
-export type { RecurringControl, RecurringOptions } from './control/recurring-control.ts';
-export type { RecurringPage, RecurringPageOptions } from './control/recurring-page.ts';
-export type { OccurrencesOption, RecurringSnapshot } from './control/recurring-snapshot.ts';
+export type { RecurringControl, RecurringOptions } from './control/recurring/recurring-control.ts';
+export type { RecurringPage, RecurringPageOptions } from './control/recurring/recurring-page.ts';
+export type { OccurrencesOption, RecurringSnapshot } from './control/recurring/recurring-snapshot.ts';
 // Logic that all stores share, for use in a custom store.
-export { entryOf, noteOf, type AuditNote } from './core/contracts/audit-note.ts';
-export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/contracts/attempt-fate.ts';
+export { entryOf, noteOf, type AuditNote } from './core/stores/audit-note.ts';
+export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/stores/attempt-status.ts';
 export { CreationClock } from './core/basics/clock.ts';
-export { occurrencesOf } from './core/contracts/occurrences-of.ts';
+export { occurrencesOf } from './core/recurring/occurrences-of.ts';
 export { refuseCircle } from './core/job/refuse-circle.ts';
-export { refuseForeignRepair } from './core/contracts/refuse-foreign-repair.ts';
+export { refuseForeignRepair } from './core/stores/refuse-foreign-repair.ts';
 export { differencesBetween, type RequestFields } from './core/job/same-request.ts';
 export type { Micros } from './core/basics/time.ts';
 

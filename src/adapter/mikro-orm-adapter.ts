@@ -1,12 +1,12 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { JobControl } from '../control/job-control.ts';
+import type { JobControl } from '../control/jobs/job-control.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
-import type { OutboxStore } from '../core/contracts/outbox-store.ts';
-import type { HintChannel } from '../core/contracts/hint-channel.ts';
-import { resolvedTeller, tellStaged } from '../core/events/emit-job-events.ts';
+import type { OutboxStore } from '../core/contracts/messages/outbox-store.ts';
+import type { NotificationChannel } from '../core/stores/notification-channel.ts';
+import { resolvedEmitter, emitStaged } from '../core/events/emit-job-events.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
@@ -70,7 +70,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly environment: MikroOrmHandlerEnvironment<Em>;
   readonly testBench: MikroOrmTestBench;
   readonly #options: AdapterOptions<Em>;
-  readonly #parts: StoreParts & { readonly hints: HintChannel };
+  readonly #parts: StoreParts & { readonly hints: NotificationChannel };
   readonly #callers: CallerDeps;
   readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
@@ -94,7 +94,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       hints: createHintChannel(em, session, dialect.name === 'postgresql' && notifications, logger),
       logger,
       held: new HeldAttempts(),
-      tellResolved: resolvedTeller(events),
+      tellResolved: resolvedEmitter(events),
     };
 
     this.#options = options;
@@ -204,7 +204,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   #makeSubmitter(): Submitter {
     const { em, connectionTimeoutMs, events } = this.#options;
-    const ofSubmits = { tellStaged: (jobs: readonly JobSnapshot[]) => tellStaged(events, jobs) };
+    const ofSubmits = { emitStaged: (jobs: readonly JobSnapshot[]) => emitStaged(events, jobs) };
 
     return new Submitter({
       ...this.#parts,

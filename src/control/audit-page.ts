@@ -5,7 +5,7 @@ import { dateOf } from '../core/basics/time.ts';
 import { auditActions, type AuditEntry, type AuditFilter, type AuditQueries } from '../core/contracts/audit-queries.ts';
 import { asOption, checkedInstant, checkedInteger } from '../core/job/option-checks.ts';
 import { checkedScope } from '../core/job/scope.ts';
-import { checkedList, type MessagePageOptions } from './message-pages.ts';
+import { checkedList, type MessagePageOptions } from './messages/message-pages.ts';
 
 /** One page of the audit trail. */
 export interface AuditPage {

@@ -1,24 +1,24 @@
-import type { BulkAnswer, BulkOptions } from './bulk.ts';
-import { cancelAll } from './cancel-all.ts';
-import { purgeFinished } from './purge-finished.ts';
-import { summed, type JobCounts } from './job-counts.ts';
-import { familyOf } from './find-jobs.ts';
-import { checkedFilter, filterFieldsInScope, readableBy } from './job-filter.ts';
-import { listPage, type JobPage, type PageOptions } from './job-page.ts';
+import type { BulkAnswer, BulkOptions } from './jobs/bulk-options.ts';
+import { cancelAll } from './jobs/cancel-all.ts';
+import { purgeFinished } from './jobs/purge-finished.ts';
+import { summed, type JobCounts } from './jobs/job-counts.ts';
+import { familyOf } from './jobs/find-jobs.ts';
+import { checkedFilter, filterFieldsInScope, readableBy } from './jobs/job-filter.ts';
+import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { asOption } from '../core/job/option-checks.ts';
-import { recurringControlOf, type RecurringControl } from './recurring-control.ts';
-import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters.ts';
+import { recurringControlOf, type RecurringControl } from './recurring/recurring-control.ts';
+import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters/dead-letters.ts';
 import type { Duration } from '../core/basics/duration.ts';
-import type { JobFilter } from '../core/contracts/job-queries.ts';
-import { jobControlOf, type JobControl, type SingleJobs } from './job-control.ts';
+import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
+import { jobControlOf, type JobControl, type SingleJobs } from './jobs/job-control.ts';
 import type { JobFamily } from '../core/job/job-details.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedId } from '../core/job/submission-checks.ts';
-import { warnOfUndefined } from './undefined-filter.ts';
-import { waitForEnd } from './wait.ts';
-import { whyWaiting, type WhyWaiting } from './why-waiting.ts';
+import { warnOfUndefined } from './jobs/undefined-filter.ts';
+import { waitForEnd } from './jobs/wait.ts';
+import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { WithStores } from './with-stores.ts';
 
 /** The methods for single jobs of a scope. `jobs` itself has them for the scope `''`. */

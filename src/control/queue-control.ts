@@ -1,9 +1,9 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import type { JobCount, JobQueries } from '../core/contracts/job-queries.ts';
+import type { JobCount, JobQueries } from '../core/contracts/queries/job-queries.ts';
 import { activeStates } from '../core/job/states.ts';
-import { summed } from './job-counts.ts';
+import { summed } from './jobs/job-counts.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
 

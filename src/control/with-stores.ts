@@ -1,9 +1,9 @@
 import type { Logger } from '../core/basics/logger.ts';
-import type { InboxQueries } from '../core/contracts/inbox-queries.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
-import type { LaneQueries } from '../core/contracts/lane-queries.ts';
+import type { InboxQueries } from '../core/contracts/messages/inbox-queries.ts';
+import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
+import type { LaneQueries } from '../core/contracts/queries/lane-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
-import type { OutboxQueries } from '../core/contracts/outbox-queries.ts';
+import type { OutboxQueries } from '../core/contracts/messages/outbox-queries.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { EventEmitter } from '../core/events/emit-job-events.ts';

@@ -6,7 +6,7 @@ import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
+import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 

@@ -12,7 +12,7 @@ import { Claimer } from './claimer.ts';
 import { LeaseKeeper } from './maintenance/lease-keeper.ts';
 import { logUndecided } from './attempts/log-undecided.ts';
 import { mostUnsettled } from './attempts/most-unsettled.ts';
-import { outside } from '../core/loops/outside.ts';
+import { runDetached } from '../core/loops/run-detached.ts';
 import { heedHint } from './heed-hint.ts';
 import { Poller } from './claims/poller.ts';
 import { ProblemPublisher } from './maintenance/problem-publisher.ts';
@@ -181,7 +181,7 @@ export class StartedExecutor<Em> {
       unserved: this.#shared.unserved,
       serves: (lane: DueLane) => this.#claimer.serves(lane),
     };
-    this.#unsubscribe = store.subscribe(hint => outside(() => heedHint(hinted, hint)));
+    this.#unsubscribe = store.subscribe(hint => runDetached(() => heedHint(hinted, hint)));
     if (pool !== null) this.#slots.join(pool);
     this.#loops = Promise.all([
       this.#poller.run(this.#stopping.signal, this.#budget.signal),

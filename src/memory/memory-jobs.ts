@@ -2,25 +2,25 @@ import { acceptedBy } from '../core/job/accepted-submission.ts';
 import { adminOf, type Admin } from '../control/admin.ts';
 import { checkedClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../control/control.ts';
-import { deadLettersOf, type DeadLetters } from '../control/dead-letters.ts';
+import { deadLettersOf, type DeadLetters } from '../control/dead-letters/dead-letters.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import type { JobsEvents } from '../core/events/events.ts';
 import { guardedLogger } from '../core/basics/guarded-logger.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import { oneOrSeveral } from '../core/job/one-or-several.ts';
-import { resolvedTeller, tellStaged } from '../core/events/emit-job-events.ts';
+import { resolvedEmitter, emitStaged } from '../core/events/emit-job-events.ts';
 import { Tracing, type TraceHook } from '../core/job/tracing.ts';
 import { knownExecutorOptions, type ExecutorOptions } from '../core/attempts/executor-options.ts';
 import { registerHandler, type JobHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
-import { WithoutScope } from '../control/without-scope.ts';
-import { healthOf, type Health, type HealthOptions } from '../control/health.ts';
+import { WithoutScope } from '../control/jobs/without-scope.ts';
+import { healthOf, type Health, type HealthOptions } from '../control/monitoring/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedLogger, consoleLogger, type Logger } from '../core/basics/logger.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
+import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
 import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
 import type { WithStores } from '../control/with-stores.ts';
-import type { RecurringControl } from '../control/recurring-control.ts';
+import type { RecurringControl } from '../control/recurring/recurring-control.ts';
 import { SettableClock } from '../core/basics/settable-clock.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
@@ -106,7 +106,7 @@ export class MemoryJobs extends WithoutScope {
     const { jobs, queues, recurring, idempotency } = stores;
     const environment = new MemoryEnvironment(jobs);
     const events = new EventStream(logger);
-    database.onResolved = resolvedTeller(events);
+    database.onResolved = resolvedEmitter(events);
 
     this.#accepted = acceptedBy(clock);
     this[testBench] = new MemoryTestBench(database, stores, environment, clock, logger);
@@ -140,7 +140,7 @@ export class MemoryJobs extends WithoutScope {
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return oneOrSeveral(given, this.#accepted, async submissions => {
       const results = await this.store.submit(this.#tracing.applied(submissions));
-      tellStaged(this.#executorHost.events, createdOf(results));
+      emitStaged(this.#executorHost.events, createdOf(results));
 
       return results;
     });

@@ -2,8 +2,14 @@ import type { Clock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import { dateOf } from '../core/basics/time.ts';
-import type { JobFilter } from '../core/contracts/job-queries.ts';
-import type { AwaitedParent, BoundedCount, Lane, LaneList, LaneQueries } from '../core/contracts/lane-queries.ts';
+import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
+import type {
+  AwaitedParent,
+  BoundedCount,
+  Lane,
+  LaneList,
+  LaneQueries,
+} from '../core/contracts/queries/lane-queries.ts';
 import { byClaimOrder } from './moves/claim-due-jobs.ts';
 import { isActive } from './moves/executors.ts';
 import { matcherOf } from './moves/matcher-of.ts';

@@ -1,5 +1,5 @@
 import type { Clock, CreationClock } from '../core/basics/clock.ts';
-import { noteOf, type AuditNote } from '../core/contracts/audit-note.ts';
+import { noteOf, type AuditNote } from '../core/stores/audit-note.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type {
@@ -18,7 +18,7 @@ import { insertOrGet } from './moves/insert-or-get.ts';
 import { keyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
-import { occurrencesOf } from '../core/contracts/occurrences-of.ts';
+import { occurrencesOf } from '../core/recurring/occurrences-of.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 import type { StoredJob } from './tables/stored-job.ts';
 import { recurringJobOf, upserted, type StoredRecurringJob } from './tables/stored-recurring-job.ts';

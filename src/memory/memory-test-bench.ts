@@ -1,9 +1,9 @@
-import { ofJobs } from '../core/contracts/hint-channel.ts';
+import { jobNotificationsOnly } from '../core/stores/notification-channel.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
 import type { StoreHint } from '../core/contracts/store-hint.ts';
-import type { StagedText, TestBench, TestPlace } from '../core/contracts/test-bench.ts';
+import type { StagedText, TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStores } from './memory-stores.ts';
 import { snapshotOf } from './tables/snapshots.ts';
@@ -13,7 +13,7 @@ export class MemoryTestBench implements TestBench<undefined> {
   readonly clock: SettableClock;
   readonly logger: Logger;
   readonly #database: MemoryDatabase;
-  readonly #place: TestPlace;
+  readonly #place: TestStores;
 
   constructor(
     database: MemoryDatabase,
@@ -34,10 +34,10 @@ export class MemoryTestBench implements TestBench<undefined> {
   }
 
   hear(listener: (hint: StoreHint) => void): () => void {
-    return this.#database.hints.hear(ofJobs(listener));
+    return this.#database.hints.hear(jobNotificationsOnly(listener));
   }
 
-  async place(): Promise<TestPlace> {
+  async place(): Promise<TestStores> {
     return this.#place;
   }
 

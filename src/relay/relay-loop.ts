@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { uptime } from '../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
-import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/outbox-store.ts';
-import { BackOff } from '../core/loops/back-off.ts';
+import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/messages/outbox-store.ts';
+import { Backoff } from '../core/loops/backoff.ts';
 import { nextTurn } from '../core/loops/next-turn.ts';
 import { isStatementTimeout } from '../core/loops/prune-batches.ts';
 import { sleep } from '../core/loops/sleep.ts';
@@ -51,7 +51,7 @@ export class RelayLoop {
 
   /** Relays until `stopping` is aborted. Resolves when it holds no more messages. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
-    const backOff = new BackOff(firstClaimRetryMs, longestClaimRetryMs);
+    const backOff = new Backoff(firstClaimRetryMs, longestClaimRetryMs);
 
     while (!stopping.aborted) {
       this.#woken.clear();
@@ -173,7 +173,7 @@ export class RelayLoop {
     stopping: AbortSignal,
   ): Promise<ReadonlySet<string>> {
     const { store, clock } = this.#host;
-    const backOff = new BackOff(firstSettleRetryMs, longestSettleRetryMs);
+    const backOff = new Backoff(firstSettleRetryMs, longestSettleRetryMs);
     let retriesInStop = 0;
     let isLastTry = false;
 

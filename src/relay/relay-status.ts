@@ -1,6 +1,6 @@
 import { uptime } from '../core/basics/clock.ts';
 import { msBetween } from '../core/basics/time.ts';
-import type { MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
 import { LoopHealth } from '../core/events/loop-health.ts';
 import type { ProblemReporter } from '../core/events/messaging-problems.ts';
 import { errorKind } from '../core/events/problems.ts';

@@ -1,7 +1,7 @@
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
-import { outside } from '../core/loops/outside.ts';
+import { runDetached } from '../core/loops/run-detached.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
@@ -156,7 +156,7 @@ class StartedRelay {
     // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
     this.#unsubscribe = host.store.subscribe(({ kind }) => {
       if (kind === 'message' || kind === 'missed') {
-        outside(() => loop.wake());
+        runDetached(() => loop.wake());
       }
     });
     this.#loops = Promise.all([loop.run(this.#stopping.signal), this.#prune(this.#stopping.signal)]);

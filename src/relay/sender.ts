@@ -3,7 +3,7 @@ import { shown } from '../core/basics/errors.ts';
 import { microsOfMs } from '../core/basics/time.ts';
 import { sha256 } from '../core/basics/sha256.ts';
 import { classify } from '../core/attempts/classification.ts';
-import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
+import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
 import { contentOf } from '../core/messages/message.ts';
 import { rejectsOnlyInOutage } from '../core/messages/outage-only.ts';
 import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';

@@ -1,6 +1,6 @@
 import { uptime } from '../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
-import { BackOff } from '../core/loops/back-off.ts';
+import { Backoff } from '../core/loops/backoff.ts';
 
 const firstDelayMs = 1000;
 const longestDelayMs = 60_000;
@@ -14,7 +14,7 @@ const maxIds = 10_000;
  */
 export class SkippedMessages {
   readonly ids = new Set<string>();
-  readonly #backOff = new BackOff(firstDelayMs, longestDelayMs);
+  readonly #backOff = new Backoff(firstDelayMs, longestDelayMs);
   #retryAt: Micros = 0;
 
   /** How long until they are retried, in ms; Infinity if there are none. */

@@ -1,5 +1,5 @@
 import { dateOf, type Micros } from '../core/basics/time.ts';
-import type { MessageOutcome, StoredMessage } from '../core/contracts/outbox-store.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 
 /** Emits events for stored outcomes: one per destination for sent messages, and one per failed or stopped message. */

@@ -5,7 +5,7 @@ import { EventStream } from '../core/events/event-stream.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { ClaimAnswer, JobStore } from '../core/contracts/job-store.ts';
-import type { TestBench, TestPlace } from '../core/contracts/test-bench.ts';
+import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { fireDue } from '../executor/maintenance/fire-due.ts';
 import { FiringPass } from '../executor/maintenance/firing-pass.ts';
@@ -78,7 +78,7 @@ export class Drain<Em> {
   }
 
   /** Does an executor's maintenance: fires recurring jobs and resolves job dependencies. */
-  async #maintain({ recurring }: TestPlace, store: JobStore): Promise<void> {
+  async #maintain({ recurring }: TestStores, store: JobStore): Promise<void> {
     const { clock, logger } = this.#bench;
     const events = new EventStream(logger);
     const pass = new FiringPass();
@@ -95,7 +95,7 @@ export class Drain<Em> {
   }
 
   /** @returns when the next remaining job is due */
-  async #runDue(place: TestPlace): Promise<Micros | null> {
+  async #runDue(place: TestStores): Promise<Micros | null> {
     for (;;) {
       const { attempts, nextDueAt } = await this.#claim(place.store());
       const [attempt] = attempts;

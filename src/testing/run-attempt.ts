@@ -3,7 +3,7 @@ import { EventStream } from '../core/events/event-stream.ts';
 import { defaultAbortGraceMs } from '../core/attempts/executor-options.ts';
 import type { Outcome } from '../core/attempts/outcome.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
-import type { TestBench, TestPlace } from '../core/contracts/test-bench.ts';
+import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';
 import type { HandlerList } from '../executor/attempts/handler-list.ts';
 import { RunningAttempts } from '../executor/attempts/running-attempts.ts';
@@ -20,7 +20,7 @@ export async function runAttempt(
   attempt: Attempt,
   handlers: HandlerList<unknown>,
   bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear'>,
-  place: TestPlace,
+  place: TestStores,
 ): Promise<AttemptEnd> {
   const { clock, logger } = bench;
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;

@@ -3,8 +3,8 @@ import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { messagingProblemsOf } from '../core/events/messaging-problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import { BackOff } from '../core/loops/back-off.ts';
-import { outside } from '../core/loops/outside.ts';
+import { Backoff } from '../core/loops/backoff.ts';
+import { runDetached } from '../core/loops/run-detached.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
@@ -77,7 +77,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #stopping = new AbortController();
   /** The units whose callbacks are running. */
   readonly #units = new Set<Unit<Em>>();
-  readonly #delays = new BackOff(1000, 60_000);
+  readonly #delays = new Backoff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
 
   constructor(
@@ -103,8 +103,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   /** Rejects if the first connection fails, or there is no such queue. */
   async start(): Promise<this> {
     // Deliveries arrive in the async context in which the connection was opened.
-    const first = outside(() => this.#open());
-    this.#done = outside(() => this.#run(first));
+    const first = runDetached(() => this.#open());
+    this.#done = runDetached(() => this.#run(first));
     await first.catch(async (error: unknown) => {
       await this.stop();
       throw error;

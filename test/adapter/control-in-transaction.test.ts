@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
-import type { JobControl } from '../../src/control/job-control.ts';
+import type { JobControl } from '../../src/control/jobs/job-control.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { StoreHint } from '../../src/core/contracts/store-hint.ts';
 import { Heard } from '../executor/support/heard.ts';

@@ -195,10 +195,10 @@ const cases: readonly Case[] = [
     rule: rules.listedPackagesAreUsed,
     broken: {
       ...Object.fromEntries(tree),
-      'src/core/contracts/schedule.ts': '',
+      'src/core/recurring/schedule.ts': '',
       'src/jobs.ts': `import 'node:timers/promises';`,
     },
-    said: ['src/core/contracts/ imports no croner', 'src/jobs.ts imports no @mikro-orm/core'],
+    said: ['src/core/recurring/ imports no croner', 'src/jobs.ts imports no @mikro-orm/core'],
   },
 ];
 

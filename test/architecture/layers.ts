@@ -30,7 +30,11 @@ export const layers: readonly Layer[] = [
   room('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   room('core/messages', ['core/basics'], []),
   room('core/job', ['core/basics'], ['node:util', 'uuid']),
-  room('core/contracts', ['core/basics', 'core/job', 'core/messages'], ['croner', 'uuid']),
+  room('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
+  // Logic that the SQL and memory stores share with each other, the executor and `control`.
+  room('core/stores', ['core/basics', 'core/job', 'core/contracts'], []),
+  room('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
+  room('core/monitoring', ['core/contracts'], []),
   room('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
   room('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // Where spans and metrics can be made, and what is done where nobody wants any.

@@ -1,11 +1,12 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';
-import type { JobFilter, JobQueries } from '../../src/core/contracts/job-queries.ts';
-import type { JobOrder } from '../../src/core/contracts/operator-queries.ts';
-import { bulk } from '../../src/control/bulk.ts';
-import type { PageOptions } from '../../src/control/job-page.ts';
-import { listPage } from '../../src/control/job-page.ts';
+import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
+import type { JobQueries } from '../../src/core/contracts/queries/job-queries.ts';
+import type { JobOrder } from '../../src/core/contracts/queries/operator-queries.ts';
+import { bulk } from '../../src/control/jobs/bulk.ts';
+import type { PageOptions } from '../../src/control/jobs/job-page.ts';
+import { listPage } from '../../src/control/jobs/job-page.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import type { Jobs } from '../../src/jobs.ts';

@@ -15,7 +15,7 @@ import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as refuseRemoval from '../../src/entities/refuse-removal.ts';
-import * as wait from '../../src/control/wait.ts';
+import * as wait from '../../src/control/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
 import * as drainLimit from '../../src/testing/drain-limit-error.ts';
 import * as testingList from '../../src/testing/index.ts';

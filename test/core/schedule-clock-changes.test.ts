@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { Schedule } from '../../src/core/contracts/schedule.ts';
+import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf, type Micros } from '../../src/core/basics/time.ts';
 import { changesOf, occurrencesAround, type Change } from '../processes/support/wall-clock.ts';
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { checkedMissed, Schedule, type Missed } from '../../src/core/contracts/schedule.ts';
+import type { Missed } from '../../src/core/contracts/recurring-store.ts';
+import { checkedMissed, Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf, type Micros } from '../../src/core/basics/time.ts';
 
 describe('the next occurrence', () => {

@@ -4,7 +4,7 @@ import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import {
   checkedSubmission,
   delayedFrom,
-  hasIdOfItsOwn,
+  hasGeneratedId,
   type Identity,
   type Submission,
   type SubmissionOptions,
@@ -294,7 +294,7 @@ describe('limits', () => {
     const later = delayedFrom(submission, microsOf(new Date('2030-01-01T00:00:00Z')));
 
     expect({ ...later }).toEqual({ ...submission, notBefore: new Date('2030-01-01T01:00:00Z') });
-    expect([Object.isFrozen(later), hasIdOfItsOwn(later), checkedSubmission(later)]).toEqual([true, true, later]);
+    expect([Object.isFrozen(later), hasGeneratedId(later), checkedSubmission(later)]).toEqual([true, true, later]);
     expect(submission.notBefore).toEqual(before);
     expect(delayedFrom(later, microsOf(new Date(5))).notBefore).toEqual(new Date(3_600_005));
   });

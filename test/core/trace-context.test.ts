@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
-import { hasIdOfItsOwn } from '../../src/core/job/submission.ts';
+import { hasGeneratedId } from '../../src/core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../src/core/job/trace-context.ts';
 import { Tracing } from '../../src/core/job/tracing.ts';
 import { Log } from '../executor/support/log.ts';
@@ -50,7 +50,7 @@ test('the hook gives a trace to what has none, asked once a call, and changes no
 
   expect([first, calls]).toEqual([own, 1]);
   expect({ ...second }).toEqual({ ...none, trace: { traceParent: other } });
-  expect(hasIdOfItsOwn(second!)).toBe(true);
+  expect(hasGeneratedId(second!)).toBe(true);
   expect(second!.notBefore).not.toBe(second!.notBefore);
   expect(Object.isFrozen(second)).toBe(true);
   expect(none.trace).toBeNull();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { ExecutorSnapshot } from '../../src/core/contracts/job-queries.ts';
+import type { ExecutorSnapshot } from '../../src/core/contracts/queries/job-queries.ts';
 import type { QueueSettings } from '../../src/core/contracts/queue-store.ts';
 import {
   isBeforeIn,
@@ -7,8 +7,8 @@ import {
   turnFor,
   type WaitingFacts,
   type WaitingReason,
-} from '../../src/core/contracts/waiting-reason.ts';
-import { waitingText } from '../../src/core/contracts/waiting-text.ts';
+} from '../../src/control/monitoring/waiting-reason.ts';
+import { waitingText } from '../../src/control/monitoring/waiting-text.ts';
 import { microsOf } from '../../src/core/basics/time.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 

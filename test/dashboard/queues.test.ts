@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { noCounts } from '../../src/core/contracts/attempt-counts.ts';
+import { noCounts } from '../../src/core/monitoring/attempt-counts.ts';
 import { aClaim, anExecutor, aSubmission, buildReport, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { textOf, Visitor } from './support/visitor.ts';

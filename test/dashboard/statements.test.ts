@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { createDashboard } from '../../src/dashboard/index.ts';
-import { noCounts } from '../../src/core/contracts/attempt-counts.ts';
+import { noCounts } from '../../src/core/monitoring/attempt-counts.ts';
 import { insertMany } from '../adapter/store/many-jobs.ts';
 import { aSubmission, someSubmissions, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

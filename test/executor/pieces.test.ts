@@ -3,7 +3,7 @@ import type { AbortWhy } from '../../src/core/attempts/abort-reason.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
 import { AttemptProgress } from '../../src/executor/attempts/attempt-progress.ts';
-import { BackOff } from '../../src/core/loops/back-off.ts';
+import { Backoff } from '../../src/core/loops/backoff.ts';
 import { Poller } from '../../src/executor/claims/poller.ts';
 import { settlesWithin, sleep } from '../../src/core/loops/sleep.ts';
 import { verdictFor, type Ending } from '../../src/executor/attempts/verdict.ts';
@@ -196,7 +196,7 @@ test('claims that failed count as recovered when one was answered, not while the
 });
 
 test('delays double up to their limit, and begin anew after a success', () => {
-  const backOff = new BackOff(50, 300);
+  const backOff = new Backoff(50, 300);
 
   const delays = [backOff.next(), backOff.next(), backOff.next(), backOff.next(), backOff.next()];
   backOff.reset();

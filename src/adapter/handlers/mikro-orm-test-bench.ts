@@ -3,9 +3,9 @@ import type { ExecutorEnvironment } from '../../core/contracts/executor-environm
 import type { Logger } from '../../core/basics/logger.ts';
 import type { SettableClock } from '../../core/basics/settable-clock.ts';
 import type { StoreHint } from '../../core/contracts/store-hint.ts';
-import type { StagedText, TestBench, TestPlace } from '../../core/contracts/test-bench.ts';
+import type { StagedText, TestBench, TestStores } from '../../core/contracts/test-bench.ts';
 import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
-import { ofJobs, type HintChannel } from '../../core/contracts/hint-channel.ts';
+import { jobNotificationsOnly, type NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { toSnapshot } from '../sql/job-row.ts';
 import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.ts';
 import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
@@ -25,7 +25,7 @@ interface TestBenchDeps {
   readonly environment: ExecutorEnvironment<unknown>;
   readonly parts: StoreParts;
   readonly partsIn: (transaction: EntityManager, tables?: Tables) => StoreParts;
-  readonly hints: HintChannel;
+  readonly hints: NotificationChannel;
   readonly clock: SettableClock;
   readonly logger: Logger;
 }
@@ -43,10 +43,10 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
   }
 
   hear(listener: (hint: StoreHint) => void): () => void {
-    return this.#deps.hints.hear(ofJobs(listener));
+    return this.#deps.hints.hear(jobNotificationsOnly(listener));
   }
 
-  async place(given: EntityManager | undefined): Promise<TestPlace> {
+  async place(given: EntityManager | undefined): Promise<TestStores> {
     const { em: own, context, environment, parts, partsIn } = this.#deps;
     if (given === undefined) {
       assertNoAmbientTransaction(
@@ -95,7 +95,7 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
   }
 }
 
-function placeOf(parts: StoreParts, environment: ExecutorEnvironment<unknown>): TestPlace {
+function placeOf(parts: StoreParts, environment: ExecutorEnvironment<unknown>): TestStores {
   return {
     store: () => new MikroOrmJobStore(parts),
     recurring: new MikroOrmRecurringStore(parts),

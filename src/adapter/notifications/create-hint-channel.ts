@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
-import { HintChannel, type HintListener } from '../../core/contracts/hint-channel.ts';
+import type { HintListener } from '../../core/contracts/store-hint.ts';
+import { NotificationChannel } from '../../core/stores/notification-channel.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { Notifications } from './notifications.ts';
 import { connectListener } from './connect-listener.ts';
@@ -35,9 +36,9 @@ export function createHintChannel(
   session: OwnSession,
   notifications: { readonly connectionString: string | null } | false,
   logger: Logger,
-): HintChannel {
+): NotificationChannel {
   const { listeners, sender } = localHintsOf(em);
-  const hints = new HintChannel(logger, listeners);
+  const hints = new NotificationChannel(logger, listeners);
 
   if (notifications !== false) {
     hints.connect(

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../core/basics/logger.ts';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
@@ -35,7 +35,7 @@ export class Listener {
   readonly #deps: ListenerDeps;
   /** A private channel for heartbeats. */
   readonly #heartbeatChannel = `durable_job_${randomUUID().replaceAll('-', '')}`;
-  readonly #backOff = new BackOff(firstRetryMs, maxRetryMs);
+  readonly #backOff = new Backoff(firstRetryMs, maxRetryMs);
   #isFailing = false;
   #stopping: AbortController | null = null;
   #listening: Promise<void> = Promise.resolve();

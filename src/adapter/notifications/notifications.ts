@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
-import type { Hint } from '../../core/contracts/hint-channel.ts';
+import type { Hint } from '../../core/contracts/store-hint.ts';
 import type { PostgresqlClient } from '../connection/client-pool.ts';
 import type { Run } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';

@@ -1,12 +1,12 @@
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { BriefJob } from '../../core/contracts/operator-queries.ts';
-import { isCrash } from '../../core/contracts/suspicion.ts';
+import type { BriefJob } from '../../core/contracts/queries/operator-queries.ts';
+import { isCrash } from '../../core/stores/suspicion.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
-import type { AttemptState, JobState } from '../../core/job/states.ts';
-import type { OnInterrupt, Submission } from '../../core/job/submission.ts';
+import type { AttemptState, JobState, OnInterrupt } from '../../core/job/states.ts';
+import type { Submission } from '../../core/job/submission.ts';
 import { packTraceState } from '../../core/basics/baggage.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';

@@ -1,7 +1,6 @@
 import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
-import type { JobState } from '../../core/job/states.ts';
+import type { JobState, OnInterrupt } from '../../core/job/states.ts';
 import { storedFieldsOf } from '../../core/job/stored-fields.ts';
-import type { OnInterrupt } from '../../core/job/submission.ts';
 import { numberOrNull } from './job-row.ts';
 import type { Row } from './session.ts';
 

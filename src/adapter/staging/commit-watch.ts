@@ -1,5 +1,5 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
-import { mergedLanes } from '../../core/contracts/due-lane.ts';
+import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {

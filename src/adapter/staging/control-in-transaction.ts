@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { jobControlOf, type JobControl } from '../../control/job-control.ts';
+import { jobControlOf, type JobControl } from '../../control/jobs/job-control.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { callInTransaction } from './call-in-transaction.ts';
 import { storeInTransaction, type CallerDeps } from './caller-transaction.ts';

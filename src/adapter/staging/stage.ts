@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { tellStaged } from '../../core/events/emit-job-events.ts';
+import { emitStaged } from '../../core/events/emit-job-events.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { CallerDeps } from './caller-transaction.ts';
@@ -31,7 +31,7 @@ export async function stage(
     const created = createdOf(results);
     if (created.length > 0) {
       commits.addPostCommitWork(em, tables, stagedOf(created));
-      commits.afterCommit(em, () => tellStaged(events, created));
+      commits.afterCommit(em, () => emitStaged(events, created));
     }
 
     return results;

@@ -1,10 +1,10 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { Conditional } from '../../core/contracts/bulk-changes.ts';
-import type { Hints } from '../../core/contracts/hint-channel.ts';
-import type { CancelAnswer, RunNowAnswer } from '../../core/contracts/job-store.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
+import type { CancelAnswer, RunNowAnswer } from '../../core/contracts/operator-answers.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { AuditTrail } from './audit/audit-trail.ts';

@@ -6,7 +6,7 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import { dueHint, type Hints } from '../../core/contracts/hint-channel.ts';
+import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates, EndedRow, MovedRow, RowKey, SqlDialect } from '../sql/dialect.ts';
@@ -33,17 +33,17 @@ export class Continuations {
   readonly #clock: Clock;
   readonly #hints: Hints;
   readonly #logger: Logger;
-  readonly #tellStaged: MovingParts['tellStaged'];
+  readonly #emitStaged: MovingParts['emitStaged'];
   readonly #tellResolved: MovingParts['tellResolved'];
   readonly #keepUntilCommit: MovingParts['keepUntilCommit'];
 
-  constructor({ session, dialect, clock, hints, logger, tellStaged, tellResolved, keepUntilCommit }: MovingParts) {
+  constructor({ session, dialect, clock, hints, logger, emitStaged, tellResolved, keepUntilCommit }: MovingParts) {
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
     this.#hints = hints;
     this.#logger = logger;
-    this.#tellStaged = tellStaged;
+    this.#emitStaged = emitStaged;
     this.#tellResolved = tellResolved;
     this.#keepUntilCommit = keepUntilCommit;
   }
@@ -76,7 +76,7 @@ export class Continuations {
 
   /** Call this after the commit. Emits the staged events first, because executors may start the jobs immediately. */
   async afterSubmit(created: readonly JobSnapshot[]): Promise<void> {
-    this.#tellStaged?.(created);
+    this.#emitStaged?.(created);
     await this.afterCommit(stagedOf(created));
   }
 

@@ -1,5 +1,5 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { AttemptFate } from '../../core/contracts/attempt-fate.ts';
+import type { AttemptFate } from '../../core/stores/attempt-status.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import { attemptRefKey, attemptRowKey } from '../sql/job-row.ts';
 import type { Row } from '../sql/session.ts';

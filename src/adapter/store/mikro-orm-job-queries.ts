@@ -1,18 +1,18 @@
-import { problemsField } from '../../core/contracts/executor-problem.ts';
+import { problemsField } from '../../core/stores/problems-field.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AuditAnswer, BulkCall } from '../../core/contracts/audit-queries.ts';
-import {
-  type ExecutorSnapshot,
-  type JobCount,
-  type JobFilter,
-  type JobQueries,
-  type ListedJob,
-  type ListPosition,
-  type ReasonCount,
-} from '../../core/contracts/job-queries.ts';
-import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
-import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts/operator-queries.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type {
+  ExecutorSnapshot,
+  JobCount,
+  JobQueries,
+  ListedJob,
+  ListPosition,
+  ReasonCount,
+} from '../../core/contracts/queries/job-queries.ts';
+import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
+import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts/queries/operator-queries.ts';
 import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { readStored } from '../../core/job/stored-fields.ts';

@@ -1,8 +1,8 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import type { QueueSettings, QueueStore } from '../../core/contracts/queue-store.ts';
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import { dateOf } from '../../core/basics/time.ts';
-import type { Hints } from '../../core/contracts/hint-channel.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { Row, Session } from '../sql/session.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
 import type { StoreParts } from './store-parts.ts';

@@ -1,8 +1,8 @@
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { Clock, CreationClock } from '../../core/basics/clock.ts';
 import { keyText, type JobKey } from '../../core/basics/job-key.ts';
-import { occurrencesOf } from '../../core/contracts/occurrences-of.ts';
+import { occurrencesOf } from '../../core/recurring/occurrences-of.ts';
 import type {
   FireAnswer,
   Firing,

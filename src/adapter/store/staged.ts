@@ -1,4 +1,5 @@
-import { dueLanesOf, type DueLanes } from '../../core/contracts/due-lane.ts';
+import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import type { DueLanes } from '../../core/contracts/due-lane.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import type { RowKey } from '../sql/dialect.ts';

@@ -1,7 +1,7 @@
 import type { Clock, CreationClock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
-import type { Hints } from '../../core/contracts/hint-channel.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { Session } from '../sql/session.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
@@ -16,7 +16,7 @@ export interface MovingParts {
   readonly hints: Hints;
   readonly logger: Logger;
   /** Called with new jobs after their commit, before any executor of this process is notified. */
-  readonly tellStaged?: ((jobs: readonly JobSnapshot[]) => void) | undefined;
+  readonly emitStaged?: ((jobs: readonly JobSnapshot[]) => void) | undefined;
   /** Called with jobs that no longer wait for their parents, after the commit. */
   readonly tellResolved?: ((jobs: readonly ResolvedJob[]) => void) | undefined;
   /**

@@ -8,8 +8,8 @@ import type {
   ResurrectAnswer,
   RetryAnswer,
   RunNowAnswer,
-} from '../../core/contracts/job-store.ts';
-import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.ts';
+} from '../../core/contracts/operator-answers.ts';
+import { refuseForeignRepair } from '../../core/stores/refuse-foreign-repair.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { Row } from '../sql/session.ts';
 

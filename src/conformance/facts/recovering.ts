@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import type { OnInterrupt } from '../../core/job/submission.ts';
+import type { OnInterrupt } from '../../core/job/states.ts';
 import {
   assertHas,
   assertUnchanged,

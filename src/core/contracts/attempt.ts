@@ -1,7 +1,7 @@
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../job/retry-policy.ts';
-import type { OnInterrupt } from '../job/submission.ts';
+import type { OnInterrupt } from '../job/states.ts';
 import type { Micros } from '../basics/time.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 

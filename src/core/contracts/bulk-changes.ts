@@ -1,8 +1,9 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
 import type { DoneBy } from './audit-queries.ts';
-import type { JobFilter } from './job-queries.ts';
-import type { CancelAnswer, Resurrection, RetryAnswer } from './job-store.ts';
+import type { JobFilter } from './queries/job-filter.ts';
+import type { CancelAnswer, RetryAnswer } from './operator-answers.ts';
+import type { Resurrection } from './repair.ts';
 
 /** A condition on an operator's write. Only the library's own stores are given one, so a custom store can ignore it. */
 export interface Conditional {

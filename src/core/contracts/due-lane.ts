@@ -1,5 +1,3 @@
-import type { JobSnapshot } from '../job/snapshot.ts';
-
 /** New due jobs with the same queue, definition and priority. */
 export interface DueLane {
   readonly queue: string;
@@ -12,33 +10,3 @@ export interface DueLane {
 
 /** The lanes that have due jobs, or `'anywhere'` if a poll query must find them. */
 export type DueLanes = 'anywhere' | readonly DueLane[];
-
-/** Groups new jobs by lane. Returns `'anywhere'` if any has a `notBefore`: only a poll can tell when it is due. */
-export function dueLanesOf(
-  jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'notBefore'>>,
-): DueLanes {
-  const queued = jobs.filter(({ state }) => state === 'queued');
-  if (queued.some(({ notBefore }) => notBefore !== null)) {
-    return 'anywhere';
-  }
-
-  return mergedLanes(
-    queued.map(({ queue, name, version, priority }) => ({ queue, name, version, priority, count: 1 })),
-  );
-}
-
-/** Merges entries of the same lane, and sums their counts. */
-export function mergedLanes(lanes: readonly DueLane[]): DueLane[] {
-  if (lanes.length < 2) {
-    return [...lanes];
-  }
-
-  const merged = new Map<string, DueLane>();
-
-  for (const lane of lanes) {
-    const key = JSON.stringify([lane.queue, lane.name, lane.version, lane.priority]);
-    merged.set(key, { ...lane, count: lane.count + (merged.get(key)?.count ?? 0) });
-  }
-
-  return [...merged.values()];
-}

@@ -1,7 +1,7 @@
 import type { Attempt, AttemptRef, Progress, RunningAttempt, Settlement } from './attempt.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { BulkChanges, Conditional } from './bulk-changes.ts';
-import type { Repair, Repairs } from './repair.ts';
+import type { Repairs, Resurrection } from './repair.ts';
 import type { DueLane } from './due-lane.ts';
 import type { ExecutorRegistration, RecoverLapsedAnswer } from './executor-leases.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
@@ -11,9 +11,16 @@ import type { JobSnapshot, StageResult } from '../job/snapshot.ts';
 import type { FinishedState, JobState } from '../job/states.ts';
 import type { SlotOffer } from './slot-offer.ts';
 import type { StoreHint } from './store-hint.ts';
-import type { Suspicion } from './suspicion.ts';
+import type { Suspicion } from './suspicion-levels.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/time.ts';
+import type {
+  CancelAnswer,
+  RetryAnswer,
+  ResurrectAnswer,
+  MarkSucceededAnswer,
+  RunNowAnswer,
+} from './operator-answers.ts';
 
 export type { ExecutorRegistration, Recovered, RecoverLapsedAnswer } from './executor-leases.ts';
 
@@ -263,25 +270,8 @@ export interface RunningFilter {
   readonly limit: number;
 }
 
-/**
- * `cancelled`: it won't start, or was already cancelled. `requested`: it is running. `finished`: too late to cancel.
- */
-export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
-/** `awaiting`: it waits for its parents again. `parents_not_succeeded`: one failed, was cancelled or was deleted. */
-export type RetryAnswer =
-  'queued' | 'awaiting' | 'no_starts_left' | 'not_finished' | 'succeeded' | 'parents_not_succeeded' | 'not_found';
-/** Like `RetryAnswer`, except that a resurrected job always has attempts left. */
-export type ResurrectAnswer = Exclude<RetryAnswer, 'no_starts_left'>;
-
-/** `succeeded`: it has succeeded, now or earlier. `cancelled`: it stays cancelled. */
-export type MarkSucceededAnswer = 'succeeded' | 'cancelled' | 'not_finished' | 'not_found';
-
-export type Resurrection = Repair;
-
 /** How many awaiting jobs were queued, and how many were cancelled. */
 export interface ResolveAnswer {
   readonly queued: number;
   readonly cancelled: number;
 }
-/** `due`: it is queued, and due now. */
-export type RunNowAnswer = 'due' | 'not_queued' | 'not_found';

@@ -1,6 +1,5 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { DoneBy } from './audit-queries.ts';
-import type { Missed } from './schedule.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
@@ -126,3 +125,9 @@ export interface RecurringStore {
    */
   runRecurringNow(key: JobKey, by?: DoneBy): Promise<JobSnapshot | null>;
 }
+
+/**
+ * What to do about missed occurrences: one job for the latest, none, or a job for each of the latest ones up to a
+ * limit.
+ */
+export type Missed = 'one' | 'none' | { readonly upTo: number };

@@ -22,3 +22,5 @@ export interface Repair extends DoneBy {
 
 /** `not_waiting`: it is running or has finished, and nothing was changed. */
 export type RepairAnswer = 'repaired' | 'not_waiting' | 'not_found';
+
+export type Resurrection = Repair;

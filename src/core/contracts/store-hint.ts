@@ -12,3 +12,8 @@ export type StoreHint =
   | { readonly kind: 'cancel'; readonly key: JobKey }
   | { readonly kind: 'room' }
   | { readonly kind: 'missed' };
+
+/** A wake-up notification. `message`: outgoing messages were committed, or can be sent again. */
+export type Hint = StoreHint | { readonly kind: 'message' };
+
+export type HintListener = (hint: Hint) => void;

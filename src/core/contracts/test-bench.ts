@@ -25,13 +25,13 @@ export interface TestBench<Em> {
    * @throws AmbientTransactionError if called without `em` inside a transaction
    * @throws TransactionRequiredError, EntityManagerMismatchError if `em` has no usable transaction
    */
-  place(em: Em | undefined): Promise<TestPlace>;
+  place(em: Em | undefined): Promise<TestStores>;
   /** Lists the jobs that are visible to `em`, with their payloads, oldest first. */
   staged(em: Em, definition: { readonly name: string; readonly version: string } | null): Promise<StagedText[]>;
 }
 
 /** The stores and environment with which the testing kit runs jobs. */
-export interface TestPlace {
+export interface TestStores {
   /** Creates a new store each time: a store caches its last claims briefly, and a frozen clock never expires them. */
   store(): JobStore;
   readonly recurring: RecurringStore;

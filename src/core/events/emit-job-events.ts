@@ -3,20 +3,15 @@ import type { EventJob } from './events.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { DoneBy } from '../contracts/audit-queries.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
-import type {
-  CancelAnswer,
-  JobStore,
-  MarkSucceededAnswer,
-  ResurrectAnswer,
-  Resurrection,
-  RetryAnswer,
-} from '../contracts/job-store.ts';
+import type { CancelAnswer, MarkSucceededAnswer, ResurrectAnswer, RetryAnswer } from '../contracts/operator-answers.ts';
+import type { Resurrection } from '../contracts/repair.ts';
+import type { JobStore } from '../contracts/job-store.ts';
 
 /** Emits events immediately, or after the commit of the transaction that they belong to. */
 export type EventEmitter = Pick<EventStream, 'isHeard' | 'emit'>;
 
 /** Emits `job_staged` for each new job. Call it after the commit. */
-export function tellStaged(events: EventStream, jobs: readonly JobSnapshot[]): void {
+export function emitStaged(events: EventStream, jobs: readonly JobSnapshot[]): void {
   if (events.isHeard) {
     for (const { scope, id, name, version, queue, state } of jobs) {
       events.emit({ event: 'job_staged', scope, id, name, version, queue, state });
@@ -25,20 +20,20 @@ export function tellStaged(events: EventStream, jobs: readonly JobSnapshot[]): v
 }
 
 /** Cancels a job, and emits `cancel_requested`. */
-export async function cancelAndTell(
+export async function cancelAndEmit(
   store: Pick<JobStore, 'cancel'>,
   events: EventEmitter,
   { scope, id }: JobKey,
   options: NonNullable<Parameters<JobStore['cancel']>[1]>,
 ): Promise<CancelAnswer> {
   const answer = await store.cancel({ scope, id }, options);
-  tellCancelled(events, { scope, id }, answer, options);
+  emitCancelled(events, { scope, id }, answer, options);
 
   return answer;
 }
 
 /** Emits the event only if the store's result shows that the call took effect, like the other `tell…` functions. */
-export function tellCancelled(
+export function emitCancelled(
   events: EventEmitter,
   { scope, id }: JobKey,
   answer: CancelAnswer,
@@ -50,19 +45,19 @@ export function tellCancelled(
 }
 
 /** Requeues a finished job, and emits `job_retried`. */
-export async function retryAndTell(
+export async function retryAndEmit(
   store: Pick<JobStore, 'retry'>,
   events: EventEmitter,
   { scope, id }: JobKey,
   options: Parameters<JobStore['retry']>[1],
 ): Promise<RetryAnswer> {
   const state = await store.retry({ scope, id }, options);
-  tellRetried(events, { scope, id }, state, options);
+  emitRetried(events, { scope, id }, state, options);
 
   return state;
 }
 
-export function tellRetried(
+export function emitRetried(
   events: EventEmitter,
   { scope, id }: JobKey,
   state: RetryAnswer | null,
@@ -74,19 +69,19 @@ export function tellRetried(
 }
 
 /** Requeues a finished job with a fresh set of attempts, and emits `job_resurrected`. */
-export async function resurrectAndTell(
+export async function resurrectAndEmit(
   store: Pick<JobStore, 'resurrect'>,
   events: EventEmitter,
   { scope, id }: JobKey,
   how: Resurrection,
 ): Promise<ResurrectAnswer> {
   const state = await store.resurrect({ scope, id }, how);
-  tellResurrected(events, { scope, id }, state, how);
+  emitResurrected(events, { scope, id }, state, how);
 
   return state;
 }
 
-export function tellResurrected(
+export function emitResurrected(
   events: EventEmitter,
   { scope, id }: JobKey,
   state: RetryAnswer | null,
@@ -98,7 +93,7 @@ export function tellResurrected(
 }
 
 /** Marks a job as succeeded, and emits `job_marked_succeeded` unless it had already succeeded. */
-export async function markSucceededAndTell(
+export async function markSucceededAndEmit(
   store: Pick<JobStore, 'markSucceeded'>,
   events: EventEmitter,
   { scope, id }: JobKey,
@@ -129,7 +124,7 @@ export interface ResolvedJob extends EventJob {
 }
 
 /** Returns a function that emits `job_resolved` for jobs that stopped awaiting. Call that after the commit. */
-export function resolvedTeller(events: EventStream): (jobs: readonly ResolvedJob[]) => void {
+export function resolvedEmitter(events: EventStream): (jobs: readonly ResolvedJob[]) => void {
   return jobs => {
     if (events.isHeard) {
       for (const { scope, id, name, version, queue, state } of jobs) {

@@ -7,10 +7,10 @@ import { asOption } from './option-checks.ts';
 import { checkAgainstSchema, checkedJson, parsePayload, payloadText } from './payload.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import type { SchemaInput, SchemaOutput, StandardSchema } from './standard-schema.ts';
+import type { OnInterrupt } from './states.ts';
 import {
   createSubmission,
   type Identity,
-  type OnInterrupt,
   type Submission,
   type SubmissionDefaults,
   type SubmissionOptions,

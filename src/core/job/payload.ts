@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { byteLength } from '../basics/text.ts';
-import { JsonPlace } from './json-place.ts';
+import { JsonPath } from './json-path.ts';
 import { bufferBytes, JsonSize } from './json-size.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
@@ -11,7 +11,7 @@ const maxPayloadBytes = 1_000_000;
 const maxDepth = 1000;
 
 /** Throws for a value that JSON would change or lose. */
-type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPlace) => void;
+type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPath) => void;
 
 /**
  * Serializes a payload. Rejects what `jsonText` rejects, and values that JSON would silently turn into null or `{}`:
@@ -32,7 +32,7 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
     return null;
   }
 
-  const place = new JsonPlace();
+  const place = new JsonPath();
   const size = new JsonSize(maxBytes);
   let text: string | undefined;
   try {
@@ -61,7 +61,7 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
 /** Thrown by the replacer to stop `JSON.stringify`. */
 const oversize = new RangeError('the JSON text exceeds its limit');
 
-function notSerializable(cause: unknown, place: JsonPlace): InvalidSubmissionError {
+function notSerializable(cause: unknown, place: JsonPath): InvalidSubmissionError {
   const rule =
     place.depth > maxDepth
       ? 'be nested at most 1,000 levels deep'
@@ -160,7 +160,7 @@ function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
   return typeof (value as Partial<Promise<T>>).then === 'function';
 }
 
-function refuseChanged(holder: unknown, key: string, value: unknown, place: JsonPlace): void {
+function refuseChanged(holder: unknown, key: string, value: unknown, place: JsonPath): void {
   const plain = types.isNumberObject(value) ? Number(value) : value;
   if (typeof plain === 'number' && !Number.isFinite(plain)) {
     throw new InvalidSubmissionError('payload', `contain only finite numbers; ${String(place)} is ${plain}`);
@@ -171,7 +171,7 @@ function refuseChanged(holder: unknown, key: string, value: unknown, place: Json
   }
 }
 
-function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPlace): void {
+function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPath): void {
   if (Array.isArray(holder) && ['undefined', 'function', 'symbol'].includes(typeof value)) {
     throw new InvalidSubmissionError(
       'payload',

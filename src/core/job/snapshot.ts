@@ -1,7 +1,6 @@
 import type { FailureReason } from './failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import type { AttemptState, JobState } from './states.ts';
-import type { OnInterrupt } from './submission.ts';
+import type { AttemptState, JobState, OnInterrupt } from './states.ts';
 
 /** A frozen snapshot of a job, without its payload. */
 export interface JobSnapshot extends JobKey {

@@ -20,3 +20,6 @@ export type AttemptState = (typeof attemptStates)[number];
 export function isFinished(state: JobState): boolean {
   return (finishedStates as readonly JobState[]).includes(state);
 }
+
+/** After a crash or a shutdown interrupts an attempt, `hold` waits for an operator and `requeue` runs the job again. */
+export type OnInterrupt = 'hold' | 'requeue';

@@ -1,6 +1,6 @@
 import { timerMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError, shown } from '../basics/errors.ts';
-import type { OnInterrupt } from './submission.ts';
+import type { OnInterrupt } from './states.ts';
 import { byteLength, isStorable, storable } from '../basics/text.ts';
 
 const maxMetadataBytes = 65_536;

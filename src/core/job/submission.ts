@@ -19,9 +19,7 @@ import {
 import { isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
-
-/** After a crash or a shutdown interrupts an attempt, `hold` waits for an operator and `requeue` runs the job again. */
-export type OnInterrupt = 'hold' | 'requeue';
+import type { OnInterrupt } from './states.ts';
 
 /** The options of a submission. Omitted options come from the definition. */
 export interface SubmissionOptions {
@@ -124,7 +122,7 @@ export interface SubmissionDefaults<Name extends string = string> {
 }
 
 const brand = Symbol.for('mikro-orm-jobs.submission');
-const madeId = Symbol.for('mikro-orm-jobs.submission.madeId');
+const generatedId = Symbol.for('mikro-orm-jobs.submission.madeId');
 const delayMs = Symbol.for('mikro-orm-jobs.submission.delayMs');
 const notBeforeMs = Symbol.for('mikro-orm-jobs.submission.notBeforeMs');
 /**
@@ -185,7 +183,7 @@ export function createSubmission<Name extends string>(
   if (options.delay !== undefined) {
     Object.defineProperty(submission, delayMs, { value: delayMsOf(options) });
   }
-  Object.defineProperty(submission, madeId, { value: id === undefined });
+  Object.defineProperty(submission, generatedId, { value: id === undefined });
 
   return Object.freeze(submission) as Submission<Name>;
 }
@@ -204,8 +202,8 @@ export function delayedFrom(submission: Submission, now: Micros): Submission {
 }
 
 /** Whether the submission's id was generated, so that no other submission has it. */
-export function hasIdOfItsOwn(submission: Submission): boolean {
-  return (submission as unknown as Record<symbol, unknown>)[madeId] === true;
+export function hasGeneratedId(submission: Submission): boolean {
+  return (submission as unknown as Record<symbol, unknown>)[generatedId] === true;
 }
 
 /** Returns a copy of the submission with this trace context. */

@@ -7,7 +7,7 @@ const nextTick = process.nextTick.bind(process);
 export const nextTurn = setImmediate;
 
 /** Resolves once the pending microtasks have run. */
-export async function settledTurn(): Promise<void> {
+export async function flushMicrotasks(): Promise<void> {
   await Promise.resolve();
   // If fake timers were installed before this module loaded (Jest's `enableGlobally`), only `nextTurn()` resolves.
   await Promise.race([new Promise<void>(resolve => nextTick(resolve)), nextTurn()]);

@@ -1,4 +1,4 @@
-import { outside } from '../loops/outside.ts';
+import { runDetached } from '../loops/run-detached.ts';
 import type { Submission } from '../job/submission.ts';
 import type { JobsTelemetry } from './telemetry.ts';
 
@@ -20,5 +20,5 @@ export function measured<T>(
 
 /** Returns a function that runs background loops outside any request context and trace. */
 export function detachedBy(telemetry: JobsTelemetry | undefined): <T>(work: () => T) => T {
-  return telemetry === undefined ? outside : work => outside(() => telemetry.detached(work));
+  return telemetry === undefined ? runDetached : work => runDetached(() => telemetry.detached(work));
 }

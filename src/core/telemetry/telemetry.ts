@@ -1,6 +1,6 @@
 import type { TraceContext } from '../job/trace-context.ts';
 import type { JobMiddleware } from '../attempts/middleware.ts';
-import type { Backlog } from '../contracts/job-queries.ts';
+import type { Backlog } from '../contracts/queries/job-queries.ts';
 import type { JobsEvent } from '../events/events.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Message } from '../messages/message.ts';

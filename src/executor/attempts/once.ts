@@ -15,7 +15,7 @@ import {
 } from '../../core/attempts/once-options.ts';
 import { microsOfMs } from '../../core/basics/time.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
-import { persist } from '../../core/loops/persist.ts';
+import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 export interface OnceParts<Em> {
@@ -118,7 +118,7 @@ export class Once<Em> {
   #complete(key: string, complete: () => Promise<'completed' | 'lost'>): Promise<'completed' | 'lost'> {
     let hasFailed = false;
 
-    return persist(async () => {
+    return retryUntilAborted(async () => {
       if (this.#isGone) {
         return 'lost';
       }

@@ -4,7 +4,7 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { settledEvent, type Ended } from './settled-event.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
@@ -21,7 +21,7 @@ const persistentFailures = 5;
 
 interface Entry extends Ended {
   /** Created on the first retry. */
-  backOff?: BackOff;
+  backOff?: Backoff;
   /** Whether the delay in storing this outcome was logged. */
   isTold?: boolean;
   /** Set while a retry is pending. */
@@ -255,6 +255,6 @@ export class Settler {
 }
 
 function nextDelayMs(entry: Entry): number {
-  entry.backOff ??= new BackOff(firstDelayMs, longestDelayMs);
+  entry.backOff ??= new Backoff(firstDelayMs, longestDelayMs);
   return entry.backOff.next();
 }

@@ -3,13 +3,8 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
-import {
-  interruptionsOf,
-  isAtMost,
-  suspicionOf,
-  type CrashHistory,
-  type Suspicion,
-} from '../../core/contracts/suspicion.ts';
+import type { Suspicion } from '../../core/contracts/suspicion-levels.ts';
+import { interruptionsOf, isAtMost, suspicionOf, type CrashHistory } from '../../core/stores/suspicion.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';

@@ -6,10 +6,10 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
 import type { Problems } from '../../core/events/problems.ts';
-import { persist } from '../../core/loops/persist.ts';
+import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
 import { RoomWatch } from './room-watch.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { ToldLanes } from './told-lanes.ts';
@@ -66,9 +66,9 @@ export class Poller {
   readonly #freed = new WakeUp();
   readonly #room = new RoomWatch(() => this.wake('anywhere'));
   readonly #health: LoopHealth;
-  readonly #failures: BackOff;
+  readonly #failures: Backoff;
   /** Backoff for polls that claimed nothing although a job was due, because another transaction holds it. */
-  readonly #misses: BackOff;
+  readonly #misses: Backoff;
   /** Whether to reconcile as soon as every claimed attempt has begun. */
   #isInDoubt = false;
   /** Never reset: a claim whose connection broke may commit after the reconciliation that it triggered. */
@@ -79,8 +79,8 @@ export class Poller {
   constructor(parts: PollerParts) {
     this.#parts = parts;
     this.#health = new LoopHealth('claim', parts.events, parts.problems);
-    this.#failures = new BackOff(shortestBackOffMs, parts.pollIntervalMs);
-    this.#misses = new BackOff(shortestBackOffMs, parts.pollIntervalMs);
+    this.#failures = new Backoff(shortestBackOffMs, parts.pollIntervalMs);
+    this.#misses = new Backoff(shortestBackOffMs, parts.pollIntervalMs);
   }
 
   /** Signals that jobs may be due in these lanes. */
@@ -260,7 +260,7 @@ export class Poller {
 
   async #giveBack(release: () => Promise<unknown>, budget: AbortSignal): Promise<void> {
     try {
-      await persist(release, budget);
+      await retryUntilAborted(release, budget);
     } catch (error) {
       this.#parts.logger.error(
         { event: 'release_failed', error },

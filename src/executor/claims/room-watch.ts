@@ -1,5 +1,5 @@
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 
 /**
  * Tracks whether a concurrency limit is blocking jobs. If so, wakes the poller whenever a job ends, as that may free
@@ -7,7 +7,7 @@ import { BackOff } from '../../core/loops/back-off.ts';
  */
 export class RoomWatch {
   readonly #look: () => void;
-  readonly #vainLooks = new BackOff(10, 250);
+  readonly #vainLooks = new Backoff(10, 250);
   #isHeldBack = false;
   /** A wake-up requested while no job was known to be blocked. The in-flight claim may still see the limit reached. */
   #postponed: (() => void) | null = null;

@@ -1,4 +1,5 @@
-import { mergedLanes, type DueLane, type DueLanes } from '../../core/contracts/due-lane.ts';
+import { mergedLanes } from '../../core/stores/due-lanes.ts';
+import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
 
 /** Bounds the buffer: while all slots are taken, any number of notifications may arrive. */
 const mostKept = 1000;

@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
-import { Schedule } from '../../core/contracts/schedule.ts';
+import { Schedule } from '../../core/recurring/schedule.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { RefusedFirings } from './refused-firings.ts';
 

@@ -4,10 +4,10 @@ import { uptime, type Clock } from '../../core/basics/clock.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
+import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobStore, RenewAnswer } from '../../core/contracts/job-store.ts';
 import { msBetween, type Micros } from '../../core/basics/time.ts';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { LeaseTerm, reconnectMs } from './lease-term.ts';
 import { liveExecutors } from './recover-orphans.ts';
@@ -45,7 +45,7 @@ export interface LeaseKeeperParts {
 export class LeaseKeeper {
   readonly #parts: LeaseKeeperParts;
   readonly #health: LoopHealth;
-  readonly #backOff: BackOff;
+  readonly #backOff: Backoff;
   readonly #doubted = new WakeUp();
   readonly #term: LeaseTerm;
   #executorId = '';
@@ -63,7 +63,7 @@ export class LeaseKeeper {
     this.#parts = parts;
     this.#health = new LoopHealth('renew', parts.events);
     // Several retries must fit into the reconnect window.
-    this.#backOff = new BackOff(200, reconnectMs(parts.options) / 3);
+    this.#backOff = new Backoff(200, reconnectMs(parts.options) / 3);
     this.#term = new LeaseTerm({ ...parts, onExpired: () => this.#lose() });
     this.#pauseMs = this.#pauseAfter(uptime.now());
   }

@@ -1,9 +1,9 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { isRecovered } from '../../core/contracts/recovered-of.ts';
+import { isRecovered } from '../../core/stores/recovered-of.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { persist } from '../../core/loops/persist.ts';
+import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
 import { recover } from './recover.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 
@@ -42,7 +42,7 @@ async function recoverAll({ store, events }: Parts, interrupted: readonly Attemp
   let recovered = 0;
 
   for (let attempts = interrupted; attempts.length > 0;) {
-    const answers = await persist(() => recover(store, attempts, 'shutdown', events), budget);
+    const answers = await retryUntilAborted(() => recover(store, attempts, 'shutdown', events), budget);
     recovered += answers.filter(isRecovered).length;
     attempts = attempts.filter((_, index) => answers[index] === 'locked');
 

@@ -2,7 +2,7 @@ import type { EventStream } from '../../core/events/event-stream.ts';
 import type { EventAttempt } from '../../core/events/events.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import { isRecovered } from '../../core/contracts/recovered-of.ts';
+import { isRecovered } from '../../core/stores/recovered-of.ts';
 import type { JobStore, RecoverAnswer, Recovered } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 

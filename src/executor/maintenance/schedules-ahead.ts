@@ -2,7 +2,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
-import { Schedule } from '../../core/contracts/schedule.ts';
+import { Schedule } from '../../core/recurring/schedule.ts';
 import { microsOfMs } from '../../core/basics/time.ts';
 
 export interface PutBackParts {

@@ -3,7 +3,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, msBetween } from '../../core/basics/time.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
+import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';

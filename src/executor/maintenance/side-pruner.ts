@@ -2,7 +2,7 @@ import type { ResolvedRetention } from '../../core/attempts/retention.ts';
 import { microsOfMs } from '../../core/basics/time.ts';
 import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
+import type { StatisticsQueries } from '../../core/contracts/queries/statistics-queries.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';

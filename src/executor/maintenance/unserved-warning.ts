@@ -1,8 +1,8 @@
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
-import { unservedJobs, type UnknownJobs } from '../../core/contracts/unserved-jobs.ts';
+import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import { unservedJobs, type UnknownJobs } from '../../core/monitoring/unserved-jobs.ts';
 
 interface Parts {
   /** The check is skipped for a store that doesn't implement the admin queries. */

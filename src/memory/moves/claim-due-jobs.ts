@@ -1,6 +1,6 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
-import { isAtMost, isCrash, suspicionOf } from '../../core/contracts/suspicion.ts';
+import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';

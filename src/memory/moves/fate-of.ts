@@ -1,5 +1,5 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { AttemptFate } from '../../core/contracts/attempt-fate.ts';
+import type { AttemptFate } from '../../core/stores/attempt-status.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { attemptOf } from './owned-attempt.ts';
 

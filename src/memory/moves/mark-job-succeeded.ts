@@ -1,7 +1,7 @@
 import { isFinished } from '../../core/job/states.ts';
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { MarkSucceededAnswer } from '../../core/contracts/job-store.ts';
+import type { MarkSucceededAnswer } from '../../core/contracts/operator-answers.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { resolveChildren } from './resolve-jobs.ts';

@@ -1,6 +1,6 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { FinishedState } from '../../core/job/states.ts';

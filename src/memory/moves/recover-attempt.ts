@@ -1,5 +1,5 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import { whyNotEnded } from '../../core/contracts/attempt-fate.ts';
+import { whyNotEnded } from '../../core/stores/attempt-status.ts';
 import type { RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { attemptKeyOf } from '../tables/keys.ts';

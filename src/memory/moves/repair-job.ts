@@ -1,6 +1,6 @@
 import type { Micros } from '../../core/basics/time.ts';
-import { noteOf } from '../../core/contracts/audit-note.ts';
-import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
+import { refuseForeignRepair } from '../../core/stores/refuse-foreign-repair.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

@@ -1,10 +1,11 @@
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { FamilyReturn } from '../../core/contracts/bulk-changes.ts';
 import { isBack } from '../../core/events/emit-job-events.ts';
 import { isFinished } from '../../core/job/states.ts';
-import { refuseForeignRepair } from '../../core/contracts/refuse-foreign-repair.ts';
-import type { Resurrection, ResurrectAnswer, RetryAnswer } from '../../core/contracts/job-store.ts';
+import { refuseForeignRepair } from '../../core/stores/refuse-foreign-repair.ts';
+import type { ResurrectAnswer, RetryAnswer } from '../../core/contracts/operator-answers.ts';
+import type { Resurrection } from '../../core/contracts/repair.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { repairedFields } from './repair-job.ts';

@@ -1,6 +1,6 @@
-import { noteOf } from '../../core/contracts/audit-note.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { RunNowAnswer } from '../../core/contracts/job-store.ts';
+import type { RunNowAnswer } from '../../core/contracts/operator-answers.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

@@ -1,6 +1,11 @@
 import type { Micros } from '../../core/basics/time.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { JobOrder, SearchAnswer, SearchPosition, SearchRequest } from '../../core/contracts/operator-queries.ts';
+import type {
+  JobOrder,
+  SearchAnswer,
+  SearchPosition,
+  SearchRequest,
+} from '../../core/contracts/queries/operator-queries.ts';
 import { scopeHash } from '../../core/job/scope.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

@@ -1,6 +1,6 @@
 import { v4 as uuidV4 } from 'uuid';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
-import { isCrash } from '../../core/contracts/suspicion.ts';
+import { isCrash } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';

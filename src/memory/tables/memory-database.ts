@@ -1,6 +1,6 @@
-import { HintChannel } from '../../core/contracts/hint-channel.ts';
+import { NotificationChannel } from '../../core/stores/notification-channel.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
+import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
@@ -49,13 +49,13 @@ export class MemoryDatabase {
   /** By period start and executor. */
   readonly statistics = new Table<PeriodCounts>(this.#journal);
   readonly audit = new AuditLog(this.#journal);
-  readonly hints: HintChannel;
+  readonly hints: NotificationChannel;
   /** Called with the jobs whose dependencies were resolved, after the atomic operation that resolved them. */
   onResolved: (jobs: readonly ResolvedJob[]) => void = () => {};
 
   /** @param logger logs the errors of listeners. @default the console */
   constructor(logger: Logger = consoleLogger) {
-    this.hints = new HintChannel(logger);
+    this.hints = new NotificationChannel(logger);
   }
 
   /** Runs `work` atomically: either all its writes apply and executors are notified, or it throws and none applies. */

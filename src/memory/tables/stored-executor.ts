@@ -1,5 +1,5 @@
-import { problemsField } from '../../core/contracts/executor-problem.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import { problemsField } from '../../core/stores/problems-field.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
 

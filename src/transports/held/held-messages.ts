@@ -1,5 +1,5 @@
-import { BackOff } from '../../core/loops/back-off.ts';
-import { outside } from '../../core/loops/outside.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
+import { runDetached } from '../../core/loops/run-detached.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, Tried } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
@@ -33,7 +33,7 @@ interface Held {
   flagged: Promise<unknown> | null;
   /** Whether its last try ended as `unavailable`. */
   wasUnavailable?: boolean;
-  polls: BackOff | null;
+  polls: Backoff | null;
   timer: NodeJS.Timeout | undefined;
 }
 
@@ -111,7 +111,7 @@ export class HeldMessages {
   inboxReached(): void {
     if (this.isPaused) {
       // The tries that start now must not inherit the callback's transaction.
-      outside(() => (this.#outage.end(), this.#advance()));
+      runDetached(() => (this.#outage.end(), this.#advance()));
     }
   }
 
@@ -239,7 +239,7 @@ export class HeldMessages {
 
   #retryLater(held: Held, tried: Tried): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
-    held.polls ??= new BackOff(1000, 30_000);
+    held.polls ??= new Backoff(1000, 30_000);
     const { kind, afterMs } = nextTryFor(tried, held.received.key !== null, open, held.polls);
 
     if (kind === 'requeue') {

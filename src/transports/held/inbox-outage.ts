@@ -1,4 +1,4 @@
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
@@ -14,7 +14,7 @@ export class InboxOutage {
   readonly #probe: () => Promise<boolean | null>;
   readonly #onChange: () => void;
   readonly #stopped = new AbortController();
-  readonly #delays = new BackOff(1000, 30_000);
+  readonly #delays = new Backoff(1000, 30_000);
   /** `waiting`: for the next probe. `trying`: the probe has succeeded, and no try has ended since. */
   #state: 'none' | 'waiting' | 'trying' = 'none';
   #hasFailedTry = false;

@@ -1,4 +1,4 @@
-import type { BackOff } from '../../core/loops/back-off.ts';
+import type { Backoff } from '../../core/loops/backoff.ts';
 import type { Tried } from '../../unit-of-work/broker-inbox.ts';
 import type { DeliveryHandle } from '../source.ts';
 
@@ -17,7 +17,7 @@ const longestWaitMs = 600_000;
 const shortestPollMs = 250;
 
 /** Decides how to retry a message. Only one without a key is requeued, as it has no position to keep. */
-export function nextTryFor(tried: Tried, hasKey: boolean, open: DeliveryHandle | undefined, polls: BackOff): NextTry {
+export function nextTryFor(tried: Tried, hasKey: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
   // Timers can fire a little early.
   const dueMs = 'retryAt' in tried ? Math.max(tried.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
   if (!hasKey && open === undefined) {

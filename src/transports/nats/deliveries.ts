@@ -1,5 +1,5 @@
 import type { ConsumerInfo, JsMsg } from '@nats-io/jetstream';
-import { BackOff } from '../../core/loops/back-off.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import type { Answer, Deliveries, DeliveryHandle, Intake } from '../source.ts';
 import type { OpenJetStream } from './connection.ts';
@@ -88,7 +88,7 @@ export class JetStreamDeliveries implements Deliveries {
   /** The server doesn't report `max_ack_pending` to a pull request, so ask whenever no new messages arrive. */
   async #watchDurable(): Promise<void> {
     const { signal } = this.#closing;
-    const delays = new BackOff(1000, 10_000);
+    const delays = new Backoff(1000, 10_000);
 
     while (!signal.aborted) {
       const received = this.#received;

@@ -1,7 +1,7 @@
 import { beforeAll } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { HintChannel } from '../../../src/core/contracts/hint-channel.ts';
+import { NotificationChannel } from '../../../src/core/stores/notification-channel.ts';
 import { preparedStatementsOf } from '../../../src/adapter/connection/prepared-statements-of.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
 import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
@@ -66,7 +66,7 @@ export async function openTransaction({ driver, orm, clock }: TestJobs) {
     dialect: sqlDialectOf(em),
     clock,
     creationClock: new CreationClock(clock),
-    hints: new HintChannel(),
+    hints: new NotificationChannel(),
     logger: consoleLogger,
     held: new HeldAttempts(),
   });

@@ -4,7 +4,7 @@ import type { Micros } from '../../../src/core/basics/time.ts';
 import type { AttemptRef, Settlement } from '../../../src/core/contracts/attempt.ts';
 import type { Conditional } from '../../../src/core/contracts/bulk-changes.ts';
 import type { Repair } from '../../../src/core/contracts/repair.ts';
-import { suspicions } from '../../../src/core/contracts/suspicion.ts';
+import { suspicions } from '../../../src/core/contracts/suspicion-levels.ts';
 import { finishedStates, type JobState } from '../../../src/core/job/states.ts';
 import { randomNumbers } from '../../support/random.ts';
 import { definitions, labelOf, type JobRequest, type Operation, type StoredJob } from './store-runner.ts';

@@ -1,4 +1,4 @@
-import type { JobOrder } from '../../../core/contracts/operator-queries.ts';
+import type { JobOrder } from '../../../core/contracts/queries/operator-queries.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import { orders } from './positions.ts';
 import type { SearchStatements } from './search-statements.ts';

@@ -1,5 +1,4 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
-import { searchedTexts, type SearchedText } from '../../../core/contracts/operator-queries.ts';
+import { type JobFilter, searchedTexts, type SearchedText } from '../../../core/contracts/queries/job-filter.ts';
 import { microsOf } from '../../../core/basics/time.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { isFinished } from '../../../core/job/states.ts';

@@ -1,4 +1,4 @@
-import type { JobOrder, SearchPosition } from '../../../core/contracts/operator-queries.ts';
+import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /** A limit higher than any real number of lanes. */

@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { SearchPosition } from '../../../core/contracts/operator-queries.ts';
+import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import type { FinishedState } from '../../../core/job/states.ts';
 import type { RowKey } from '../dialect.ts';
 import type { Run } from '../session.ts';

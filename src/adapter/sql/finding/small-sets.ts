@@ -1,5 +1,5 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
-import type { JobOrder } from '../../../core/contracts/operator-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { JobOrder } from '../../../core/contracts/queries/operator-queries.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';

@@ -1,4 +1,4 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
 import { microsOf } from '../../../core/basics/time.ts';

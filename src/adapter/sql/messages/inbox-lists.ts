@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { InboxFilter } from '../../../core/contracts/inbox-queries.ts';
-import type { MessagePosition } from '../../../core/contracts/message-position.ts';
+import type { InboxFilter } from '../../../core/contracts/messages/inbox-queries.ts';
+import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';

@@ -1,6 +1,6 @@
 import { microsOf, type Micros } from '../../../core/basics/time.ts';
-import type { OutboxFilter } from '../../../core/contracts/outbox-queries.ts';
-import type { MessagePosition } from '../../../core/contracts/message-position.ts';
+import type { OutboxFilter } from '../../../core/contracts/messages/outbox-queries.ts';
+import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { outboxStates, type OutboxState } from '../../../core/messages/outbox-states.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';

@@ -1,4 +1,4 @@
-import type { StuckCriteria } from '../../../core/contracts/inbox-queries.ts';
+import type { StuckCriteria } from '../../../core/contracts/messages/inbox-queries.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /** @param recent a bounded part of the inbox, because no index covers unfinished receipts */

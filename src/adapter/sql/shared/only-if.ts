@@ -1,4 +1,4 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import type { RowKey, SqlDialect } from '../dialect.ts';
 import { matching } from '../finding/matching.ts';
 import { sql, type Statement } from '../statement.ts';

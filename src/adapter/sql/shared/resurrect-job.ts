@@ -1,4 +1,4 @@
-import type { Resurrection } from '../../../core/contracts/job-store.ts';
+import type { Resurrection } from '../../../core/contracts/repair.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';

@@ -1,4 +1,4 @@
-import type { Suspicion } from '../../../core/contracts/suspicion.ts';
+import type { Suspicion } from '../../../core/contracts/suspicion-levels.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { DefinitionCounts, PeriodCounts } from '../../../core/contracts/statistics-queries.ts';
+import type { DefinitionCounts, PeriodCounts } from '../../../core/contracts/queries/statistics-queries.ts';
 import { readStored } from '../../../core/job/stored-fields.ts';
 import type { Row } from '../session.ts';
 import { sql, type Statement } from '../statement.ts';

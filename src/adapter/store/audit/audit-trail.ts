@@ -1,4 +1,4 @@
-import { entryOf, noteOfCall, type AuditNote } from '../../../core/contracts/audit-note.ts';
+import { entryOf, noteOfCall, type AuditNote } from '../../../core/stores/audit-note.ts';
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/contracts/audit-queries.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { auditEnd, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';

@@ -1,5 +1,5 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
-import type { BoundedCount } from '../../../core/contracts/lane-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { BoundedCount } from '../../../core/contracts/queries/lane-queries.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { countAlong } from '../../sql/finding/count-along.ts';
 import { waysTo, type Way } from '../../sql/finding/ways.ts';

@@ -1,4 +1,4 @@
-import type { SearchPosition } from '../../../core/contracts/operator-queries.ts';
+import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { hasOnly } from '../../sql/finding/matching.ts';
 import { allLanes } from '../../sql/finding/positions.ts';
 import type { DueTimesPart, SearchTimes } from '../../sql/finding/search-statements.ts';

@@ -1,10 +1,11 @@
-import type { JobFilter, ListedJob, ListPosition } from '../../../core/contracts/job-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { ListedJob, ListPosition } from '../../../core/contracts/queries/job-queries.ts';
 import type {
   JobOrder,
   SearchAnswer,
   SearchPosition,
   SearchRequest,
-} from '../../../core/contracts/operator-queries.ts';
+} from '../../../core/contracts/queries/operator-queries.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { storedMetadataOf } from '../../../core/job/stored-fields.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';

@@ -1,5 +1,5 @@
-import type { JobFilter } from '../../../core/contracts/job-queries.ts';
-import type { SearchPosition } from '../../../core/contracts/operator-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/finding/search-statements.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import type { Statement } from '../../sql/statement.ts';

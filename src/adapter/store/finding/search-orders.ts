@@ -1,4 +1,4 @@
-import type { JobOrder, SearchPosition } from '../../../core/contracts/operator-queries.ts';
+import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { microsOf, type Micros } from '../../../core/basics/time.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../../core/job/states.ts';
 import { createdEnd, endedEnd } from '../../sql/finding/part-ends.ts';

@@ -1,4 +1,4 @@
-import type { BoundedCount } from '../../../core/contracts/lane-queries.ts';
+import type { BoundedCount } from '../../../core/contracts/queries/lane-queries.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import type { LaneKey } from '../../sql/dialect.ts';
 import type { Statement } from '../../sql/statement.ts';

@@ -1,5 +1,5 @@
-import type { Backlog } from '../../../core/contracts/job-queries.ts';
-import type { Lane } from '../../../core/contracts/lane-queries.ts';
+import type { Backlog } from '../../../core/contracts/queries/job-queries.ts';
+import type { Lane } from '../../../core/contracts/queries/lane-queries.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import { dateOf, type Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../../sql/dialect.ts';

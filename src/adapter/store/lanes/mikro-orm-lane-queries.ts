@@ -2,8 +2,14 @@ import type { Clock } from '../../../core/basics/clock.ts';
 import type { JobKey } from '../../../core/basics/job-key.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Backlog, JobFilter } from '../../../core/contracts/job-queries.ts';
-import type { AwaitedParent, BoundedCount, LaneList, LaneQueries } from '../../../core/contracts/lane-queries.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { Backlog } from '../../../core/contracts/queries/job-queries.ts';
+import type {
+  AwaitedParent,
+  BoundedCount,
+  LaneList,
+  LaneQueries,
+} from '../../../core/contracts/queries/lane-queries.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { matching } from '../../sql/finding/matching.ts';
 import { hashedKey } from '../../sql/job-row.ts';

@@ -1,11 +1,16 @@
 import type { Clock } from '../../../core/basics/clock.ts';
 import { sha256 } from '../../../core/basics/sha256.ts';
-import { noteOf } from '../../../core/contracts/audit-note.ts';
+import { noteOf } from '../../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../../core/contracts/audit-queries.ts';
 import { dateOf } from '../../../core/basics/time.ts';
-import type { Hints } from '../../../core/contracts/hint-channel.ts';
-import type { InboxFilter, InboxQueries, ReplayAnswer, StuckCriteria } from '../../../core/contracts/inbox-queries.ts';
-import type { MessagePosition } from '../../../core/contracts/message-position.ts';
+import type { Hints } from '../../../core/stores/notification-channel.ts';
+import type {
+  InboxFilter,
+  InboxQueries,
+  ReplayAnswer,
+  StuckCriteria,
+} from '../../../core/contracts/messages/inbox-queries.ts';
+import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { contentOf } from '../../../core/messages/message.ts';
 import { listDeadLettered, receiptExists, reviveReceipt, sendAgain } from '../../sql/messages/inbox-lists.ts';
 import { readMessage } from '../../sql/messages/outbox-lists.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/basics/clock.ts';
-import { noteOf } from '../../../core/contracts/audit-note.ts';
+import { noteOf } from '../../../core/stores/audit-note.ts';
 import { dateOf } from '../../../core/basics/time.ts';
-import type { Hints } from '../../../core/contracts/hint-channel.ts';
+import type { Hints } from '../../../core/stores/notification-channel.ts';
 import type {
   OutboxBacklog,
   OutboxChange,
@@ -9,8 +9,8 @@ import type {
   OutboxFilter,
   OutboxMessageSnapshot,
   OutboxQueries,
-} from '../../../core/contracts/outbox-queries.ts';
-import type { MessagePosition } from '../../../core/contracts/message-position.ts';
+} from '../../../core/contracts/messages/outbox-queries.ts';
+import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { contentOf, type Message } from '../../../core/messages/message.ts';
 import type { OutboxState, StopCode } from '../../../core/messages/outbox-states.ts';
 import {

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../../../core/basics/time.ts';
-import type { HintListener, Hints } from '../../../core/contracts/hint-channel.ts';
+import type { HintListener } from '../../../core/contracts/store-hint.ts';
+import type { Hints } from '../../../core/stores/notification-channel.ts';
 import type {
   ClaimedMessages,
   MessageClaimRequest,
@@ -9,7 +10,7 @@ import type {
   OnRowRefused,
   OutboxStore,
   StoredMessage,
-} from '../../../core/contracts/outbox-store.ts';
+} from '../../../core/contracts/messages/outbox-store.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { isRowRefused } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';

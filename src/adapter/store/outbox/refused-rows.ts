@@ -1,6 +1,6 @@
 import { uptime } from '../../../core/basics/clock.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { OnRowRefused } from '../../../core/contracts/outbox-store.ts';
+import type { OnRowRefused } from '../../../core/contracts/messages/outbox-store.ts';
 import { isRowRefused } from '../../sql/database-errors.ts';
 import type { Row } from '../../sql/session.ts';
 

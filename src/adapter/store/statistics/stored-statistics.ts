@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { PeriodCounts } from '../../../core/contracts/statistics-queries.ts';
+import type { PeriodCounts } from '../../../core/contracts/queries/statistics-queries.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import {
   pruneStatistics,

@@ -1,10 +1,10 @@
 import type { CreationClock } from '../../../core/basics/clock.ts';
-import { dueLanesOf } from '../../../core/contracts/due-lane.ts';
-import { nextTurn, settledTurn } from '../../../core/loops/next-turn.ts';
+import { dueLanesOf } from '../../../core/stores/due-lanes.ts';
+import { nextTurn, flushMicrotasks } from '../../../core/loops/next-turn.ts';
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import { isRefusal } from '../../sql/database-errors.ts';
-import { dueHint, type Hints } from '../../../core/contracts/hint-channel.ts';
+import { dueHint, type Hints } from '../../../core/stores/notification-channel.ts';
 import { chunksOf } from './inserts.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew } from '../../sql/job-row.ts';
@@ -17,7 +17,7 @@ export interface JointSubmitsParts {
   readonly session: () => Session;
   readonly creationClock: CreationClock;
   readonly hints: Pick<Hints, 'send'>;
-  readonly tellStaged: (jobs: readonly JobSnapshot[]) => void;
+  readonly emitStaged: (jobs: readonly JobSnapshot[]) => void;
   /** Submits one job without batching. */
   readonly alone: (submission: Submission) => Promise<StageResult>;
 }
@@ -65,7 +65,7 @@ export class JointSubmits {
 
   async #sendAll(): Promise<void> {
     // Yield first, so that concurrent callers join the batch.
-    await settledTurn();
+    await flushMicrotasks();
     for (;;) {
       const groups = [...chunksOf(this.#due)];
       this.#due = [];
@@ -83,7 +83,7 @@ export class JointSubmits {
       const inserted = await this.#insert(group);
       if (inserted.size > 0) {
         const created = [...inserted.values()];
-        this.#parts.tellStaged(created);
+        this.#parts.emitStaged(created);
         this.#parts.hints.send(dueHint(dueLanesOf(created)));
       }
       group.forEach(entry => this.#answer(entry, inserted));

@@ -1,7 +1,7 @@
 import type { CreationClock } from '../../../core/basics/clock.ts';
 import { dateOf } from '../../../core/basics/time.ts';
 import type { StageResult } from '../../../core/job/snapshot.ts';
-import { hasIdOfItsOwn, type Submission } from '../../../core/job/submission.ts';
+import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
 import { isUniqueViolation } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { newJobRow, snapshotOfNew } from '../../sql/job-row.ts';
@@ -81,7 +81,7 @@ export async function submitSimilar(
 
 function isSimilar(first: Submission, submission: Submission): boolean {
   return (
-    hasIdOfItsOwn(submission) &&
+    hasGeneratedId(submission) &&
     common.every(field => submission[field] === first[field]) &&
     submission.uniqueKey === null &&
     submission.after.length === 0 &&

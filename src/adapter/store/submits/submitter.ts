@@ -1,6 +1,6 @@
 import type { StageResult } from '../../../core/job/snapshot.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
-import { hasIdOfItsOwn, type Submission } from '../../../core/job/submission.ts';
+import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
 import { JointSubmits, type JointSubmitsParts } from './joint-submits.ts';
 import type { OwnSession } from '../../connection/own-session.ts';
 
@@ -52,5 +52,5 @@ export class Submitter {
 
 /** Any other insert may wait for an open transaction, and would delay the submissions that share its statement. */
 function neverWaits(submission: Submission): boolean {
-  return hasIdOfItsOwn(submission) && submission.uniqueKey === null && submission.after.length === 0;
+  return hasGeneratedId(submission) && submission.uniqueKey === null && submission.after.length === 0;
 }

@@ -1,0 +1,210 @@
+import { errorPattern } from './error-pattern.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { firstLineOf } from '../../core/basics/text.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { BriefJob, SearchAnswer } from '../../core/contracts/queries/operator-queries.ts';
+import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { dateOf } from '../../core/basics/time.ts';
+import { supported } from '../supported.ts';
+
+/** Dead letters with the same definition and failure reason, whose errors differ only in numbers and ids. */
+export interface DeadLetterGroup {
+  /**
+   * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They run a new query,
+   * and exclude jobs that finished after `last`. The id is safe to put in a form or URL.
+   */
+  readonly id: string;
+  readonly name: string;
+  readonly version: string;
+  readonly state: DeadState;
+  readonly reason: FailureReason | null;
+  /** The first line of the error, with `…` in place of numbers and ids; null if there is no error. */
+  readonly pattern: string | null;
+  /** How many of the examined jobs belong to the group. */
+  readonly count: number;
+  /** When its most recent job finished. */
+  readonly last: Date;
+  /** Its most recent jobs, up to five. */
+  readonly examples: readonly JobKey[];
+}
+
+/** The return value of `deadLetters.groups()`. */
+export interface DeadLetterGroups {
+  /** Largest first. */
+  readonly groups: readonly DeadLetterGroup[];
+  /** If set, dead letters that finished before this time may exist and weren't examined. */
+  readonly searchedTo: Date | null;
+}
+
+export const deadStates = ['failed', 'interrupted', 'cancelled'] as const;
+export type DeadState = (typeof deadStates)[number];
+
+const maxExamples = 5;
+const lookedAtOnce = 250;
+/** Equals the default `newest` of `groups()`, so that the first page covers the jobs that were counted. */
+const lookedAtForPage = 1000;
+
+/** What the jobs of a group have in common. */
+type Traits = readonly [
+  state: DeadState,
+  name: string,
+  version: string,
+  reason: FailureReason | null,
+  pattern: string | null,
+];
+
+/** Groups the `newest` most recently finished jobs that match the filter. */
+export async function groupsOf(store: ListedQueries, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
+  const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
+  const found = store.searchBriefly?.(filter, request) ?? store.search?.(filter, request);
+  const { jobs, next, searchedTo } = await supported(found, 'newest');
+  const end = next === null ? null : (searchedTo ?? next.at);
+
+  return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
+}
+
+/** @param jobs most recently finished first */
+function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
+  const byTraits = new Map<string, BriefJob[]>();
+  const patternOf = remembering(errorPattern);
+  for (const job of jobs) {
+    const traits = JSON.stringify(traitsOf(job, patternOf));
+    const known = byTraits.get(traits);
+    if (known === undefined) {
+      byTraits.set(traits, [job]);
+    } else {
+      known.push(job);
+    }
+  }
+
+  const groups = [...byTraits].map(([text, members]) => {
+    const [state, name, version, reason, pattern] = JSON.parse(text) as Traits;
+    const last = members[0]!.finishedAt!;
+
+    return Object.freeze({
+      id: Buffer.from(JSON.stringify([text, last.getTime()]), 'utf8').toString('base64url'),
+      name,
+      version,
+      state,
+      reason,
+      pattern,
+      count: members.length,
+      last,
+      examples: Object.freeze(members.slice(0, maxExamples).map(({ scope, id }) => Object.freeze({ scope, id }))),
+    });
+  });
+
+  return Object.freeze(groups.sort((a, b) => b.count - a.count));
+}
+
+/** Selects the dead letters of one group: a filter, and a store wrapper for the conditions that it can't express. */
+export interface GroupedJobs {
+  readonly filter: JobFilter;
+  readonly pattern: string | null;
+  readonly in: (store: ListedQueries) => ListedQueries;
+}
+
+/** @throws InvalidOptionError if `id` isn't a valid group id */
+export function jobsOfGroup(id: string): GroupedJobs {
+  const [traits, last] = parsed(id);
+  const [state, name, , reason, pattern] = JSON.parse(traits) as Traits;
+  const isMember = (job: JobSnapshot) => JSON.stringify(traitsOf(job)) === traits;
+
+  return {
+    pattern,
+    filter: {
+      states: [state],
+      names: [name],
+      ...(reason !== null && { reasons: [reason] }),
+      // The bound is exclusive, and `last` is truncated to milliseconds.
+      finishedBefore: new Date(last + 1),
+    },
+    in: store => ({
+      list: async (filter, page) => {
+        const found = [];
+        for (let { after } = page; found.length < page.limit;) {
+          const listed = await store.list(filter, { after, limit: lookedAtOnce });
+          found.push(...listed.filter(({ job }) => isMember(job)));
+          if (listed.length < lookedAtOnce) {
+            break;
+          }
+          after = listed.at(-1)!.position;
+        }
+
+        return found.slice(0, page.limit);
+      },
+      ...(store.search !== undefined && {
+        search: (filter, request) =>
+          pageOfMembers(limit => store.search!(filter, { ...request, limit }), isMember, request.limit),
+      }),
+    }),
+  };
+}
+
+/**
+ * Reads a page of a group's jobs. If jobs with other errors are interleaved, it scans further, and sets `searchedTo` if
+ * the page still isn't full.
+ */
+async function pageOfMembers(
+  search: (limit: number) => Promise<SearchAnswer>,
+  isMember: (job: JobSnapshot) => boolean,
+  limit: number,
+): Promise<SearchAnswer> {
+  const near = await search(limit);
+  if (near.jobs.every(isMember)) {
+    return near;
+  }
+
+  const far = near.next === null ? near : await search(lookedAtForPage);
+  const tooMany = far.jobs.filter(isMember)[limit];
+  // Only the store can produce the next position, so search again up to the first surplus member.
+  const { jobs, next, searchedTo } = tooMany === undefined ? far : await search(far.jobs.indexOf(tooMany));
+  const members = jobs.filter(isMember);
+
+  return { jobs: members, next, searchedTo: next === null || members.length >= limit ? null : (searchedTo ?? next.at) };
+}
+
+function traitsOf(job: BriefJob & { readonly lastError?: string | null }, patternOf = errorPattern): Traits {
+  const { state, name, version, failureReason, lastErrorMessage, lastError = null } = job;
+  const message = lastErrorMessage ?? firstLineOf(lastError);
+
+  return [state as DeadState, name, version, failureReason, message === null ? null : patternOf(message)];
+}
+
+/** Memoizes `patternOf`, because most errors with the same cause have the same message. */
+function remembering(patternOf: (message: string) => string): (message: string) => string {
+  const known = new Map<string, string>();
+
+  return message => {
+    const pattern = known.get(message) ?? patternOf(message);
+    known.set(message, pattern);
+    return pattern;
+  };
+}
+
+function parsed(id: string): [traits: string, last: number] {
+  try {
+    const [text, last, ...rest] = JSON.parse(Buffer.from(id, 'base64url').toString('utf8')) as unknown[];
+    const [state, name, version, reason, pattern, ...others] = JSON.parse(text as string) as unknown[];
+    const isText = (value: unknown) => typeof value === 'string';
+    const isReason = reason === null || failureReasons.includes(reason as FailureReason);
+    if (
+      deadStates.includes(state as DeadState) &&
+      isText(name) &&
+      isText(version) &&
+      isReason &&
+      Number.isSafeInteger(last) &&
+      (pattern === null || isText(pattern)) &&
+      rest.length + others.length === 0
+    ) {
+      return [text as string, last as number];
+    }
+  } catch {
+    // Falls through to the error below.
+  }
+
+  throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);
+}

@@ -1,0 +1,248 @@
+import { bulkActor } from '../jobs/bulk-actor.ts';
+import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadState } from './dead-letter-groups.ts';
+import { isWithChildren } from '../jobs/requeue.ts';
+import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
+import { bulk, knownBulkOptions } from '../jobs/bulk.ts';
+import type { ChildrenOption } from '../jobs/job-control.ts';
+import { purgeFinished } from '../jobs/purge-finished.ts';
+import { resurrectMany, retryMany, returnFamilies } from '../jobs/change-many.ts';
+import { checkedFilter, filterFieldsInScope, isListOf, readableBy } from '../jobs/job-filter.ts';
+import { listPage, type JobPage, type PageOptions } from '../jobs/job-page.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { warnOfUndefined } from '../jobs/undefined-filter.ts';
+import type { ControlStores, WithStores } from '../with-stores.ts';
+
+/**
+ * Selects dead letters of a scope, as `JobFilter` selects jobs. `states` accepts `failed`, `interrupted` and
+ * `cancelled`, and defaults to `failed`.
+ */
+export interface ScopedDeadLetterFilter extends Omit<JobFilter, 'scope'> {
+  /** @deprecated Use `reasons`. */
+  readonly reason?: readonly FailureReason[];
+  /** @deprecated Use `names`. */
+  readonly name?: string;
+  /** @deprecated Use `queues`. */
+  readonly queue?: string;
+  /**
+   * The `id` of a group from `groups()`: selects its jobs, except those that finished later. Can't be combined with
+   * `states`, `names`, `reasons` or `finishedBefore`, which the group determines.
+   */
+  readonly group?: string;
+  /**
+   * Includes interrupted jobs, whose last attempt may have done some or all of its work. Can't be combined with
+   * `states`.
+   * @default false
+   */
+  readonly includeInterrupted?: boolean;
+  /** Includes cancelled jobs. Can't be combined with `states`. @default false */
+  readonly includeCancelled?: boolean;
+}
+
+/** Selects dead letters in one scope or in all. */
+export interface DeadLetterFilter extends ScopedDeadLetterFilter {
+  /** Omit it to select all scopes. */
+  readonly scope?: string;
+}
+
+/**
+ * Permanently failed jobs and, if the filter includes them, interrupted and cancelled ones. This is a view of the jobs,
+ * not a separate dead-letter queue.
+ *
+ * Methods that change jobs process the matching ones newest first, until they have changed `limit` of them. Jobs that
+ * can't be changed are skipped. With `preview` they only count.
+ */
+export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
+  /** Lists dead letters in pages, newest first. */
+  list(filter?: Filter, page?: PageOptions): Promise<JobPage>;
+  /** Counts dead letters by failure reason. */
+  count(filter?: Omit<Filter, 'group'>): Promise<Readonly<Partial<Record<FailureReason, number>>>>;
+  /**
+   * Groups the most recent dead letters by definition, failure reason, and error without its numbers and ids. To act on
+   * a whole group, pass its `id` as `group` to another method.
+   *
+   * @param filter.newest how many of the most recently finished jobs to examine: 1 to 10,000.
+   * @default 1000
+   */
+  groups(filter?: Omit<Filter, 'group'> & { readonly newest?: number }): Promise<DeadLetterGroups>;
+  /**
+   * Requeues dead letters with their remaining attempts; jobs with none left are skipped. With `children`, jobs that
+   * were cancelled because of them are requeued too, and aren't counted.
+   */
+  retry(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
+  /** Like `retry`, with a fresh set of attempts. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */
+  resurrect(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
+  /**
+   * Permanently deletes dead letters and their attempts. The same request then creates a new job. Parents of awaiting
+   * jobs aren't deleted.
+   */
+  purge(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
+}
+
+/** @param scope restricts the calls to one scope; omit it for all scopes */
+export function deadLettersOf(withStores: WithStores, scope?: string): DeadLetters {
+  const on = <T>(
+    operation: keyof DeadLetters,
+    filter: DeadLetterFilter,
+    work: (found: JobFilter, stores: Found) => Promise<T>,
+  ) => {
+    return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
+      const found = readableBy(jobs, filterOf(filter, scope));
+      if (changing.includes(operation)) {
+        warnOfUndefined(logger, `deadLetters.${operation}()`, filter);
+      }
+      if (filter.group === undefined) {
+        return work(found, { jobs, events, listed: jobs, noted: found });
+      }
+
+      const group = jobsOfGroup(filter.group);
+      return work(found, { jobs, events, listed: group.in(jobs), noted: { ...found, error: group.pattern } });
+    });
+  };
+
+  return Object.freeze({
+    list: (filter: DeadLetterFilter = {}, page: PageOptions = {}) => {
+      return on('list', filter, (found, { listed }) => listPage(listed, found, page));
+    },
+    count: (filter: DeadLetterFilter = {}) => {
+      return on('count', filter, async (found, { jobs }) => {
+        if (filter.group !== undefined) {
+          throw new InvalidOptionError('group', 'be omitted: use the `count` that `groups()` returns', filter.group);
+        }
+        const counts = await jobs.countsByReason(found);
+        return Object.freeze(Object.fromEntries(counts.map(({ reason, count }) => [reason, count])));
+      });
+    },
+    groups: ({ newest = defaultNewest, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
+      return on('groups', filter, async (found, { listed }) => {
+        return groupsOf(listed, found, checkedInteger('newest', newest, 1, maxNewest));
+      });
+    },
+    retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
+      return on('retry', filter, async (found, { jobs, events, listed, noted }) => {
+        const { children, ...how } = checkKnown(options, knownOfReturn);
+        const doer = bulkActor(jobs, 'retry', noted, options);
+        const retry = isWithChildren(children)
+          ? returnFamilies(jobs, events, 'rest', doer)
+          : retryMany(jobs, events, doer);
+        return bulk(listed, found, how, retry, hasStartsLeft);
+      });
+    },
+    resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
+      return on('resurrect', filter, async (found, { jobs, events, listed, noted }) => {
+        const { children, ...how } = checkKnown(options, knownOfReturn);
+        const doer = bulkActor(jobs, 'resurrect', noted, options);
+        const resurrect = isWithChildren(children)
+          ? returnFamilies(jobs, events, 'fresh', doer)
+          : resurrectMany(jobs, events, doer);
+        return bulk(listed, found, how, resurrect);
+      });
+    },
+    purge: (filter: DeadLetterFilter, options: BulkOptions) => {
+      return on('purge', filter, (found, stores) => {
+        return purgeFinished(stores, found, options, done => ({ event: 'dead_letters_purged', ...done }));
+      });
+    },
+  });
+}
+
+/** The stores and filter that a dead-letter call uses. */
+interface Found extends Pick<ControlStores, 'jobs' | 'events'> {
+  /** The queries that list its jobs, restricted to the group if there is one. */
+  readonly listed: ListedQueries;
+  /** The filter to record in the audit trail. */
+  readonly noted: object;
+}
+
+const changing: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];
+const defaultNewest = 1000;
+const maxNewest = 10_000;
+const knownOfReturn = [...knownBulkOptions, 'children'] as const;
+
+function hasStartsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
+  return attemptCount < attemptLimit;
+}
+
+const ownFields = [
+  'reason',
+  'name',
+  'queue',
+  'includeInterrupted',
+  'includeCancelled',
+  'group',
+] as const satisfies ReadonlyArray<keyof DeadLetterFilter>;
+
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen the change */
+function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilter {
+  checkKnown(filter, [...(scope === undefined ? ['scope'] : []), ...filterFieldsInScope, ...ownFields]);
+  for (const [short, long] of [
+    ['reason', 'reasons'],
+    ['name', 'names'],
+    ['queue', 'queues'],
+  ] as const) {
+    if (filter[short] !== undefined && filter[long] !== undefined) {
+      throw new InvalidOptionError(short, `be omitted when \`${long}\` is set`, filter[short]);
+    }
+  }
+  const { reason, name, queue, group, includeInterrupted: _, includeCancelled: __, ...others } = filter;
+
+  return checkedFilter({
+    ...others,
+    ...(group === undefined ? { states: statesOf(filter) } : filterOfGroup(group, filter)),
+    ...(reason !== undefined && { reasons: checkedListOf('reason', failureReasons, reason) }),
+    ...(name !== undefined && { names: [checkedText('name', name)] }),
+    ...(queue !== undefined && { queues: [checkedText('queue', queue)] }),
+    ...(scope !== undefined && { scope }),
+  });
+}
+
+/** @throws InvalidOptionError if the filter sets a field that the group determines */
+function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
+  for (const field of saidByGroup) {
+    if (filter[field] !== undefined) {
+      throw new InvalidOptionError(field, 'be omitted when `group` is set', filter[field]);
+    }
+  }
+
+  return jobsOfGroup(group).filter;
+}
+
+const saidByGroup = [
+  'states', 'names', 'name', 'reasons', 'reason', 'finishedBefore', 'includeInterrupted', 'includeCancelled',
+] as const; // prettier-ignore
+
+function statesOf({ states, ...included }: ScopedDeadLetterFilter): readonly DeadState[] {
+  const { includeInterrupted = false, includeCancelled = false } = included;
+  for (const [option, value] of Object.entries({ includeInterrupted, includeCancelled })) {
+    if (typeof value !== 'boolean' || (value && states !== undefined)) {
+      throw new InvalidOptionError(
+        option,
+        states === undefined ? 'be true or false' : 'be omitted when `states` is set',
+        value,
+      );
+    }
+  }
+  if (states !== undefined) {
+    return checkedListOf('states', deadStates, states);
+  }
+
+  return [
+    'failed',
+    ...(includeInterrupted ? (['interrupted'] as const) : []),
+    ...(includeCancelled ? (['cancelled'] as const) : []),
+  ];
+}
+
+/** @throws InvalidOptionError */
+function checkedListOf<T extends string>(option: string, known: readonly T[], values: unknown): readonly T[] {
+  if (!isListOf(known, values)) {
+    throw new InvalidOptionError(option, `be an array of ${known.join(', ')}`, values);
+  }
+
+  return values;
+}

@@ -1,0 +1,29 @@
+import type { BulkOptions } from './bulk-options.ts';
+import type { AuditAction, AuditQueries, DoneBy } from '../../core/contracts/audit-queries.ts';
+
+/** Returns the actor and call id of a bulk call. Called before each batch; the first call writes the audit entry. */
+export type BulkActor = () => Promise<DoneBy>;
+
+/**
+ * @param given the filter of the bulk call
+ * @param options read only when the call begins to change something, because they aren't validated until then
+ */
+export function bulkActor(
+  store: Pick<AuditQueries, 'noteCall'>,
+  action: AuditAction,
+  given: object,
+  options: BulkOptions,
+): BulkActor {
+  const { scope = null, ...filter } = given as { readonly scope?: string };
+  let noted: Promise<string | null> | undefined;
+
+  return async () => {
+    const { actor, preview: _, onProgress: __, ...others } = options;
+    if (actor === undefined) {
+      return {};
+    }
+    noted ??= store.noteCall?.({ actor, action, scope, details: { filter, ...others } });
+
+    return { actor, callId: (await noted) ?? undefined };
+  };
+}

@@ -1,0 +1,239 @@
+import { requeueWithoutChildren, requeueWithDescendants, isWithChildren } from './requeue.ts';
+import {
+  asOption,
+  checkedInstant,
+  checkedReason,
+  checkedResultRef,
+  checkedText,
+} from '../../core/job/option-checks.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkedScope } from '../../core/job/scope.ts';
+import type { JobDetails } from '../../core/job/job-details.ts';
+import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import type { Conditional } from '../../core/contracts/bulk-changes.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import { checkedFilter } from './job-filter.ts';
+import { getJob, type GetOptions } from './find-jobs.ts';
+import { checkedActor, type ActorOption } from '../queue-control.ts';
+import type {
+  CancelAnswer,
+  MarkSucceededAnswer,
+  ResurrectAnswer,
+  RetryAnswer,
+  RunNowAnswer,
+} from '../../core/contracts/operator-answers.ts';
+import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
+import { checkedId, checkedPriority } from '../../core/job/submission-checks.ts';
+import {
+  cancelAndEmit,
+  markSucceededAndEmit,
+  resurrectAndEmit,
+  retryAndEmit,
+} from '../../core/events/emit-job-events.ts';
+import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
+import { supported } from '../supported.ts';
+import { undefinedKeysOf } from './undefined-filter.ts';
+import type { ControlStores, WithStores } from '../with-stores.ts';
+
+/** Reads and controls single jobs by id. */
+export interface SingleJobs {
+  /** Returns the job with its payload and remaining fields, or null if there is none. */
+  get(id: string, options: { readonly payload: true }): Promise<JobDetails | null>;
+  /** Returns the job, or null if there is none. */
+  get(id: string): Promise<JobSnapshot | null>;
+
+  /** Returns all attempts of the job, oldest first. */
+  attempts(id: string): Promise<AttemptSnapshot[]>;
+
+  /**
+   * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
+   * as cancelled whatever the handler does. `finished`: it had already finished. The call is idempotent.
+   *
+   * @param options.reason free text, up to 1 KiB as UTF-8
+   */
+  cancel(id: string, options?: { readonly reason?: string } & ActorOption): Promise<CancelAnswer>;
+
+  /**
+   * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
+   * none. Jobs that were cancelled because of it stay cancelled unless you pass `children: true`.
+   *
+   * @throws InvalidOptionError for an invalid option
+   */
+  retry(id: string, options?: RetryOptions): Promise<RetryAnswer>;
+
+  /**
+   * Like `retry`, but grants `maxAttempts` new attempts, resets the failure count and removes the retry lifetime. The
+   * job's identity is unchanged. Of several concurrent calls, only one takes effect.
+   *
+   * @throws RepairMismatchError if the repaired payload was created by another definition or version
+   */
+  resurrect(id: string, options?: ResurrectOptions): Promise<ResurrectAnswer>;
+
+  /**
+   * Marks a failed or interrupted job as succeeded, for when its work was done after all. Its children can then start;
+   * its attempts and last error are unchanged. `succeeded`: it has succeeded, now or earlier, so the call is
+   * idempotent. `cancelled`: it stays cancelled. `not_finished`: it may still run.
+   *
+   * @param options.resultRef the string that its handler would have returned
+   * @throws InvalidOptionError if `resultRef` isn't a valid result reference
+   */
+  markSucceeded(
+    id: string,
+    options?: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption,
+  ): Promise<MarkSucceededAnswer>;
+
+  /**
+   * Changes the payload, queue or priority of a queued or awaiting job, which keeps its due time, attempts and unique
+   * key. Returns `not_waiting` if it is running or has finished; `resurrect` takes the same options.
+   *
+   * @throws RepairMismatchError if the repaired payload was created by another definition or version
+   */
+  repair(id: string, options: RepairOptions): Promise<RepairAnswer>;
+
+  /** Makes a delayed or retrying job due now. Returns `not_queued` if it is running, awaiting or finished. */
+  runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
+}
+
+/** Reads and controls single jobs of one scope. */
+export interface JobControl extends SingleJobs {
+  readonly scope: string;
+}
+
+/** For the calls that have no bulk form, so that a loop over a list can't change a job that has left the list. */
+interface OnlyIfOption {
+  /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
+  readonly onlyIf?: JobFilter;
+}
+
+/** Extends a retry or resurrection to dependent jobs. */
+export interface ChildrenOption {
+  /**
+   * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
+   * was cancelled directly, or if another of its parents failed or was cancelled. This also works later, when the job
+   * itself is running or has succeeded.
+   * @default false
+   */
+  readonly children?: boolean;
+}
+
+/** The options of `retry()`. */
+export interface RetryOptions extends ActorOption, ChildrenOption {
+  /** The earliest start time. @default now */
+  readonly at?: Date;
+}
+
+/** The options of `resurrect()`. */
+export interface ResurrectOptions extends RepairOptions, ChildrenOption {}
+
+/** The options of `repair()`. */
+export interface RepairOptions extends ActorOption {
+  /**
+   * A submission with the new payload, created by the job's own definition: `chargeCard.create({ … })`. Only its
+   * payload is used, for all further attempts.
+   */
+  readonly repaired?: Submission;
+  /** The new priority. @default unchanged */
+  readonly priority?: number;
+  /** Moves the job to another queue. @default unchanged */
+  readonly queue?: string;
+}
+
+/** The stores that calls on single jobs use. */
+type JobStores = Pick<ControlStores, 'jobs' | 'events'>;
+
+export function jobControlOf(scope: string, withStores: WithStores<JobStores>): JobControl {
+  const checked = asOption('scope', scope, checkedScope);
+  const keyOf = (id: string) => ({ scope: checked, id: asOption('id', id, checkedId) });
+
+  return Object.freeze({
+    scope: checked,
+    get: ((id: string, options: GetOptions | number = {}) => {
+      // `ids.map(scope.get)` passes an index.
+      const asked = typeof options === 'number' ? {} : options;
+      return withStores('get()', async ({ jobs }) => getJob(jobs, keyOf(id), asked));
+    }) as SingleJobs['get'],
+    attempts: (id: string) => withStores('attempts()', async ({ jobs }) => jobs.attempts(keyOf(id))),
+    cancel: (id: string, options: { readonly reason?: string } & ActorOption = {}) => {
+      return withStores('cancel()', async ({ jobs, events }) => {
+        const key = keyOf(id);
+        const { reason, actor } = checkKnown(options, ['reason', 'actor']);
+        return cancelAndEmit(jobs, events, key, { reason: checkedReason(reason), ...actorOf(actor) });
+      });
+    },
+    retry: (id: string, options: RetryOptions = {}) => {
+      return withStores('retry()', async ({ jobs, events }) => {
+        const key = keyOf(id);
+        const { at, actor, children } = checkKnown(options, ['at', 'actor', 'children']);
+        const how = { at: at === undefined ? undefined : checkedInstant('at', at), ...actorOf(actor) };
+        return isWithChildren(children)
+          ? (await requeueWithDescendants(jobs, events, key, { budget: 'rest', ...how })).answer
+          : requeueWithoutChildren(jobs, events, key, () => retryAndEmit(jobs, events, key, how));
+      });
+    },
+    resurrect: (id: string, options: ResurrectOptions = {}) => {
+      return withStores('resurrect()', async ({ jobs, events }) => {
+        const key = keyOf(id);
+        const { children, ...others } = checkKnown(options, [...knownOfRepair, 'children']);
+        const how = checkedRepair(others);
+        return isWithChildren(children)
+          ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
+          : requeueWithoutChildren(jobs, events, key, () => resurrectAndEmit(jobs, events, key, how));
+      });
+    },
+    markSucceeded: (id: string, options: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption = {}) => {
+      return withStores('markSucceeded()', async ({ jobs, events }) => {
+        const key = keyOf(id);
+        const { resultRef, actor, onlyIf } = checkKnown(options, ['resultRef', 'actor', 'onlyIf']);
+        const how = { resultRef: checkedResultRef(resultRef), ...actorOf(actor), ...conditionOf(onlyIf) };
+        return requeueWithoutChildren(jobs, events, key, () => markSucceededAndEmit(jobs, events, key, how));
+      });
+    },
+    repair: (id: string, options: RepairOptions) => {
+      return withStores('repair()', async ({ jobs }) => {
+        return supported(jobs.repair?.(keyOf(id), checkedRepair(checkKnown(options, knownOfRepair))), 'id');
+      });
+    },
+    runNow: (id: string, options: ActorOption & OnlyIfOption = {}) => {
+      return withStores('runNow()', async ({ jobs }) => {
+        const key = keyOf(id);
+        const { actor, onlyIf } = checkKnown(options, ['actor', 'onlyIf']);
+        return jobs.runNow(key, { ...actorOf(actor), ...conditionOf(onlyIf) });
+      });
+    },
+  });
+}
+
+const knownOfRepair = ['repaired', 'priority', 'queue', 'actor'] satisfies Array<keyof RepairOptions>;
+
+/** @throws InvalidOptionError naming the option */
+function checkedRepair({ repaired, priority, queue, actor }: RepairOptions): Repair {
+  return {
+    ...(repaired !== undefined && { repair: repairOf(repaired) }),
+    ...(priority !== undefined && { priority: asOption('priority', priority, checkedPriority) }),
+    ...(queue !== undefined && { queue: checkedText('queue', queue) }),
+    ...actorOf(actor),
+  };
+}
+
+function repairOf(repaired: Submission): Pick<Submission, 'name' | 'version' | 'payload'> {
+  const { name, version, payload } = asOption('repaired', repaired, checkedSubmission);
+  return { name, version, payload };
+}
+
+/** @throws InvalidOptionError, also for an undefined value, which would widen the condition */
+function conditionOf(onlyIf: JobFilter | undefined): Conditional {
+  if (onlyIf === undefined) {
+    return {};
+  }
+
+  const [unset] = undefinedKeysOf(checkedFilter(onlyIf));
+  if (unset !== undefined) {
+    throw new InvalidOptionError(`onlyIf.${unset}`, 'have a value or be omitted', undefined);
+  }
+  return { onlyIf };
+}
+
+function actorOf(actor: string | undefined): ActorOption {
+  return actor === undefined ? {} : { actor: checkedActor(actor)! };
+}

@@ -1,0 +1,98 @@
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { failureReasons } from '../../core/job/failure-reason.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { asOption, checkedInstant, checkedText } from '../../core/job/option-checks.ts';
+import { searchConditions, type JobFilter, searchedTexts } from '../../core/contracts/queries/job-filter.ts';
+import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import { checkedScope } from '../../core/job/scope.ts';
+import { jobStates } from '../../core/job/states.ts';
+import { checkedId, checkedMetadata, checkedName } from '../../core/job/submission-checks.ts';
+
+export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
+  'states', 'queues', 'names', 'reasons', 'recurringId', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', ...searchConditions,
+]; // prettier-ignore
+const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
+const maxIds = 1000;
+const maxTextLength = 1000;
+
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen a cancellation */
+export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilter {
+  checkKnown(filter, fields);
+  checkList(filter, 'states', jobStates);
+  checkList(filter, 'reasons', failureReasons);
+  checkNames('queues', filter.queues);
+  checkNames('names', filter.names);
+  for (const instant of ['createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore'] as const) {
+    if (filter[instant] !== undefined) {
+      checkedInstant(instant, filter[instant]);
+    }
+  }
+  if (filter.recurringId !== undefined) {
+    checkedText('recurringId', filter.recurringId);
+  }
+  if (filter.scope !== undefined) {
+    asOption('scope', filter.scope, checkedScope);
+  }
+  checkSearch(filter);
+
+  return filter;
+}
+
+/**
+ * Checks that the store supports the filter. A store without `search` may predate the search conditions, and by
+ * ignoring them would change jobs that don't match.
+ * @throws InvalidOptionError
+ */
+export function readableBy(store: Pick<JobQueries, 'search'>, filter: JobFilter): JobFilter {
+  const unknown = searchConditions.find(condition => filter[condition] !== undefined);
+  if (unknown !== undefined && store.search === undefined) {
+    throw new InvalidOptionError(unknown, 'be omitted, because this store does not support search', filter[unknown]);
+  }
+
+  return filter;
+}
+
+function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void {
+  if (ids !== undefined && (!Array.isArray(ids) || ids.length > maxIds)) {
+    throw new InvalidOptionError('ids', `be an array of up to ${maxIds.toLocaleString('en')} ids`, ids);
+  }
+  ids?.forEach((id: string) => asOption('ids', id, checkedId));
+  if (idPrefix !== undefined) {
+    asOption('idPrefix', idPrefix, checkedId);
+  }
+  if (metadata !== undefined) {
+    checkLabels(metadata);
+  }
+  if (text !== undefined) {
+    asOption('text', text, value => checkedName('text', value, maxTextLength));
+  }
+  if (textIn !== undefined && (text === undefined || !isListOf(searchedTexts, textIn) || textIn.length === 0)) {
+    throw new InvalidOptionError('textIn', `be an array of ${searchedTexts.join(', ')}, and requires \`text\``, textIn);
+  }
+}
+
+/** Rejects empty metadata: it would match every job, and suggests a forgotten value. */
+function checkLabels(metadata: Readonly<Record<string, string>>): void {
+  if (Object.keys(asOption('metadata', metadata, checkedMetadata)).length === 0) {
+    throw new InvalidOptionError('metadata', 'have at least one key', metadata);
+  }
+}
+
+function checkList(filter: JobFilter, field: 'states' | 'reasons', known: readonly unknown[]): void {
+  const values: readonly unknown[] | undefined = filter[field];
+  if (values !== undefined && !isListOf(known, values)) {
+    throw new InvalidOptionError(field, `be an array of ${known.join(', ')}`, values);
+  }
+}
+
+export function isListOf<T>(known: readonly T[], values: unknown): values is readonly T[] {
+  return Array.isArray(values) && values.every(value => known.includes(value as T));
+}
+
+/** Rejects invalid names, which a database would refuse or read as different names. */
+function checkNames(field: 'queues' | 'names', values: readonly string[] | undefined): void {
+  if (values !== undefined && !Array.isArray(values)) {
+    throw new InvalidOptionError(field, 'be an array of strings', values);
+  }
+  values?.forEach((value: string) => checkedText(field, value));
+}

@@ -1,0 +1,123 @@
+import { cursorOf, positionOf, searchCursorOf, searchPositionOf } from '../cursor.ts';
+import { readableBy } from './job-filter.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { dateOf } from '../../core/basics/time.ts';
+import { checkedInteger } from '../../core/job/option-checks.ts';
+import { searchConditions, type JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
+import { jobOrders, type JobOrder } from '../../core/contracts/queries/operator-queries.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { finishedStates, type JobState } from '../../core/job/states.ts';
+
+/** Pagination and order of a job list. */
+export interface PageOptions {
+  /** The `next` of the previous page, with the same filter and order. */
+  readonly cursor?: string;
+  /** The page size, 1 to 200. @default 50 */
+  readonly limit?: number;
+  /**
+   * `created`: newest first. `ended`: finished jobs, most recently finished first. `due`: queued jobs, earliest due
+   * time first.
+   *
+   * @default 'created'
+   */
+  readonly order?: JobOrder;
+  /**
+   * Roughly how many jobs to scan, 1 to 1,000,000, when no index covers the filter. The page contains the matches among
+   * them, possibly none; `searchedTo` and `next` say where to continue. Filters by state, scope or time alone rarely
+   * need it.
+   *
+   * @default all; with an `order`, or one of `text`, `metadata`, `ids` and `idPrefix`: 10,000 on PostgreSQL, 2,000 on
+   *   SQLite
+   */
+  readonly examine?: number;
+}
+
+/** One page of jobs. */
+export interface JobPage {
+  /** In the requested order; newest first by default. */
+  readonly jobs: readonly JobSnapshot[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+  /**
+   * Set if the scan reached the `examine` limit before the page was full: the creation, finish or due time of the last
+   * job scanned. Continue with `next`. Null if the scan wasn't cut short.
+   */
+  readonly searchedTo: Date | null;
+}
+
+const defaultLimit = 50;
+const maxLimit = 200;
+const maxExamined = 1_000_000;
+const knownPageOptions: ReadonlyArray<keyof PageOptions> = ['cursor', 'limit', 'order', 'examine'];
+
+/** Reads one page of jobs, with the cursor of the next. */
+export async function listPage(store: ListedQueries, filter: JobFilter, options: PageOptions): Promise<JobPage> {
+  const { limit = defaultLimit, order, examine } = checkKnown(options, knownPageOptions);
+  checkedInteger('limit', limit, 1, maxLimit);
+  const isSearch = [order, examine, ...searchConditions.map(field => filter[field])].some(given => given !== undefined);
+
+  return isSearch
+    ? searchPage(store, readableBy(store, filter), { ...options, limit })
+    : plainPage(store, filter, { ...options, limit });
+}
+
+async function plainPage(
+  store: ListedQueries,
+  filter: JobFilter,
+  { cursor, limit }: PageOptions & { limit: number },
+): Promise<JobPage> {
+  const after = cursor === undefined ? null : positionOf(cursor);
+  const listed = await store.list(filter, { after, limit: limit + 1 });
+  const page = listed.slice(0, limit);
+
+  return Object.freeze({
+    jobs: Object.freeze(page.map(({ job }) => job)),
+    next: listed.length > limit ? cursorOf(page.at(-1)!.position) : null,
+    searchedTo: null,
+  });
+}
+
+async function searchPage(
+  store: ListedQueries,
+  filter: JobFilter,
+  { cursor, limit, order = 'created', examine }: PageOptions & { limit: number },
+): Promise<JobPage> {
+  if (store.search === undefined) {
+    throw new InvalidOptionError(
+      'order',
+      'be omitted, like `examine`, because this store does not support search',
+      order,
+    );
+  }
+  if (!jobOrders.includes(order)) {
+    throw new InvalidOptionError('order', `be one of ${jobOrders.join(', ')}`, order);
+  }
+  if (examine !== undefined) {
+    checkedInteger('examine', examine, 1, maxExamined);
+  }
+  const ordered = inOrder(filter, order);
+  const after = cursor === undefined ? null : searchPositionOf(cursor, order, filter);
+  const { jobs, next, searchedTo } = await store.search(ordered, { order, after, limit, examine: examine ?? null });
+
+  return Object.freeze({
+    jobs: Object.freeze([...jobs]),
+    next: next === null ? null : searchCursorOf(next, order, filter),
+    searchedTo: searchedTo === null ? null : dateOf(searchedTo),
+  });
+}
+
+/** Restricts the filter to the states for which the order is defined. Asking for another state is an error. */
+function inOrder(filter: JobFilter, order: JobOrder): JobFilter {
+  const states: readonly JobState[] | null = { created: null, ended: finishedStates, due: ['queued'] as const }[order];
+  if (states === null) {
+    return filter;
+  }
+  const other = filter.states?.find(state => !states.includes(state));
+  if (other !== undefined) {
+    throw new InvalidOptionError('order', `be 'created' for jobs that are ${other}`, order);
+  }
+
+  return { states, ...filter };
+}

@@ -1,0 +1,33 @@
+import type { BulkAnswer, BulkOptions } from './bulk-options.ts';
+import { bulk } from './bulk.ts';
+import { bulkActor } from './bulk-actor.ts';
+import { purgeMany } from './change-many.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobsEvent } from '../../core/events/events.ts';
+import { finishedStates } from '../../core/job/states.ts';
+import type { ControlStores } from '../with-stores.ts';
+
+interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
+  /** The queries that list the jobs. @default jobs */
+  readonly listed?: ListedQueries;
+  /** The filter to record in the audit trail. @default the filter */
+  readonly noted?: object;
+}
+
+/** Deletes matching finished jobs. @param eventFor builds the event that is emitted if any were deleted */
+export async function purgeFinished(
+  { jobs, events, listed = jobs, noted }: PurgeParts,
+  filter: JobFilter,
+  options: BulkOptions,
+  eventFor: (done: { readonly actor: string | null; readonly purged: number }) => JobsEvent,
+): Promise<BulkAnswer> {
+  const states = finishedStates.filter(state => filter.states?.includes(state) ?? true);
+  const doer = bulkActor(jobs, 'purge', { ...(noted ?? filter), states }, options);
+  const answer = await bulk(listed, { ...filter, states }, options, purgeMany(jobs, states, doer));
+  if (answer.affected > 0 && !options.preview) {
+    events.emit(eventFor({ actor: options.actor ?? null, purged: answer.affected }));
+  }
+
+  return answer;
+}

@@ -1,0 +1,53 @@
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { Conditional, FamilyAnswer, FamilyReturn } from '../../core/contracts/bulk-changes.ts';
+import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import { emitResurrected, emitRetried, type EventEmitter } from '../../core/events/emit-job-events.ts';
+
+/** Requeues a job and the descendants that were cancelled because of it, and emits an event for each. */
+export async function requeueWithDescendants(
+  store: JobStore,
+  events: EventEmitter,
+  key: JobKey,
+  how: FamilyReturn & Conditional,
+): Promise<FamilyAnswer> {
+  if (store.returnFamily === undefined) {
+    throw new InvalidOptionError('children', "be omitted, because this store can't requeue children", true);
+  }
+
+  const family = await store.returnFamily(key, how);
+  const tell = how.budget === 'rest' ? emitRetried : emitResurrected;
+  tell(events, key, family.answer, how);
+  family.children.forEach(child => tell(events, child, child.state, { actor: how.actor }));
+
+  return family;
+}
+
+/**
+ * Runs a call that requeues a job, or marks it as succeeded, without its children. The call's result can't report
+ * children that stay cancelled, so an event does. They are counted first, so that a failed count changes nothing.
+ */
+export async function requeueWithoutChildren<Answer extends string>(
+  store: JobQueries,
+  events: EventEmitter,
+  key: JobKey,
+  bringBack: () => Promise<Answer>,
+): Promise<Answer> {
+  const children = (await store.cancelledChildren?.(key)) ?? 0;
+  const answer = await bringBack();
+  if (children > 0 && ['queued', 'awaiting', 'succeeded'].includes(answer)) {
+    events.emit({ event: 'children_left_cancelled', ...key, children });
+  }
+
+  return answer;
+}
+
+/** @throws InvalidOptionError */
+export function isWithChildren(children: boolean | undefined = false): boolean {
+  if (typeof children !== 'boolean') {
+    throw new InvalidOptionError('children', 'be true or false', children);
+  }
+
+  return children;
+}

@@ -1,0 +1,31 @@
+import type { Control, JobsById } from '../control.ts';
+
+/** The methods that delegate to the scope `''`. It is a record so that the compiler reports a missing one. */
+const calls: Readonly<Record<keyof JobsById, true>> = {
+  get: true,
+  attempts: true,
+  cancel: true,
+  retry: true,
+  resurrect: true,
+  markSucceeded: true,
+  repair: true,
+  runNow: true,
+  whyWaiting: true,
+  family: true,
+  wait: true,
+};
+
+class Calls {}
+
+for (const name of Object.keys(calls) as Array<keyof JobsById>) {
+  Object.defineProperty(Calls.prototype, name, {
+    configurable: true,
+    writable: true,
+    value(this: { scope(scope: string): Control }, ...given: readonly unknown[]) {
+      return (this.scope('')[name] as (...given: readonly unknown[]) => unknown)(...given);
+    },
+  });
+}
+
+/** A base class that adds the single-job methods to a class with `scope()`, for applications without scopes. */
+export const WithoutScope = Calls as new () => JobsById;

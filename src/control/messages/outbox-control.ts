@@ -1,0 +1,146 @@
+import { checkKnown } from '../../core/basics/known-options.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import type {
+  OutboxCounts,
+  OutboxFilter,
+  OutboxMessageSnapshot,
+  OutboxQueries,
+} from '../../core/contracts/messages/outbox-queries.ts';
+import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
+import type { EventEmitter } from '../../core/events/emit-job-events.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+import { checkedInstant, checkedText } from '../../core/job/option-checks.ts';
+import type { Message } from '../../core/messages/message.ts';
+import { outboxStates, stopCodes } from '../../core/messages/outbox-states.ts';
+import { bulkActor } from '../jobs/bulk-actor.ts';
+import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
+import { bulkBatch, checkedBulk } from '../jobs/bulk.ts';
+import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
+import { warnOfUndefined } from '../jobs/undefined-filter.ts';
+
+/** One page of outgoing messages. */
+export interface OutboxPage {
+  /** Newest first. */
+  readonly messages: readonly OutboxMessageSnapshot[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+}
+
+/**
+ * Lets operators manage outgoing messages. `resend` and `discard` change at most `limit` matching messages, in no
+ * guaranteed order, and return how many matched and how many they changed.
+ */
+export interface OutboxControl {
+  /** Lists messages without their content. Without `states`, it lists those that wait for an operator. */
+  list(filter?: OutboxFilter, page?: MessagePageOptions): Promise<OutboxPage>;
+  /** Returns a message with its content, or null if there is none. */
+  get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
+  /** Counts the unsent messages. */
+  counts(): Promise<OutboxCounts>;
+  /** Resends messages in `review`, with the same id and content. Messages with a key keep their position. */
+  resend(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
+  /**
+   * Permanently discards messages that are `pending` or in `review`, which unblocks later messages with the same key.
+   * Discarded messages are deleted after the relay's `retention`.
+   */
+  discard(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
+}
+
+type WithOutbox = <T>(
+  operation: string,
+  work: (stores: {
+    readonly outbox: OutboxQueries;
+    readonly jobs: Pick<AuditQueries, 'noteCall'>;
+    readonly events: EventEmitter;
+    readonly logger: Logger;
+  }) => Promise<T>,
+) => Promise<T>;
+
+export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
+  const change = (to: 'resent' | 'discarded', filter: OutboxFilter, options: BulkOptions) => {
+    const operation = `outbox.${to === 'resent' ? 'resend' : 'discard'}()`;
+
+    return withOutbox(operation, async ({ outbox, jobs, events, logger }) => {
+      const found = checkedFilter(filter, knownOfChanges);
+      warnOfUndefined(logger, operation, filter);
+      const { limit, preview, actor = null, onProgress } = checkedBulk(options);
+      const { matched, affected: open } = await outbox.changeable(found, to);
+      if (preview) {
+        return { matched, affected: Math.min(open, limit) };
+      }
+      const doer = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', found, options);
+      const affected = await inBatches(
+        open === 0 ? 0 : limit,
+        open,
+        async some => outbox.change(found, { to, ...(await doer()), limit: some }),
+        soFar => onProgress?.({ matched, affected: soFar }),
+      );
+      if (affected > 0) {
+        events.emit(
+          to === 'resent'
+            ? { event: 'messages_resent', actor, resent: affected }
+            : { event: 'messages_discarded', actor, discarded: affected },
+        );
+      }
+
+      return { matched, affected };
+    });
+  };
+
+  return Object.freeze({
+    list: (filter: OutboxFilter = {}, page: MessagePageOptions = {}) => {
+      return withOutbox('outbox.list()', ({ outbox }) => {
+        const found = { states: ['review'] as const, ...checkedFilter(filter, knownFields) };
+        return messagePage(page, (after, limit) => outbox.list(found, after, limit));
+      });
+    },
+    get: (id: string) => withOutbox('outbox.get()', ({ outbox }) => outbox.get(checkedText('id', id))),
+    counts: () => withOutbox('outbox.counts()', ({ outbox }) => outbox.counts()),
+    resend: (filter: OutboxFilter, options: BulkOptions) => change('resent', filter, options),
+    discard: (filter: OutboxFilter, options: BulkOptions) => change('discarded', filter, options),
+  });
+}
+
+/**
+ * Changes messages until the limit is reached or none is left, and returns how many it changed.
+ *
+ * @param expected how many could be changed at the start
+ */
+async function inBatches(
+  limit: number,
+  expected: number,
+  change: (limit: number) => Promise<number>,
+  tell: (soFar: number) => void,
+): Promise<number> {
+  let soFar = 0;
+  while (soFar < limit) {
+    const most = Math.min(bulkBatch, limit - soFar);
+    const changed = await change(most);
+    soFar += changed;
+    tell(soFar);
+    // A batch is also short when one of its messages left the filter during the statement.
+    if (changed === 0 || (changed < most && soFar >= expected)) {
+      break;
+    }
+    // SQLite is synchronous: yield to the event loop between batches.
+    await nextTurn();
+  }
+
+  return soFar;
+}
+
+const knownOfChanges: ReadonlyArray<keyof OutboxFilter> = ['ids', 'reasons', 'names', 'destinations', 'keys', 'createdFrom', 'createdBefore']; // prettier-ignore
+const knownFields: ReadonlyArray<keyof OutboxFilter> = ['states', ...knownOfChanges];
+
+/** @throws InvalidOptionError for an unknown field, so that a typo can't widen the change */
+function checkedFilter(filter: OutboxFilter, known: readonly string[]): OutboxFilter {
+  const { ids, states, reasons, names, destinations, keys, createdFrom, createdBefore } = checkKnown(filter, known);
+  checkedList('states', states, outboxStates);
+  checkedList('reasons', reasons, stopCodes);
+  Object.entries({ ids, names, destinations, keys }).forEach(([field, values]) => checkedList(field, values));
+  Object.entries({ createdFrom, createdBefore }).forEach(
+    ([field, at]) => at !== undefined && checkedInstant(field, at),
+  );
+
+  return Object.fromEntries(Object.entries(filter).filter(([, value]) => value !== undefined));
+}

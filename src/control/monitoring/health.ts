@@ -1,0 +1,185 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { timerMs, type Duration } from '../../core/basics/duration.ts';
+import { errorText } from '../../core/basics/error-text.ts';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { microsOf, type Micros } from '../../core/basics/time.ts';
+import { withCauses } from '../../core/basics/with-causes.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
+import type { Problem } from './problems.ts';
+import type { QueueLag } from './queue-lag.ts';
+import type { ControlStores } from '../with-stores.ts';
+
+/** `degraded`: the system works but needs attention. `down`: nothing works. */
+export type HealthStatus = 'ok' | 'degraded' | 'down';
+
+/** The options of `jobs.health()`. */
+export interface HealthOptions extends Pick<OverviewOptions, 'maxLag' | 'maxMessageLag'> {
+  /** How long to wait for the database. @default '5s' */
+  readonly timeout?: Duration;
+}
+
+/** A plain object that a health endpoint can serialize directly. */
+export interface Health {
+  /** The worst status of the checks. */
+  readonly status: HealthStatus;
+  readonly checks: {
+    /** Whether the database responded within `timeout`. */
+    readonly storage: HealthCheck;
+    /**
+     * Whether all tables and columns exist, and whether the executors and relays of this process have their privileges.
+     */
+    readonly schema: HealthCheck;
+    /**
+     * `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job.
+     */
+    readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
+    /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
+    readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
+    /**
+     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a consumer or relay
+     * reports. `lagMs` is how long the first due outgoing message has waited, even if a message in `review` with the
+     * same key blocks it.
+     */
+    readonly messages: HealthCheck & { readonly lagMs: number };
+  };
+  /**
+   * The codes of everything that needs attention, as the CLI and the dashboard show it; absent if nothing does. It
+   * includes failed jobs, which don't change `status`. `admin.overview()` has the details.
+   */
+  readonly problems?: ReadonlyArray<Problem['code']>;
+}
+
+/** The result of one health check. */
+export interface HealthCheck {
+  readonly status: HealthStatus;
+  /** What is wrong; null if nothing is. */
+  readonly problem: string | null;
+}
+
+/** An active executor in a health report. */
+export interface ExecutorHealth extends Pick<
+  ExecutorSnapshot,
+  'id' | 'name' | 'host' | 'concurrency' | 'running' | 'problems'
+> {
+  /** The time left on its lease in milliseconds; negative if it has expired, null without a lease. */
+  readonly leaseLeftMs: number | null;
+}
+
+/** A queue with due jobs in a health report. */
+export interface QueueHealth extends QueueLag {
+  /** The `maxLag` of this queue in milliseconds; null if there is none. */
+  readonly maxLagMs: number | null;
+}
+
+const fine: HealthCheck = Object.freeze({ status: 'ok', problem: null });
+const unknown: HealthCheck = Object.freeze({ status: 'down', problem: 'not checked' });
+
+/** @throws InvalidOptionError, and nothing else: a database error becomes the status `down` */
+export async function healthOf(stores: ControlStores, clock: Clock, options: HealthOptions = {}): Promise<Health> {
+  checkKnown(options, ['maxLag', 'maxMessageLag', 'timeout'] satisfies Array<keyof HealthOptions>);
+  const { timeout = '5s', ...others } = options;
+  const timeoutMs = timerMs(timeout, 'timeout');
+  // A probe only needs to know whether any job has failed.
+  const limits = { ...limitsOf(others, clock), failedJobs: 1 };
+  const now = clock.now();
+
+  try {
+    return rendered(await within(timeoutMs, late => assess(stores, limits, clock, late)), limits, now);
+  } catch (error) {
+    // A driver's error begins with the whole statement; the reason is in its cause.
+    return error instanceof SchemaMissingError
+      ? down(fine, failed(errorText(error)))
+      : down(failed(errorText(withCauses(error).at(-1))), unknown);
+  }
+}
+
+function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits: Limits, now: Micros): Health {
+  const [first] = problems;
+  const codes = first === undefined ? {} : { problems: [...new Set(problems.map(({ code }) => code))] };
+  if (first?.code === 'schema_missing') {
+    return { ...down(fine, failed(first.message)), ...codes };
+  }
+
+  const affecting = problems.filter(({ affectsHealth }) => affectsHealth);
+  const behind = lag.map(queue => ({ ...queue, maxLagMs: limits.maxLagMsOf(queue.queue) }));
+
+  return {
+    status: affecting.length > 0 ? 'degraded' : 'ok',
+    checks: {
+      storage: fine,
+      schema: fine,
+      executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
+      queues: { ...checkOf('queues', affecting), behind },
+      messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
+    },
+    ...codes,
+  };
+}
+
+/** The summaries contain no names or errors, because the NestJS health indicator exposes them publicly. */
+const summaries: Readonly<
+  Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
+> = {
+  lease_expired: ['executors', 'executors with an expired lease: %n'],
+  executor_unhealthy: ['executors', 'executors that report problems: %n'],
+  jobs_orphaned: ['executors', 'jobs are running under an executor that is no longer active'],
+  recurring_overdue: ['executors', 'a recurring job is overdue'],
+  jobs_unserved: ['queues', 'some due jobs have no active executor'],
+  queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
+  queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
+  messaging_unhealthy: ['messages', 'problems that consumers or relays report: %n'],
+  messages_late: ['messages', 'outgoing messages have waited longer than maxMessageLag'],
+  messages_stopped: ['messages', 'outgoing messages are in review'],
+  messages_stuck: ['messages', 'received messages keep failing or are not redelivered'],
+  messages_dead_lettered: ['messages', 'received messages were dead-lettered'],
+};
+
+function checkOf(name: keyof Health['checks'], problems: readonly Problem[]): HealthCheck {
+  const texts = Object.entries(summaries).flatMap(([code, [check, text]]) => {
+    const { length } = problems.filter(problem => problem.code === code);
+    return check === name && length > 0 ? [text.replace('%n', String(length))] : [];
+  });
+
+  return texts.length === 0 ? fine : { status: 'degraded', problem: texts.join('; ') };
+}
+
+function executorHealthOf(executor: ExecutorSnapshot, now: Micros): ExecutorHealth {
+  const { id, name, host, concurrency, running, leaseUntil, problems } = executor;
+  const leaseLeftMs = leaseUntil === null ? null : Math.floor((microsOf(leaseUntil) - now) / 1000);
+
+  return { id, name, host, concurrency, running, leaseLeftMs, ...(problems !== undefined && { problems }) };
+}
+
+function failed(text: string): HealthCheck {
+  return { status: 'down', problem: text.split('\n')[0]! };
+}
+
+function down(storage: HealthCheck, schema: HealthCheck): Health {
+  return {
+    status: 'down',
+    checks: {
+      storage,
+      schema,
+      executors: { ...unknown, active: [] },
+      queues: { ...unknown, behind: [] },
+      messages: { ...unknown, lagMs: 0 },
+    },
+  };
+}
+
+/** @throws if `work` takes longer than `ms`; its signal is then aborted, and it is no longer awaited */
+async function within<T>(ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> {
+  const late = new AbortController();
+  const isLate = new Promise<never>((_, reject) => {
+    late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
+  });
+  const timer = setTimeout(() => late.abort(new Error(`The database did not respond within ${ms} ms.`)), ms);
+
+  try {
+    return await Promise.race([work(late.signal), isLate]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

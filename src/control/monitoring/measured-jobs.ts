@@ -1,0 +1,24 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import type { OutboxQueries } from '../../core/contracts/messages/outbox-queries.ts';
+import type { MessagingProblems } from '../../core/events/messaging-problems.ts';
+import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
+import { healthOf } from './health.ts';
+import type { ControlStores, WithStores } from '../with-stores.ts';
+
+export function measuredJobsOf(
+  withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries }>,
+  clock: Clock,
+  messaging: MessagingProblems,
+  isRelaying: () => boolean,
+): MeasuredJobs {
+  return {
+    isRelaying,
+    backlog: () => withStores('telemetry', ({ jobs }) => jobs.backlog()),
+    messageLagMs: () => withStores('telemetry', ({ outbox }) => outbox.lagMs()),
+    problems: async () => {
+      const { checks, problems = [] } = await withStores('telemetry', stores => healthOf(stores, clock));
+      return checks.storage.status === 'down' ? ['storage_down'] : problems;
+    },
+    onMessaging: listener => void messaging.subscribe(() => listener(messaging.isActive)),
+  };
+}

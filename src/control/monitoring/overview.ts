@@ -1,0 +1,282 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { durationMs, type Duration } from '../../core/basics/duration.ts';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { errorText } from '../../core/basics/error-text.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { dateOf, type Micros } from '../../core/basics/time.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { QueueSettings } from '../../core/contracts/queue-store.ts';
+import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
+import { serves } from '../../core/monitoring/unserved-jobs.ts';
+import { isMessagingProblem } from '../../core/events/messaging-problems.ts';
+import { checkedInstant } from '../../core/job/option-checks.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { groupsOf, type DeadLetterGroups } from '../dead-letters/dead-letter-groups.ts';
+import { messageProblems, stuckCriteria, type MessageFacts, type MessageLimits } from './message-problems.ts';
+import { countOf, maxCounted, type Problem } from './problems.ts';
+import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
+import type { ControlStores } from '../with-stores.ts';
+
+/** The thresholds of `admin.overview()`. */
+export interface OverviewOptions {
+  /**
+   * How long the first due job of a queue may wait: one duration for all queues, or durations by queue name. Paused
+   * queues are ignored.
+   * @default any lag is accepted while the queue's executors are working
+   */
+  readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
+  /** How long an outgoing message may stay unsent, and a received one may be overdue for its retry. @default '5m' */
+  readonly maxMessageLag?: Duration;
+  /** Jobs and received messages that failed before this time aren't reported. @default 24 hours ago */
+  readonly failedSince?: Date;
+}
+
+/** The problems that need attention, with the executors, queued jobs and queue settings that they were derived from. */
+export interface Overview {
+  /** Most serious first; empty if there are none. */
+  readonly problems: readonly Problem[];
+  /** The active executors. */
+  readonly executors: readonly ExecutorSnapshot[];
+  readonly lanes: readonly Lane[];
+  readonly settings: readonly QueueSettings[];
+}
+
+/** An overview with the figures that `health()` reports beside it. */
+export interface Assessment extends Overview {
+  readonly lag: readonly QueueLag[];
+  readonly messageLagMs: number;
+}
+
+export interface Limits extends MessageLimits {
+  readonly maxLagMsOf: (queue: string) => number | null;
+  /** How many failed jobs are read and grouped. */
+  readonly failedJobs: number;
+}
+
+interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts {
+  readonly nowMs: number;
+  readonly orphans: number;
+  /** The jobs that finished last. Read only if a lane looks stalled without them. */
+  readonly justFinished: readonly JobSnapshot[];
+  readonly firstDueRecurring: RecurringJob | undefined;
+  readonly failed: DeadLetterGroups;
+}
+
+const dayMs = 86_400_000;
+/** Long enough for a restart of the only executor. */
+const recurringGraceMs = 60_000;
+const stalledAfterMs = 300_000;
+/**
+ * A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long.
+ */
+const idleAfterMs = 60_000;
+
+export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
+  checkKnown(options, ['maxLag', 'maxMessageLag', 'failedSince'] satisfies Array<keyof OverviewOptions>);
+  const { problems, executors, lanes, settings } = await assess(stores, limitsOf(options, clock), clock);
+
+  return Object.freeze({ problems, executors, lanes, settings });
+}
+
+/** @throws InvalidOptionError */
+export function limitsOf({ maxLag, maxMessageLag = '5m', failedSince }: OverviewOptions, clock: Clock): Limits {
+  return {
+    maxLagMsOf: maxLagMsOf(maxLag),
+    maxMessageLagMs: durationMs(maxMessageLag, 'maxMessageLag'),
+    failedSince: dateOf(
+      failedSince === undefined ? Math.max(0, clock.now() - dayMs * 1000) : checkedInstant('failedSince', failedSince),
+    ),
+    failedJobs: 1000,
+  };
+}
+
+/**
+ * Decides what needs attention, for `health()`, the CLI and the dashboard alike. No read grows with the number of jobs
+ * or messages.
+ *
+ * @param late once it is aborted no further statement is sent, because the application may be closing its ORM
+ */
+export async function assess(
+  stores: ControlStores,
+  limits: Limits,
+  clock: Clock,
+  late?: AbortSignal,
+): Promise<Assessment> {
+  let unreadable: readonly string[];
+  try {
+    unreadable = (await stores.checkSchema?.()) ?? [];
+  } catch (error) {
+    if (!(error instanceof SchemaMissingError)) {
+      throw error;
+    }
+    const problem = { code: 'schema_missing', message: errorText(error).split('\n')[0]!, affectsHealth: true } as const;
+    return { problems: [problem], executors: [], lanes: [], settings: [], lag: [], messageLagMs: 0 };
+  }
+
+  const facts = await readFacts(stores, unreadable, limits, clock, late);
+  const { executors, lanes, settings, lag, outbox } = facts;
+  const problems = rules.flatMap(rule => rule(facts, limits));
+
+  return { problems, executors, lanes, settings, lag, messageLagMs: outbox.lagMs };
+}
+
+/**
+ * One statement at a time, so that a probe takes one connection.
+ *
+ * @param unreadable an application that uses no recurring jobs or messages may grant nothing on their tables
+ */
+async function readFacts(
+  { jobs, queues, recurring, outbox, inbox, messagingProblems }: ControlStores,
+  unreadable: readonly string[],
+  limits: Limits,
+  clock: Clock,
+  late?: AbortSignal,
+): Promise<Facts> {
+  const { failedSince, failedJobs } = limits;
+  const read = <T>(query: () => T): T => {
+    late?.throwIfAborted();
+    return query();
+  };
+  const readIfGranted = <T>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
+
+  // Read the clock first, so that a lease that is renewed during the queries doesn't look expired.
+  const nowMs = msOf(clock.now());
+  const executors = await read(() => jobs.executors({ onlyActive: true }));
+  const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
+  const settings = await read(() => queues.queueSettings());
+  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(lanes, nowMs);
+  const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
+  const mayBeStalled = lanes.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
+  const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
+  const dueRecurring = await readIfGranted('recurring', () => recurring.dueRecurring(1));
+  const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
+  const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
+  const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
+  const stuck = (await readIfGranted('inbox', () => inbox?.stuck(stuckCriteria(limits, nowMs), maxCounted + 1))) ?? [];
+
+  return {
+    nowMs,
+    executors,
+    lanes,
+    settings,
+    lag: lagOf(backlog, settings),
+    orphans,
+    justFinished,
+    firstDueRecurring: dueRecurring?.due[0],
+    failed,
+    outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
+    reported: messagingProblems?.current ?? [],
+    stuck,
+    deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
+  };
+}
+
+async function justFinishedIn(jobs: ControlStores['jobs'], nowMs: number): Promise<readonly JobSnapshot[]> {
+  const filter = { states: ['succeeded', 'failed'], finishedFrom: new Date(nowMs - idleAfterMs) } as const;
+  const found = await jobs.search?.(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
+
+  return found?.jobs ?? [];
+}
+
+const deadStates = ['failed', 'interrupted'] as const;
+
+/** The most serious first. */
+const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
+  expiredLeases,
+  unhealthyExecutors,
+  orphanedJobs,
+  unservedJobs,
+  overdueRecurring,
+  lateQueues,
+  stalledQueues,
+  failedJobs,
+  messageProblems,
+];
+
+function expiredLeases({ executors, nowMs }: Facts): Problem[] {
+  return executors.flatMap(executor => {
+    const expiredMs = nowMs - (executor.leaseUntil?.getTime() ?? Infinity);
+    return expiredMs >= 0 ? [{ code: 'lease_expired', executor, expiredMs, affectsHealth: true }] : [];
+  });
+}
+
+function unhealthyExecutors({ executors }: Facts): Problem[] {
+  return executors
+    .map(executor => ({ ...executor, problems: executor.problems?.filter(each => !isMessagingProblem(each)) ?? [] }))
+    .filter(({ problems }) => problems.length > 0)
+    .map(executor => ({ code: 'executor_unhealthy', executor, affectsHealth: true }));
+}
+
+function orphanedJobs({ orphans }: Facts): Problem[] {
+  return orphans > 0 ? [{ code: 'jobs_orphaned', ...countOf(orphans), affectsHealth: true }] : [];
+}
+
+/** If a queue has a `maxLag`, only that limit affects the health status, not its unserved jobs. */
+function unservedJobs({ lanes, executors, lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const unserved = lanes.filter(lane => !executors.some(executor => serves(executor, lane)));
+  const unpaused = new Set(lag.filter(({ isPaused }) => !isPaused).map(({ queue }) => queue));
+  const affectsHealth = unserved.some(({ queue, due }) => due > 0 && unpaused.has(queue) && maxLagMsOf(queue) === null);
+
+  return unserved.length > 0 ? [{ code: 'jobs_unserved', lanes: unserved, affectsHealth }] : [];
+}
+
+function overdueRecurring({ firstDueRecurring, nowMs }: Facts): Problem[] {
+  if (firstDueRecurring === undefined) {
+    return [];
+  }
+
+  const { scope, id, nextFireAt } = firstDueRecurring;
+  const overdueMs = nowMs - msOf(nextFireAt!);
+  return overdueMs > recurringGraceMs ? [{ code: 'recurring_overdue', scope, id, overdueMs, affectsHealth: true }] : [];
+}
+
+function lateQueues({ lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  return lag
+    .filter(({ queue, lagMs, isPaused }) => !isPaused && lagMs > (maxLagMsOf(queue) ?? Infinity))
+    .map(({ queue, lagMs }) => ({ code: 'queue_late', queue, lagMs, affectsHealth: true }));
+}
+
+/** Finds executors that can't report their own failure: a killed one without a lease, or one of an earlier release. */
+function stalledQueues(facts: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const { lag, lanes, executors, justFinished } = facts;
+  const queues = new Set(lanes.filter(lane => isStalled(lane, facts)).map(({ queue }) => queue));
+  // Any executor's jobs may be what fills a concurrency limit.
+  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !areIdle(executors, justFinished);
+
+  return lag
+    .filter(each => queues.has(each.queue) && !each.isPaused && !mayBeAtLimit(each) && maxLagMsOf(each.queue) === null)
+    .map(({ queue, lagMs }) => ({ code: 'queue_stalled', queue, lagMs, affectsHealth: true }));
+}
+
+function isStalled(lane: Lane, facts: Pick<Facts, 'executors' | 'justFinished' | 'nowMs'>): boolean {
+  if (facts.nowMs - lane.firstDueAt.getTime() <= stalledAfterMs) {
+    return false;
+  }
+
+  const servers = facts.executors.filter(executor => serves(executor, lane));
+  return servers.length > 0 && areIdle(servers, facts.justFinished);
+}
+
+function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly JobSnapshot[]): boolean {
+  return executors.every(executor => executor.running === 0 && !justFinished.some(job => serves(executor, job)));
+}
+
+/** Some job fails on most days, so these would keep `health()` degraded and hide the problems that hold up work. */
+function failedJobs({ failed: { groups, searchedTo } }: Facts): Problem[] {
+  return groups.length > 0 ? [{ code: 'jobs_failed', groups, isMore: searchedTo !== null, affectsHealth: false }] : [];
+}
+
+function msOf(instant: Micros): number {
+  return Math.floor(instant / 1000);
+}
+
+function maxLagMsOf(maxLag: OverviewOptions['maxLag']): Limits['maxLagMsOf'] {
+  if (typeof maxLag !== 'object' || maxLag === null) {
+    const ms = maxLag === undefined ? null : durationMs(maxLag, 'maxLag');
+    return () => ms;
+  }
+
+  const byQueue = new Map(Object.entries(maxLag).map(([queue, lag]) => [queue, durationMs(lag, `maxLag.${queue}`)]));
+  return queue => byQueue.get(queue) ?? null;
+}

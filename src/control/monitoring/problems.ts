@@ -1,0 +1,62 @@
+import type { ExecutorProblem } from '../../core/contracts/executor-problem.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { DeadLetterGroup } from '../dead-letters/dead-letter-groups.ts';
+
+/** Something that needs an operator's attention. Later versions may add codes. */
+export type Problem = ProblemDetails & {
+  /**
+   * Whether `health()` reports it in its `status`. False for failed jobs, and for unserved jobs that aren't overdue.
+   */
+  readonly affectsHealth: boolean;
+};
+
+type ProblemDetails =
+  /** A table, column or privilege is missing. Nothing else is examined then. */
+  | { readonly code: 'schema_missing'; readonly message: string }
+  /** An executor has stopped renewing its lease, and no other one has taken over its jobs yet. */
+  | { readonly code: 'lease_expired'; readonly executor: ExecutorSnapshot; readonly expiredMs: number }
+  /** An executor reports `problems` of its own, such as hung handlers or a failing loop. */
+  | { readonly code: 'executor_unhealthy'; readonly executor: ExecutorSnapshot }
+  /** Jobs are `running` under an executor that has lapsed, stopped or been deleted. */
+  | ({ readonly code: 'jobs_orphaned' } & Count)
+  /** No active executor has a handler for these queued jobs, or takes jobs from their queue. */
+  | { readonly code: 'jobs_unserved'; readonly lanes: readonly Lane[] }
+  /** A recurring job should have fired more than a minute ago; this is the most overdue one. */
+  | { readonly code: 'recurring_overdue'; readonly scope: string; readonly id: string; readonly overdueMs: number }
+  /** The first due job has waited for longer than `maxLag`. */
+  | { readonly code: 'queue_late'; readonly queue: string; readonly lagMs: number }
+  /**
+   * Jobs have been due for more than five minutes although their executors run nothing. Only for queues without
+   * `maxLag`.
+   */
+  | { readonly code: 'queue_stalled'; readonly queue: string; readonly lagMs: number }
+  /** Jobs have failed or were interrupted since `failedSince`. `isMore`: there are more than were grouped. */
+  | { readonly code: 'jobs_failed'; readonly groups: readonly DeadLetterGroup[]; readonly isMore: boolean }
+  /** A consumer or relay reports `problem`, in this process or in the processes of `executors`. */
+  | {
+      readonly code: 'messaging_unhealthy';
+      readonly problem: ExecutorProblem;
+      readonly executors: readonly ExecutorSnapshot[];
+    }
+  /** An outgoing message has been unsent for longer than `maxMessageLag`. */
+  | { readonly code: 'messages_late'; readonly ageMs: number }
+  /** Outgoing messages are in `review`. */
+  | ({ readonly code: 'messages_stopped' } & Count)
+  /** Received messages have failed three times or more, or are overdue for a retry by more than `maxMessageLag`. */
+  | ({ readonly code: 'messages_stuck'; readonly consumers: readonly string[] } & Count)
+  /** Received messages were dead-lettered since `failedSince`. */
+  | ({ readonly code: 'messages_dead_lettered' } & Count);
+
+/** Counts read one row more than this, to know whether there are more. */
+export const maxCounted = 100;
+
+export function countOf(found: number): Count {
+  return { count: Math.min(found, maxCounted), isMore: found > maxCounted };
+}
+
+interface Count {
+  readonly count: number;
+  /** Whether counting stopped early. */
+  readonly isMore: boolean;
+}

@@ -1,0 +1,187 @@
+import type { ExecutorProblem } from '../../core/contracts/executor-problem.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import type { AwaitedParent, BoundedCount } from '../../core/contracts/queries/lane-queries.ts';
+import type { QueueSettings } from '../../core/contracts/queue-store.ts';
+import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
+import { serves } from '../../core/monitoring/unserved-jobs.ts';
+import type { FailureReason } from '../../core/job/failure-reason.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import type { JobState } from '../../core/job/states.ts';
+import { microsOf, type Micros } from '../../core/basics/time.ts';
+
+/** Why a job isn't running, with details. If several reasons apply, the first in this order is reported. */
+export type WaitingReason =
+  | { readonly reason: 'not_found' }
+  /** It is running or has finished. */
+  | {
+      readonly reason: 'not_waiting';
+      readonly state: Exclude<JobState, 'awaiting' | 'queued'>;
+      /** Only while it is running although it was cancelled: its handler hasn't ended yet. */
+      readonly cancelRequestedAt?: Date;
+    }
+  /** It waits for these jobs, which haven't succeeded. */
+  | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }
+  /** It is delayed, or was snoozed. */
+  | { readonly reason: 'due_later'; readonly dueAt: Date }
+  /** Its last attempt failed, and it is retried at `dueAt`. */
+  | { readonly reason: 'waits_for_retry'; readonly dueAt: Date; readonly failureReason: FailureReason }
+  /** Its queue is paused. `changedBy` and `changedAt` describe the queue's last change, usually the pause. */
+  | {
+      readonly reason: 'queue_paused';
+      readonly queue: string;
+      readonly changedBy: string | null;
+      readonly changedAt: Date;
+    }
+  | NotServed
+  /** Its queue has reached its concurrency limit. */
+  | {
+      readonly reason: 'cap_reached';
+      readonly queue: string;
+      readonly maxRunning: number;
+      readonly running: number;
+    }
+  /** At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted. */
+  | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
+  /** No executor that handles it has a free slot, and either it is next or all of them are stalled. */
+  | ({ readonly reason: 'executors_busy'; readonly executors: number; readonly running: number } & Hindrances)
+  /** It is next, and an executor has a free slot. */
+  | ({ readonly reason: 'about_to_start' } & Hindrances);
+
+/** What may keep a due job from starting in its turn. Each field is absent unless it applies. */
+export interface Hindrances {
+  /** The slot and claim problems that its executors report, one for each code. */
+  readonly problems?: readonly ExecutorProblem[];
+  /** Its process died during its previous attempt, and it takes turns with other such jobs. */
+  readonly isCrashSuspect?: true;
+}
+
+/** No active executor handles the job. */
+export interface NotServed {
+  readonly reason: 'not_served';
+  /**
+   * What is missing. `executor`: none is active. `definition`: none has a handler for this name and version. `queue`:
+   * none takes jobs from this queue. `both`: some have the handler and others take the queue, but none does both.
+   */
+  readonly missing: 'executor' | 'definition' | 'queue' | 'both';
+  /** Executors that handled such jobs until their lease expired. Their processes have probably died. */
+  readonly lapsed: ReadonlyArray<Pick<ExecutorSnapshot, 'id' | 'name' | 'host'>>;
+}
+
+export interface WaitingFacts {
+  /** The parents that haven't succeeded. */
+  readonly parents: readonly AwaitedParent[];
+  /** Undefined if the queue has the default settings. */
+  readonly settings: QueueSettings | undefined;
+  /** The number of running jobs in the queue; counted only if it has a concurrency limit. */
+  readonly running: number;
+  /** The active executors. */
+  readonly executors: readonly ExecutorSnapshot[];
+  readonly now: Micros;
+}
+
+/** Returns the reason that blocks a job regardless of the backlog; null if it only waits for its turn. */
+export function obstacleFor(
+  job: JobSnapshot,
+  { parents, settings, running, executors, now }: WaitingFacts,
+): WaitingReason | null {
+  if (job.state === 'awaiting') {
+    // If all parents have succeeded, the job is about to be queued.
+    return parents.length > 0 ? { reason: 'parents', parents } : { reason: 'about_to_start' };
+  }
+  if (job.state !== 'queued') {
+    const { state, cancelRequestedAt } = job;
+    return { reason: 'not_waiting', state, ...(state === 'running' && cancelRequestedAt && { cancelRequestedAt }) };
+  }
+
+  if (microsOf(job.nextRunAt) > now) {
+    const { nextRunAt: dueAt, failureReason } = job;
+    return failureReason === null
+      ? { reason: 'due_later', dueAt }
+      : { reason: 'waits_for_retry', dueAt, failureReason };
+  }
+  if (settings?.isPaused) {
+    const { changedBy, updatedAt: changedAt } = settings;
+    return { reason: 'queue_paused', queue: job.queue, changedBy, changedAt };
+  }
+  if (serversOf(job, executors, now).length === 0) {
+    return notServed(job, executors, now);
+  }
+
+  const maxRunning = settings?.maxRunning ?? Infinity;
+  return running >= maxRunning ? { reason: 'cap_reached', queue: job.queue, maxRunning, running } : null;
+}
+
+/** Returns the waiting reason of a job that nothing blocks, from the jobs ahead of it and its executors' load. */
+export function turnFor(job: JobSnapshot, before: BoundedCount, servers: readonly ExecutorSnapshot[]): WaitingReason {
+  const hindrances = hindrancesFor(job, servers);
+  const areStalled = servers.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
+  if (before.count > 0 && !areStalled) {
+    return { reason: 'others_first', ...before, ...hindrances };
+  }
+
+  return areStalled || servers.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
+    ? {
+        reason: 'executors_busy',
+        executors: servers.length,
+        running: servers.reduce((sum, { running }) => sum + running, 0),
+        ...hindrances,
+      }
+    : { reason: 'about_to_start', ...hindrances };
+}
+
+function hindrancesFor(job: JobSnapshot, servers: readonly ExecutorSnapshot[]): Hindrances {
+  const hinders = ({ code, message }: ExecutorProblem) =>
+    ['slots_stalled', 'cancel_ignored', 'claim_failed'].includes(code) ||
+    (code === 'definition_suspended' && message.includes(` ${job.name}@${job.version}`));
+  const reported = servers.flatMap(({ problems = [] }) => problems.filter(hinders));
+  const problems = [...new Map(reported.map(problem => [problem.code, problem])).values()];
+  const suspicion = suspicionOf({ ...job, isAfterCrash: isCrash(job.failureReason) });
+
+  return {
+    ...(problems.length > 0 && { problems }),
+    ...(!isAtMost(suspicion, 'crashed_once') && { isCrashSuspect: true }),
+  };
+}
+
+/**
+ * Returns a predicate for the lanes whose more urgent due jobs are certain to start before this job. All of the job's
+ * executors must handle the lane, and it must not be in another queue that is paused or has a concurrency limit.
+ */
+export function isBeforeIn(
+  job: Pick<JobSnapshot, 'queue'>,
+  servers: readonly ExecutorSnapshot[],
+  settings: readonly QueueSettings[],
+): (lane: Pick<JobSnapshot, 'queue' | 'name' | 'version'>) => boolean {
+  const heldBack = settings.filter(
+    ({ name, isPaused, maxRunning }) => name !== job.queue && (isPaused || maxRunning !== null),
+  );
+
+  return lane => servers.every(server => serves(server, lane)) && !heldBack.some(({ name }) => name === lane.queue);
+}
+
+/** Returns the executors that handle a job, except those whose lease has expired, even if not yet declared dead. */
+export function serversOf(
+  job: Pick<JobSnapshot, 'queue' | 'name' | 'version'>,
+  executors: readonly ExecutorSnapshot[],
+  now: Micros,
+): ExecutorSnapshot[] {
+  return executors.filter(executor => isAlive(executor, now) && serves(executor, job));
+}
+
+function notServed(job: JobSnapshot, executors: readonly ExecutorSnapshot[], now: Micros): NotServed {
+  const alive = executors.filter(executor => isAlive(executor, now));
+  const hasDefinition = alive.some(({ definitions }) => serves({ definitions, queues: null }, job));
+  const hasQueue = alive.some(({ queues }) => serves({ definitions: null, queues }, job));
+
+  return {
+    reason: 'not_served',
+    missing: alive.length === 0 ? 'executor' : !hasDefinition ? 'definition' : !hasQueue ? 'queue' : 'both',
+    lapsed: executors
+      .filter(executor => !isAlive(executor, now) && serves(executor, job))
+      .map(({ id, name, host }) => ({ id, name, host })),
+  };
+}
+
+function isAlive({ leaseUntil }: ExecutorSnapshot, now: Micros): boolean {
+  return leaseUntil === null || microsOf(leaseUntil) > now;
+}

@@ -1,0 +1,123 @@
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
+
+/** Explains in a few sentences why a job isn't running, and what to do about it. */
+export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
+  if (job === null) {
+    return (
+      `There is no job "${key.id}" in the scope "${key.scope}". Check the id and the scope. Its transaction may also be ` +
+      'uncommitted or rolled back, or the job may have been deleted after its retention period.'
+    );
+  }
+
+  const hindrances = hindranceTexts(found as Hindrances);
+  if (hindrances.length > 0) {
+    return ['It is due.', ...hindrances].join(' ');
+  }
+
+  switch (found.reason) {
+    case 'not_found':
+    case 'not_waiting':
+      return stateText(job);
+    case 'parents':
+      return found.parents.some(({ state }) => state === 'interrupted')
+        ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`retry()\`.`
+        : `It is waiting for ${namesOf(found.parents)}, and starts when all of them have succeeded.`;
+    case 'due_later':
+      return `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
+    case 'waits_for_retry':
+      return (
+        `Its last attempt didn't succeed (${found.failureReason}), and the next one is due at ${found.dueAt.toISOString()}. ` +
+        'To start it now, call `runNow()`.'
+      );
+    case 'queue_paused': {
+      const by = found.changedBy === null ? '' : ` by ${found.changedBy}`;
+      return (
+        `The queue "${found.queue}" is paused; it was last changed${by} at ${found.changedAt.toISOString()}. ` +
+        'To resume it, call `jobs.queues.resume()`.'
+      );
+    }
+    case 'not_served':
+      return notServedText(found, job);
+    case 'cap_reached':
+      return (
+        `The queue "${found.queue}" has reached its concurrency limit of ${numberOf(found.maxRunning)} (${numberOf(found.running)} running). ` +
+        'Wait for a job to finish, or raise the limit with `jobs.queues.limit()`.'
+      );
+    case 'others_first':
+      return (
+        `${found.isMore ? 'More than ' : ''}${numberOf(found.count)} due ${found.count === 1 ? 'job is' : 'jobs are'} ahead ` +
+        'of it. Wait for them, or run more executors.'
+      );
+    case 'executors_busy':
+      return (
+        `It is next, but the executors that handle it (${found.executors}) have no free slot ` +
+        `(${numberOf(found.running)} running). Wait for a job to finish, or run more executors.`
+      );
+    case 'about_to_start':
+      return (
+        'Nothing is blocking it: an executor will start it on its next poll. If it is still waiting in a minute, check that the ' +
+        "executor's process is running, and read its log."
+      );
+  }
+}
+
+function hindranceTexts({ problems = [], isCrashSuspect }: Hindrances): string[] {
+  const suspect =
+    'Its process died during its previous attempt. Each process runs such jobs one at a time, so that a job that kills its ' +
+    "process doesn't use up the attempts of the others.";
+
+  return [
+    ...(isCrashSuspect ? [suspect] : []),
+    ...problems.map(({ message }) => `An executor that handles it reports: ${message}`),
+  ];
+}
+
+function stateText({ state, failureReason, attemptCount, attemptLimit, cancelRequestedAt }: JobSnapshot): string {
+  switch (state) {
+    case 'running':
+      return !cancelRequestedAt
+        ? `It is running, in attempt ${attemptCount} of ${attemptLimit}.`
+        : `It was cancelled at ${cancelRequestedAt.toISOString()}, but its handler hasn't ended. It stays running until the ` +
+            'handler reacts to `job.signal`, its `timeout` expires, or its executor stops.';
+    case 'failed':
+      return `It failed permanently (${failureReason}), in attempt ${attemptCount} of ${attemptLimit}. To run it again, call \`resurrect()\`.`;
+    case 'cancelled':
+      return `It was cancelled (${failureReason}). To run it again, call \`retry()\`.`;
+    case 'interrupted':
+      return `It was interrupted (${failureReason}). If its work was done, call \`markSucceeded()\`, otherwise \`retry()\`.`;
+    case 'succeeded':
+      return 'It has succeeded.';
+    case 'awaiting':
+    case 'queued':
+      return 'It is waiting.';
+  }
+}
+
+function notServedText({ missing, lapsed }: NotServed, { queue, name, version }: JobSnapshot): string {
+  const handler = `a handler for "${name}" (version ${version})`;
+  const what = {
+    executor: 'No executor is active. Start one that has ' + handler + '.',
+    definition: `No active executor has ${handler}. Add it to the \`handlers\` of an executor.`,
+    queue: `No active executor takes jobs from the queue "${queue}". Add it to the \`queues\` of an executor.`,
+    both: `No active executor has ${handler} and also takes jobs from the queue "${queue}".`,
+  }[missing];
+  const [first] = lapsed;
+
+  return first === undefined
+    ? what
+    : `${what} "${first.name}" on ${first.host} handled such jobs until its lease expired: check whether its process is still running.`;
+}
+
+/** Lists the first three parents, and counts the rest. */
+function namesOf(parents: ReadonlyArray<{ readonly id: string; readonly state: string | null }>): string {
+  const named = parents.slice(0, 3).map(({ id, state }) => `"${id}" (${state ?? 'deleted'})`);
+  return parents.length > named.length
+    ? `${named.join(', ')} and ${parents.length - named.length} others`
+    : named.join(', ');
+}
+
+function numberOf(count: number): string {
+  return count.toLocaleString('en');
+}

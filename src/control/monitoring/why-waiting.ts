@@ -1,0 +1,58 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { microsOf } from '../../core/basics/time.ts';
+import { isBeforeIn, obstacleFor, serversOf, turnFor, type WaitingReason } from './waiting-reason.ts';
+import { waitingText } from './waiting-text.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import type { ControlStores } from '../with-stores.ts';
+
+/** Why a job isn't running, and what to do about it. */
+export type WhyWaiting = WaitingReason & {
+  /** A human-readable explanation; the wording may change between versions. */
+  readonly text: string;
+};
+
+type Stores = Pick<ControlStores, 'jobs' | 'queues'>;
+
+/** Counting stops here, because the exact size of a larger backlog isn't useful. */
+const maxCount = 10_000;
+
+export async function whyWaiting(stores: Stores, key: JobKey, clock: Clock): Promise<WhyWaiting> {
+  const job = await stores.jobs.get(key);
+  const found = await reasonFor(stores, key, job, clock);
+
+  return Object.freeze({ ...found, text: waitingText(found, key, job) });
+}
+
+/** Runs only the queries that the job's state requires. Counting the jobs ahead costs most, so it comes last. */
+async function reasonFor(
+  { jobs, queues }: Stores,
+  key: JobKey,
+  job: JobSnapshot | null,
+  clock: Clock,
+): Promise<WaitingReason> {
+  if (job === null) {
+    return { reason: 'not_found' };
+  }
+
+  const now = clock.now();
+  const isDue = job.state === 'queued' && microsOf(job.nextRunAt) <= now;
+  const parents = job.state === 'awaiting' ? await jobs.awaitedParents(key) : [];
+  const allSettings = isDue ? await queues.queueSettings() : [];
+  const executors = isDue ? await jobs.executors({ onlyActive: true }) : [];
+  const settings = allSettings.find(({ name }) => name === job.queue);
+  const running = settings?.maxRunning ? await runningIn(jobs, job.queue, settings.maxRunning) : 0;
+
+  const obstacle = obstacleFor(job, { parents, settings, running, executors, now });
+  if (obstacle !== null) {
+    return obstacle;
+  }
+
+  const servers = serversOf(job, executors, now);
+  return turnFor(job, await jobs.countBefore(key, isBeforeIn(job, servers, allSettings), maxCount), servers);
+}
+
+async function runningIn(jobs: Stores['jobs'], queue: string, maxRunning: number): Promise<number> {
+  const { count } = await jobs.countUpTo({ states: ['running'], queues: [queue] }, Math.max(maxRunning, maxCount));
+  return count;
+}

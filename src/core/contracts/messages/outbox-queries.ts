@@ -1,0 +1,95 @@
+import type { Message } from '../../messages/message.ts';
+import type { OutboxState, StopCode } from '../../messages/outbox-states.ts';
+import type { DoneBy } from '../audit-queries.ts';
+import type { MessagePosition } from './message-position.ts';
+
+/** A snapshot of an outgoing message, without its content. */
+export interface OutboxMessageSnapshot extends Omit<Message, 'content'> {
+  readonly destination: string | null;
+  readonly key: string | null;
+  readonly state: OutboxState;
+  /** Why it is in `review`; otherwise null. */
+  readonly stopCode: StopCode | null;
+  /** Whether the receiver may have the message although it isn't `sent`, because a send had an unknown outcome. */
+  readonly mayHaveArrived: boolean;
+  readonly sendCount: number;
+  readonly failureCount: number;
+  readonly lastError: string | null;
+  /** When it is next sent; null if it won't be. */
+  readonly nextSendAt: Date | null;
+  readonly sendBefore: Date | null;
+  /** The receipt that the transport returned. */
+  readonly receipt: string | null;
+  readonly correlationId: string | null;
+  /** Who resent or discarded it last. */
+  readonly changedBy: string | null;
+  readonly createdAt: Date;
+  /** When it was sent or discarded. */
+  readonly finishedAt: Date | null;
+}
+
+/** Selects outgoing messages. All conditions must hold. */
+export interface OutboxFilter {
+  readonly ids?: readonly string[];
+  readonly states?: readonly OutboxState[];
+  /** Why they are in `review`. */
+  readonly reasons?: readonly StopCode[];
+  readonly names?: readonly string[];
+  readonly destinations?: readonly string[];
+  readonly keys?: readonly string[];
+  /** Added at or after this time. */
+  readonly createdFrom?: Date;
+  /** Added before this time. */
+  readonly createdBefore?: Date;
+}
+
+/** The number of unsent messages, and their lag. */
+export interface OutboxCounts {
+  /** Waiting to be sent, or being sent. */
+  readonly pending: number;
+  /** Waiting for an operator. */
+  readonly review: number;
+  /** How long the first due message has waited, in ms. */
+  readonly lagMs: number;
+}
+
+/** The unsent messages, as far as bounded reads can tell. */
+export interface OutboxBacklog extends Pick<OutboxCounts, 'lagMs'> {
+  /**
+   * The age in ms of the oldest message that is next in line or being sent. Unlike `lagMs`, a retry doesn't reset it.
+   */
+  readonly oldestMs: number;
+  /** The number of messages that wait for an operator. */
+  readonly stopped: number;
+}
+
+/** An operator's bulk change to outgoing messages. */
+export interface OutboxChange extends DoneBy {
+  readonly to: 'resent' | 'discarded';
+  /** The maximum number of messages to change. */
+  readonly limit: number;
+}
+
+/** The queries behind the admin API for outgoing messages. */
+export interface OutboxQueries {
+  /** Lists matching messages, newest first. */
+  list(
+    filter: OutboxFilter,
+    after: MessagePosition | null,
+    limit: number,
+  ): Promise<ReadonlyArray<{ readonly message: OutboxMessageSnapshot; readonly position: MessagePosition }>>;
+  /** Returns a message with its content, or null if there is none. */
+  get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
+  counts(): Promise<OutboxCounts>;
+  /** How long the first due message has waited, in ms. */
+  lagMs(): Promise<number>;
+  /** @param upTo the maximum number of messages to read for each state */
+  backlog(upTo: number): Promise<OutboxBacklog>;
+  /** Counts the matching messages, and those of them that allow the change. Without `ids`, only the latter match. */
+  changeable(
+    filter: OutboxFilter,
+    to: OutboxChange['to'],
+  ): Promise<{ readonly matched: number; readonly affected: number }>;
+  /** Applies the change, and returns the number of changed messages. */
+  change(filter: OutboxFilter, change: OutboxChange): Promise<number>;
+}

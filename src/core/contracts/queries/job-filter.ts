@@ -1,0 +1,41 @@
+import type { FailureReason } from '../../job/failure-reason.ts';
+import type { JobState } from '../../job/states.ts';
+
+/** Selects jobs. All conditions must hold; an array matches any of its values. */
+export interface JobFilter {
+  /** Omit it to select all scopes. */
+  readonly scope?: string;
+  readonly states?: readonly JobState[];
+  readonly queues?: readonly string[];
+  readonly names?: readonly string[];
+  readonly reasons?: readonly FailureReason[];
+  readonly recurringId?: string;
+  /** Created at or after this time. */
+  readonly createdFrom?: Date;
+  /** Created before this time. */
+  readonly createdBefore?: Date;
+  /** Finished at or after this time. */
+  readonly finishedFrom?: Date;
+  /** Finished before this time. */
+  readonly finishedBefore?: Date;
+  /** Up to 1,000 ids. */
+  readonly ids?: readonly string[];
+  /** A prefix of the id. */
+  readonly idPrefix?: string;
+  /** Matches jobs whose metadata contains all of these keys with exactly these values. */
+  readonly metadata?: Readonly<Record<string, string>>;
+  /** A case-sensitive substring to search for, without wildcards. Up to 1,000 characters. */
+  readonly text?: string;
+  /** The fields in which to search for `text`. @default all, including the payload */
+  readonly textIn?: readonly SearchedText[];
+}
+
+/** The filter conditions that only a store with `search` supports. */
+export const searchConditions = ['ids', 'idPrefix', 'metadata', 'text', 'textIn'] as const satisfies ReadonlyArray<
+  keyof JobFilter
+>;
+
+/** The fields that `text` can search. `error` is the last error; `payload` is the JSON that the job runs with. */
+export const searchedTexts = ['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const;
+
+export type SearchedText = (typeof searchedTexts)[number];

@@ -1,0 +1,70 @@
+import type { JobKey } from '../../basics/job-key.ts';
+import type { JobState } from '../../job/states.ts';
+import type { JobFilter } from './job-filter.ts';
+
+/**
+ * Bounded queries for queue depth and for why a job is waiting. All methods are optional: without them an executor
+ * reads every queued job instead.
+ */
+export interface LaneQueries {
+  /**
+   * Lists the lanes that have queued jobs, by queue, name and version.
+   *
+   * @param isAsked lanes for which it returns false may be omitted, and needn't be counted.
+   * @default all
+   * @param late as for `backlog`
+   */
+  lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
+  /** Counts, up to a number, the running jobs whose executor has lapsed, stopped or been deleted. */
+  countOrphans?(upTo: number): Promise<number>;
+  /** Counts matching jobs up to `upTo`. Scans a bounded number of jobs for any filter. */
+  countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
+  /** Counts the due jobs ahead of this one, in the lanes for which `isCounted` is true; 0 if it isn't queued. */
+  countBefore?(
+    key: JobKey,
+    isCounted: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
+    upTo: number,
+  ): Promise<BoundedCount>;
+  /** The parents of a job that haven't succeeded, by id. */
+  awaitedParents?(key: JobKey): Promise<AwaitedParent[]>;
+}
+
+/** The queued jobs of one queue and definition. */
+export interface Lane {
+  readonly queue: string;
+  readonly name: string;
+  readonly version: string;
+  /** The number of due jobs. */
+  readonly due: number;
+  /** Whether there are more due jobs than were counted. */
+  readonly hasMoreDue: boolean;
+  /** The number of jobs that are due later: delayed jobs, and those that wait for a retry. */
+  readonly scheduled: number;
+  /** Whether there are more scheduled jobs than were counted. */
+  readonly hasMoreScheduled: boolean;
+  /** The earliest due time of all its jobs. */
+  readonly firstDueAt: Date;
+}
+
+export interface LaneList {
+  readonly lanes: readonly Lane[];
+  /** Whether there are more lanes than a store lists. */
+  readonly isMore: boolean;
+}
+
+/** A count that may have stopped early. */
+export interface BoundedCount {
+  readonly count: number;
+  /**
+   * Whether there are, or may be, more: the limit was reached, or there are too many jobs to scan. If false, `count` is
+   * exact.
+   */
+  readonly isMore: boolean;
+}
+
+/** A job that another one waits for, in the same scope. */
+export interface AwaitedParent {
+  readonly id: string;
+  /** Null if the parent was deleted. */
+  readonly state: JobState | null;
+}

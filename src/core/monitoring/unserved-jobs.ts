@@ -1,0 +1,52 @@
+import type { ExecutorSnapshot, JobQueries } from '../contracts/queries/job-queries.ts';
+import type { Lane } from '../contracts/queries/lane-queries.ts';
+
+/** Queued jobs that no active executor handles, because of their definition or queue. */
+export interface UnknownJobs {
+  readonly queue: string;
+  readonly name: string;
+  readonly version: string;
+  /** The number of jobs; a lower bound if `isMore` is true. */
+  readonly queued: number;
+  /** True if counting stopped early because there are thousands of jobs. Otherwise absent, and `queued` is exact. */
+  readonly isMore?: boolean;
+}
+
+type Store = Pick<JobQueries, 'counts' | 'executors' | 'lanes'>;
+
+export async function unservedJobs(store: Store): Promise<UnknownJobs[]> {
+  const executors = await store.executors({ onlyActive: true });
+  const isUnserved = (jobs: Pick<UnknownJobs, 'queue' | 'name' | 'version'>) => {
+    return !executors.some(executor => serves(executor, jobs));
+  };
+
+  return (await queuedJobs(store, isUnserved)).filter(isUnserved);
+}
+
+/** Whether an executor takes jobs of this definition from this queue. */
+export function serves(
+  { queues, definitions }: Pick<ExecutorSnapshot, 'queues' | 'definitions'>,
+  { queue, name, version }: Pick<UnknownJobs, 'queue' | 'name' | 'version'>,
+): boolean {
+  return (
+    (queues?.includes(queue) ?? true) &&
+    (definitions?.some(known => known.name === name && known.version === version) ?? true)
+  );
+}
+
+/** @param isAsked lanes for which it returns false needn't be counted */
+async function queuedJobs(
+  store: Store,
+  isAsked: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
+): Promise<UnknownJobs[]> {
+  const list = await store.lanes?.(isAsked);
+  if (list === undefined || list.isMore) {
+    const counts = await store.counts({ states: ['queued'] });
+    return counts.map(({ queue, name, version, count }) => ({ queue, name, version, queued: count }));
+  }
+
+  return list.lanes.map(({ queue, name, version, due, scheduled, hasMoreDue, hasMoreScheduled }) => {
+    const isMore = hasMoreDue || hasMoreScheduled;
+    return { queue, name, version, queued: due + scheduled, ...(isMore && { isMore }) };
+  });
+}

@@ -1,0 +1,155 @@
+import { Cron } from 'croner';
+import { InvalidOptionError } from '../basics/errors.ts';
+import { microsOf, type Micros } from '../basics/time.ts';
+import type { Missed } from '../contracts/recurring-store.ts';
+
+/** An occurrence counts as missed if no executor checked for it within this time. */
+const missedAfterMicros: Micros = 60_000_000;
+const maxMissed = 1000;
+
+/**
+ * The schedule of a recurring job: a cron expression in a time zone. It has five fields, or six with seconds first. If
+ * both day fields are restricted, either may match, as in standard cron.
+ *
+ * Daylight saving time: a fixed time (seconds, minutes and hours are numbers, lists or ranges) that is skipped fires at
+ * the first instant after the gap, and fires once in a repeated hour. With `*` or a step in one of those fields,
+ * skipped times don't fire and repeated times fire twice.
+ */
+export class Schedule {
+  readonly #cron: Cron;
+
+  /** @throws InvalidOptionError for an invalid expression or time zone, or an expression that never matches */
+  constructor(cron: string, timeZone: string) {
+    this.#cron = parsed(cron, timeZone);
+  }
+
+  /** Returns the first occurrence after this time, or null if there is none. */
+  next(after: Micros): Micros | null {
+    // croner strips milliseconds, so an instant inside a second would count its own second as passed.
+    const run = this.#cron.nextRun(new Date(Math.floor(after / 1000)));
+
+    return run === null ? null : microsOf(run);
+  }
+
+  /** Returns the next `count` occurrences after this time. */
+  occurrences(after: Micros, count: number): Micros[] {
+    return this.#cron.nextRuns(count, new Date(Math.floor(after / 1000))).map(microsOf);
+  }
+
+  /**
+   * Given the stored next occurrence, returns the occurrences that get a job now, earliest first, and the new next
+   * occurrence. The latest one is skipped only if it was missed and `missed` is `'none'`.
+   * @param since when the caller began to check for due recurring jobs. An occurrence after that, or less than a minute
+   *   before, isn't missed, however long the other due recurring jobs take
+   * @param last the latest occurrence that was fired. It is in the future if a fast clock fired it, and doesn't fire
+   *   again when its time comes
+   */
+  plan(
+    nextFireAt: Micros,
+    now: Micros,
+    missed: Missed,
+    since: Micros = now,
+    last: Micros | null = null,
+  ): { readonly fire: Micros[]; readonly next: Micros | null } {
+    const count = missed === 'one' || missed === 'none' ? 1 : missed.upTo;
+    const past = this.#past(nextFireAt, now, count);
+    const latest = past.at(-1)!;
+    const isMissed = since - latest > missedAfterMicros;
+    const fired = last === null || last < nextFireAt ? [] : this.#past(nextFireAt, last, count);
+    const isNew = (run: Micros) => fired.at(-1) !== last || !fired.includes(run);
+
+    // The clock may have been set back since the job was found due, and the same occurrence must not fire twice.
+    return {
+      fire: missed === 'none' && isMissed ? [] : past.filter(isNew),
+      next: this.next(Math.max(now, nextFireAt)),
+    };
+  }
+
+  /** Returns the last `count` occurrences from the stored one up to now, or the stored one if there are none. */
+  #past(nextFireAt: Micros, now: Micros, count: number): Micros[] {
+    const runs: Micros[] = [];
+    // Search back from the next whole second: croner strips milliseconds here too, and would skip the current one.
+    let run = this.#previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
+    while (run !== null && run >= nextFireAt && runs.length < count) {
+      runs.push(run);
+      run = this.#previous(run);
+    }
+
+    return runs.length === 0 ? [nextFireAt] : runs.reverse();
+  }
+
+  /** Returns the last occurrence before `before`, which is a whole second. */
+  #previous(before: Micros): Micros | null {
+    const [run] = this.#cron.previousRuns(1, new Date(before / 1000));
+
+    return run === undefined ? null : microsOf(run);
+  }
+}
+
+/** @throws InvalidOptionError */
+export function checkedMissed(missed: unknown): Missed {
+  if (missed === 'one' || missed === 'none') {
+    return missed;
+  }
+
+  const { upTo, ...others } = (missed ?? {}) as { upTo?: unknown };
+  if (
+    Object.keys(others).length > 0 ||
+    !Number.isInteger(upTo) ||
+    (upTo as number) < 1 ||
+    (upTo as number) > maxMissed
+  ) {
+    throw new InvalidOptionError('missed', `be 'one', 'none' or { upTo: 1 to ${maxMissed} }`, missed);
+  }
+
+  return Object.freeze({ upTo: upTo as number });
+}
+
+function parsed(cron: string, timeZone: string): Cron {
+  checkZone(timeZone);
+  if (typeof cron !== 'string' || cron.length > 255 || ![5, 6].includes(cron.trim().split(/\s+/).length)) {
+    throw new InvalidOptionError('cron', 'be a cron expression of five fields, or six with seconds first', cron);
+  }
+
+  try {
+    // Without `fixedTimeRule`, croner treats `30 2,14 * * *` as an interval, so 02:30 would fire twice when daylight
+    // saving time ends, and not at all when it begins.
+    const options = { timezone: timeZone, paused: true, fixedTimeRule: 'no-wildcard' } as const;
+    const schedule = new Cron(cron, options);
+    if (new Cron(thinned(cron), options).nextRun() !== null) {
+      return schedule;
+    }
+  } catch (error) {
+    throw new InvalidOptionError('cron', `be a valid cron expression (${(error as Error).message})`, cron);
+  }
+
+  throw new InvalidOptionError('cron', 'match at least one date', cron);
+}
+
+/** Matches a minutes field that fires in both halves of an hour: `*`, or a step below 60. */
+const inBothHalves = /^\*(\/[1-5]?\d)?$/;
+
+/**
+ * Returns a sparser expression that has an occurrence if and only if the original does, because clocks change by
+ * multiples of 30 minutes. It rejects an expression for every second of an always skipped hour about 1,000 times
+ * faster. A step stays a step, because that distinguishes an interval from a fixed time.
+ */
+function thinned(cron: string): string {
+  const fields = cron.trim().split(/\s+/);
+  const minutes = fields.length - 5;
+  const inFewSeconds = (field: string) => (/[*/]/.test(field) ? '*/30' : '0');
+
+  return [
+    ...fields.slice(0, minutes).map(inFewSeconds),
+    inBothHalves.test(fields[minutes]!) ? '*/30' : fields[minutes],
+    ...fields.slice(minutes + 1),
+  ].join(' ');
+}
+
+function checkZone(timeZone: string): void {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone });
+  } catch {
+    throw new InvalidOptionError('timeZone', `be an IANA time zone such as 'Europe/Berlin'`, timeZone);
+  }
+}

@@ -1,0 +1,14 @@
+import type { RunningAttempt } from '../contracts/attempt.ts';
+import type { RecoverAnswer, Recovered } from '../contracts/job-store.ts';
+
+/** Pairs attempts with the results of `recover`, and keeps those that were recovered. */
+export function recoveredOf(attempts: readonly RunningAttempt[], answers: readonly RecoverAnswer[]): Recovered[] {
+  return attempts.flatMap((attempt, index) => {
+    const state = answers[index]!;
+    return isRecovered(state) ? [{ attempt, state }] : [];
+  });
+}
+
+export function isRecovered(answer: RecoverAnswer | undefined): answer is Recovered['state'] {
+  return answer === 'queued' || answer === 'interrupted' || answer === 'cancelled';
+}
