@@ -1,8 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { withAcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import { AmbientTransactionError } from '../core/basics/errors.ts';
+import { AsyncVariable } from '../core/loops/async-variable.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { UnitRolledBackError } from './errors.ts';
 import { Frame } from './frame.ts';
@@ -16,7 +16,7 @@ type Work<Em, T> = (unit: Unit<Em>) => Promise<T>;
 export class UnitTransactions<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #creationClock: CreationClock;
-  readonly #frames = new AsyncLocalStorage<Frame<Em>>();
+  readonly #frames = new AsyncVariable<Frame<Em>>();
 
   constructor(dependencies: UnitOfWorkDependencies<Em>) {
     this.#dependencies = dependencies;
@@ -25,7 +25,7 @@ export class UnitTransactions<Em extends EntityManager> {
 
   /** Joins the current unit if called from its callback; otherwise opens a transaction. */
   joinOrOpen<T>(operation: string, work: Work<Em, T>, signal: AbortSignal | undefined): Promise<T> {
-    const outer = this.#frames.getStore();
+    const outer = this.#frames.get();
 
     return outer === undefined || outer.hasUnitEnded
       ? this.open(operation, work, allOf(signal), nothingMore)
@@ -34,7 +34,7 @@ export class UnitTransactions<Em extends EntityManager> {
 
   /** @throws AmbientTransactionError inside a transaction, a unit's included */
   refuseTransaction(operation: string): void {
-    if (this.#frames.getStore()?.hasUnitEnded === false) {
+    if (this.#frames.get()?.hasUnitEnded === false) {
       throw new AmbientTransactionError(
         operation,
         'It opens its own transaction, so call it outside any unit of work.',

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { defineEntity, p, RequestContext, type EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { defineJob, Job as JobEntity, jobEntities, Jobs, type RunningJob } from '../../src/index.ts';
@@ -102,6 +102,48 @@ forEachDriver(driver => {
       expect(await storage.run(ofRequest, () => withFurther.unitOfWork.execute(currentId))).toBe(ofRequest.id);
       await dropOrm(main);
     });
+  });
+
+  // Before Node 24, every enabled AsyncLocalStorage slows down every promise of the process.
+  test('another ORM with its own `Jobs` enables no further AsyncLocalStorage', async () => {
+    const run = jest.spyOn(AsyncLocalStorage.prototype, 'run');
+    const disable = jest.spyOn(AsyncLocalStorage.prototype, 'disable');
+    const enabledAfterTenant = async () => {
+      const orm = await createOrm(driver, jobEntities, { context: () => undefined });
+      const jobs = new Jobs({ orm });
+      await inHandler(jobs, () => {});
+      await jobs.unitOfWork.consume({ id: 'm', name: 'paid', version: '1', content: '{}' }, 'billing', async () => {});
+      await dropOrm(orm);
+
+      return new Set(run.mock.contexts.filter(storage => !disable.mock.contexts.includes(storage))).size;
+    };
+
+    try {
+      const afterFirst = await enabledAfterTenant();
+
+      expect(afterFirst).toBeGreaterThan(0);
+      expect(await enabledAfterTenant()).toBe(afterFirst);
+    } finally {
+      run.mockRestore();
+      disable.mockRestore();
+    }
+  });
+
+  test('a unit of work is still joined from inside a unit of another `Jobs`', async () => {
+    const [first, second] = [
+      await createOrm(driver, jobEntities, { contextName: 'first' }),
+      await createOrm(driver, jobEntities, { contextName: 'second' }),
+    ];
+    const [outer, inner] = [new Jobs({ orm: first }).unitOfWork, new Jobs({ orm: second }).unitOfWork];
+
+    const [own, other, joined] = await outer.execute(own =>
+      inner.execute(other => outer.execute(async joined => [own.em.id, other.em.id, joined.em.id])),
+    );
+
+    expect(joined).toBe(own);
+    expect(other).not.toBe(own);
+    await dropOrm(first);
+    await dropOrm(second);
   });
 
   describe('the warning `unflushed_work`', () => {

@@ -80,7 +80,7 @@ export const layers: readonly Layer[] = [
   room(
     'unit-of-work',
     ['core', 'entities', 'adapter/sql', 'adapter/transactions', 'adapter/connection', 'adapter/store'],
-    ['@mikro-orm/core', 'node:async_hooks', 'node:crypto'],
+    ['@mikro-orm/core', 'node:crypto'],
   ),
 
   // Jobs without a database; memory-jobs.ts puts them together.

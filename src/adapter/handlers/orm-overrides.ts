@@ -1,5 +1,5 @@
 import type { Configuration, EntityManager } from '@mikro-orm/core';
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncVariable } from '../../core/loops/async-variable.ts';
 
 type Resolve = (name: string) => EntityManager | undefined;
 
@@ -14,12 +14,12 @@ type Choose = (configured: EntityManager | undefined) => EntityManager | undefin
 export class OrmOverrides {
   /** The application's `context` option. */
   readonly configuredContext: Resolve;
-  readonly #storage = new AsyncLocalStorage<Choose>();
+  readonly #choose = new AsyncVariable<Choose>();
 
   constructor(config: Configuration) {
     this.configuredContext = config.get('context');
     config.set('context', (name: string) => {
-      const choose = this.#storage.getStore();
+      const choose = this.#choose.get();
       const configured = this.configuredContext(name) ?? undefined;
 
       return choose === undefined ? configured : choose(configured);
@@ -31,7 +31,7 @@ export class OrmOverrides {
   }
 
   run<T>(choose: Choose, work: () => T): T {
-    return this.#storage.run(choose, work);
+    return this.#choose.run(choose, work);
   }
 
   /** The driver and the query builder read this option for every query that names no `connectionType`. */
@@ -39,7 +39,7 @@ export class OrmOverrides {
     let configured = config.get('preferReadReplicas');
 
     Object.defineProperty(config.getAll(), 'preferReadReplicas', {
-      get: () => configured && this.#storage.getStore() === undefined,
+      get: () => configured && this.#choose.get() === undefined,
       set: (value: boolean) => void (configured = value),
     });
   }

@@ -1,5 +1,5 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Logger } from '../basics/logger.ts';
+import { AsyncVariable } from './async-variable.ts';
 import { Permits } from './permits.ts';
 
 /** Left for short statements: lease renewals, claims, outcomes, the relay and health checks. */
@@ -60,7 +60,7 @@ export class ConnectionBudget {
   readonly #pool: BudgetedPool;
   readonly #executors = new Set<BudgetedExecutor>();
   readonly #permits = new Permits(() => this.#callbackLimit);
-  readonly #callback = new AsyncLocalStorage<{ isRunning: boolean }>();
+  readonly #callback = new AsyncVariable<{ isRunning: boolean }>();
   readonly #warnedConsumers = new Set<string>();
   /** Undefined until the first message. */
   #connections: number | 'single' | null | undefined;
@@ -99,7 +99,7 @@ export class ConnectionBudget {
   async run<T>(request: PermitRequest, callback: () => Promise<T>): Promise<T> {
     const { signal, limitWait = wait => wait(() => {}) } = request;
     signal.throwIfAborted();
-    if (this.#callback.getStore()?.isRunning || this.#pool.isInHandler()) {
+    if (this.#callback.get()?.isRunning || this.#pool.isInHandler()) {
       return callback();
     }
 
