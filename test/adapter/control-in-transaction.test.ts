@@ -27,7 +27,7 @@ const changes: readonly Change[] = [
     job: { state: 'cancelled', cancel_reason: 'order withdrawn', changed_by: 'ann' },
   },
   {
-    title: 'the mark of a running job',
+    title: 'a cancel request for a running job',
     given: 'running',
     change: (control, id) => control.cancel(id),
     answer: 'requested',
@@ -48,7 +48,7 @@ const changes: readonly Change[] = [
     job: { state: 'queued', queue: 'careful', attempt_limit: 11 },
   },
   {
-    title: 'a mark as succeeded',
+    title: 'marking as succeeded',
     given: 'interrupted',
     change: (control, id) => control.markSucceeded(id, { resultRef: 'mail/7' }),
     answer: 'succeeded',
@@ -97,7 +97,7 @@ forEachDriver(driver => {
   });
 
   describe('after the commit, and not before,', () => {
-    test('listeners are told what was done', async () => {
+    test('events are emitted to listeners', async () => {
       const { id: cancelled } = await aDueJob(on);
       const { id: retried } = await aJobIn(on, 'failed');
       const { id: marked } = await aJobIn(on, 'interrupted');
@@ -120,7 +120,7 @@ forEachDriver(driver => {
       heard.end();
     });
 
-    test('executors learn of the mark of a running job and of jobs that became due', async () => {
+    test('executors are notified of cancel requests and of jobs that became due', async () => {
       const running = await aRunningJob(on);
       const { id: retried } = await aJobIn(on, 'failed');
       const hints = hinted();
@@ -137,7 +137,7 @@ forEachDriver(driver => {
       await hints.stop();
     });
 
-    test('what was undone with its savepoint is neither told nor hinted at', async () => {
+    test('a change rolled back with its savepoint sends no event and no notification', async () => {
       const running = await aRunningJob(on);
       const heard = new Heard(on.jobs.events);
       const hints = hinted();
@@ -184,7 +184,7 @@ forEachDriver(driver => {
 
   // On SQLite nobody writes beside an open transaction.
   if (driver === 'postgresql') {
-    test('a retried job starts when its parent succeeds beside the transaction', async () => {
+    test('a retried job starts when its parent succeeds concurrently with the transaction', async () => {
       const parent = await aRunningJob(on, { id: 'parent' });
       await on.jobs.submit(aSubmission({ id: 'child', after: [parent] }));
       await on.jobs.scope('').cancel('child');
@@ -199,7 +199,7 @@ forEachDriver(driver => {
       expect(await on.jobs.scope('').get('child')).toMatchObject({ state: 'queued' });
     });
 
-    test('a completion that comes while the transaction is open waits for it, and finds the cancel', async () => {
+    test('a completion waits for the open transaction and then sees the cancel', async () => {
       const running = await aRunningJob(on);
 
       const settling = await on.orm.em.fork().transactional(async em => {
@@ -222,7 +222,7 @@ forEachDriver(driver => {
     expect(await on.store.settle([succeeded(own)])).toMatchObject([{ state: 'succeeded' }]);
   });
 
-  describe('refuses', () => {
+  describe('rejects', () => {
     test.each<{ title: string; code: string; message: RegExp; call: (id: string) => Promise<unknown> }>([
       {
         title: 'an EntityManager without a transaction',
@@ -249,7 +249,7 @@ forEachDriver(driver => {
         },
       },
       {
-        title: 'what is no EntityManager',
+        title: 'a value that is not an EntityManager',
         code: 'INVALID_OPTION',
         message: /\bem\b.* be an EntityManager/,
         call: id => inTransaction({} as EntityManager).cancel(id),

@@ -29,7 +29,7 @@ const alone = { actor, scope: '', callId: null, details: {} };
 
 /** What is true of every store. */
 function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
-  test('each call with an actor that changes something is noted, with what it asked for', async () => {
+  test('each call with an actor that changes something is audited with its arguments', async () => {
     const jobs = jobsOf();
     for (const id of ['a', 'b', 'c']) await fail(jobs, id);
     await jobs.submit(charge.create({}, { id: 'later', delay: undefined, notBefore: new Date('2030-02-01') }));
@@ -64,7 +64,7 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     expect(await noted(jobs)).toEqual([]);
   });
 
-  test('a bulk call has an entry with its filter, and one for each job', async () => {
+  test('a bulk call writes one audit entry with its filter, and one per job', async () => {
     const jobs = jobsOf();
     await fail(jobs, 'a', 'acme');
     await fail(jobs, 'b', 'acme');
@@ -88,7 +88,7 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     ]);
   });
 
-  test('what comes back with a job is noted, too', async () => {
+  test('jobs requeued along with a job are audited too', async () => {
     const jobs = jobsOf();
     const first = charge.create({}, { id: 'first' });
     await jobs.submit([first, charge.create({}, { id: 'second', after: [first] })]);
@@ -103,7 +103,7 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     ]);
   });
 
-  test('so are changes of queues and of recurring jobs', async () => {
+  test('changes to queues and recurring jobs are audited', async () => {
     const jobs = jobsOf();
     await jobs.recurring.upsert('daily', { cron: '0 3 * * *', job: charge.create({}) });
 
@@ -128,7 +128,7 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     ]);
   });
 
-  test('entries are found by each condition, in pages', async () => {
+  test('audit entries can be filtered by each condition, and paged', async () => {
     const jobs = jobsOf();
     for (const [scope, by] of [['', 'ann'], ['acme', 'ann'], ['acme', 'ben']] as const) {
       await jobs.submit(charge.create({}, { id: `of ${by}`.replace(' ', '-'), scope }));
@@ -157,7 +157,7 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     ['callId', { callId: 'x' }],
     ['from', { from: 5 }],
     ['who', { who: 'ann' }],
-  ])('a filter with a wrong %s is refused: %j', async (option, filter) => {
+  ])('a filter with an invalid %s is rejected: %j', async (option, filter) => {
     await expect(jobsOf().admin.audit(filter as never)).rejects.toMatchObject({ code: 'INVALID_OPTION', option });
   });
 }
@@ -181,7 +181,7 @@ forEachDriver(driver => {
 
   defineShared(jobs);
 
-  test('what is rolled back was not done', async () => {
+  test('a rolled-back call leaves no audit entry', async () => {
     const { orm } = hosts[0]!;
     await jobs().submit([charge.create({}, { id: 'a' }), charge.create({}, { id: 'b' })]);
 
@@ -195,7 +195,7 @@ forEachDriver(driver => {
     expect((await noted(jobs())).map(({ target }) => target)).toEqual(['a']);
   }); // prettier-ignore
 
-  test('messages that were sent again or given up are noted', async () => {
+  test('resent and discarded messages are audited', async () => {
     const { orm } = hosts[0]!;
     await orm.em.fork().transactional(async em => {
       for (const id of ['m1', 'm2']) {
@@ -211,7 +211,7 @@ forEachDriver(driver => {
     expect(messages[0]).toMatchObject({ action: 'discard_message', answer: 'discarded', scope: null });
   }); // prettier-ignore
 
-  test('of many entries a page looks at some thousands, and says how far it came', async () => {
+  test('a page scans only a few thousand audit entries and reports how far it got', async () => {
     const { orm } = hosts[0]!;
     await jobs().submit(charge.create({}, { id: 'first' }));
     await jobs().cancel('first', { actor: 'ben' });
@@ -229,7 +229,7 @@ forEachDriver(driver => {
     expect(page).toMatchObject({ entries: [{ target: 'first' }], next: null, searchedTo: null });
   });
 
-  test('a year is kept, or what was asked for', async () => {
+  test('audit entries are kept for a year, or for the configured retention', async () => {
     await jobs().submit([charge.create({}, { id: 'a' }), charge.create({}, { id: 'b' })]);
     await jobs().cancel('a', { actor });
     clock.advance(1);
@@ -240,7 +240,7 @@ forEachDriver(driver => {
     expect((await noted(jobs())).map(({ target }) => target)).toEqual(['b']);
   });
 
-  test('before its table is there, calls do their work and note nothing, and a warning says so once', async () => {
+  test('without the audit table, calls succeed unaudited and log one warning', async () => {
     const { orm, log } = hosts[0]!;
     const em = orm.em.fork();
     await jobs().submit([charge.create({}, { id: 'a' }), charge.create({}, { id: 'b' })]);

@@ -32,7 +32,7 @@ forEachDriver(driver => {
   const statements: string[] = [];
   const on = useJobs(driver, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
 
-  test('jobs without children are brought back together, after one look at them all', async () => {
+  test('jobs without children are requeued in one batch, after one read', async () => {
     const attempts = await someRunningJobs(on, 100);
     await on.store.settle(attempts.map(attempt => ended(attempt, 'failed')));
     statements.length = 0;
@@ -78,14 +78,14 @@ forEachDriver(driver => {
       expect(await jobs.admin.cancelAll({ scope }, all)).toEqual({ matched: 2, affected: 2 });
     });
 
-    test('of `onlyIf` is refused', async () => {
+    test('of `onlyIf` is rejected', async () => {
       await expect(on.jobs.runNow('a', { onlyIf: { names } })).rejects.toMatchObject({ option: 'onlyIf.names' });
     });
   });
 
   if (driver === 'postgresql') {
     test.each(['resend', 'discard'] as const)(
-      'outbox.%s() skips a message that leaves the filter while it waits for the row, and goes on to the others',
+      'outbox.%s() skips a message that leaves the filter while it waits for the row, and continues with the others',
       async call => {
         const em = on.orm.em.fork();
         await em.execute('delete from durable_outbox_message');

@@ -36,7 +36,7 @@ forEachDriver(driver => {
     return events as never;
   }
 
-  test('a retried job says how many children stay cancelled, and they can still be brought back with it', async () => {
+  test('a retry reports how many children stay cancelled, and they can still be requeued with the job', async () => {
     await aFailedOrder();
 
     const alone = await eventsOf(async () => expect(await jobs().retry('charge')).toBe('queued'));
@@ -55,7 +55,7 @@ forEachDriver(driver => {
   test.each<[string, (control: JobControl) => Promise<string>]>([
     ['a retry', control => control.retry('charge', { children: true })],
     ['a resurrection', control => control.resurrect('charge', { children: true, queue: 'careful' })],
-  ])('%s brings all of them back at once, also in a transaction, and undoes it with that', async (_, bringBack) => {
+  ])('%s requeues all children in one call, and is rolled back with an enclosing transaction', async (_, bringBack) => {
     await aFailedOrder();
     const heard: string[] = [];
 
@@ -76,7 +76,7 @@ forEachDriver(driver => {
     expect(await jobs().get('receipt')).toMatchObject({ queue: 'default' });
   });
 
-  test('children of a job that is said to have succeeded can run at once', async () => {
+  test('children of a job marked as succeeded can run immediately', async () => {
     await aFailedOrder();
 
     const events = await eventsOf(() => jobs().markSucceeded('charge'));
@@ -86,7 +86,7 @@ forEachDriver(driver => {
     expect(await statesOf('charge', 'receipt', 'report')).toEqual(['succeeded', 'queued', 'awaiting']);
   });
 
-  test('a bulk retry brings the children back, too, whether the filter has them or not', async () => {
+  test('a bulk retry also requeues the children, whether or not they match the filter', async () => {
     await aFailedOrder('a-');
     await aFailedOrder('b-');
 
@@ -101,7 +101,7 @@ forEachDriver(driver => {
     expect(await statesOf('c-charge', 'c-receipt', 'c-report', 'c-mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
   });
 
-  test('a repair that was made by another definition changes nothing, nor the children', async () => {
+  test('a repair from another definition changes neither the job nor its children', async () => {
     await aFailedOrder();
     await jobs().markSucceeded('charge');
 

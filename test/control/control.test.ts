@@ -38,7 +38,7 @@ function world() {
   return { asked, entered, control: (scope: string) => controlOf(scope, withStores, systemClock) };
 }
 
-test('every call is about a job of the scope, and no other', async () => {
+test('every call addresses a job in its own scope only', async () => {
   const { asked, control } = world();
   const acme = control('acme');
 
@@ -73,7 +73,7 @@ test('every call is about a job of the scope, and no other', async () => {
   expect(acme.scope).toBe('acme');
 });
 
-test('who acts is told to the store with every action', async () => {
+test('the actor is passed to the store with every action', async () => {
   const { asked, control } = world();
 
   await control('').cancel('a', { actor: 'ann' });
@@ -97,7 +97,7 @@ test('without options a cancel has no reason and a retry no time', async () => {
   expect(asked.map(([, , options]) => options)).toEqual([{}, {}, {}, {}]);
 });
 
-test('a store that can not bring children back says so, and nothing happens', async () => {
+test('a store that cannot requeue children reports that, and nothing changes', async () => {
   const { asked, control } = world();
 
   for (const call of [control('').retry, control('').resurrect]) {
@@ -108,7 +108,7 @@ test('a store that can not bring children back says so, and nothing happens', as
   expect(asked).toEqual([]);
 });
 
-test('every call says what it is before it reaches the store', async () => {
+test('every call passes its name to the entry check before it reaches the store', async () => {
   const { entered, control } = world();
   const acme = control('acme');
 
@@ -127,7 +127,7 @@ test('every call says what it is before it reaches the store', async () => {
   ]);
 });
 
-test('where a call may not be made, its promise rejects and the store is not asked', async () => {
+test('a call that is not allowed in this context rejects without calling the store', async () => {
   const { asked } = world();
   const control = controlOf('acme', () => Promise.reject(new Error('not here')), systemClock);
 
@@ -135,7 +135,7 @@ test('where a call may not be made, its promise rejects and the store is not ask
   expect(asked).toEqual([]);
 });
 
-describe('refused before the store is asked', () => {
+describe('rejected before the store is called', () => {
   test.each([null, undefined, 5, '\ud800', 'a\u0000'])('a scope that is %p', scope => {
     expect(() => world().control(scope as string)).toThrow(InvalidOptionError);
     expect(() => world().control(scope as string)).toThrow('`scope` must be a well-formed string without NUL');
@@ -183,7 +183,7 @@ describe('refused before the store is asked', () => {
     ['repaired', { repaired: null }],
     ['repaired', { repaired: { name: 'mail.send', version: '1', payload: '{}' } }],
     ['payload', { payload: {} }],
-  ])('a resurrection with a wrong %s: %j', async (option, options) => {
+  ])('a resurrection with an invalid %s: %j', async (option, options) => {
     const { asked, control } = world();
 
     await expect(control('').resurrect('a', options as never)).rejects.toMatchObject({
@@ -204,7 +204,7 @@ describe('refused before the store is asked', () => {
   );
 });
 
-test.each(['', 'x'.repeat(1024), '租'.repeat(341), '🏭'])('a reason of up to 1 KiB is taken: %#', async reason => {
+test.each(['', 'x'.repeat(1024), '租'.repeat(341), '🏭'])('a reason of up to 1 KiB is accepted: %#', async reason => {
   const { asked, control } = world();
 
   await control('').cancel('a', { reason });
@@ -213,7 +213,7 @@ test.each(['', 'x'.repeat(1024), '租'.repeat(341), '🏭'])('a reason of up to 
 });
 
 test.each([undefined, null, '', 'x'.repeat(2048), '🏭'])(
-  'a result that a handler may return is taken: %#',
+  'a result that a handler may return is accepted: %#',
   async resultRef => {
     const { asked, control } = world();
 
@@ -223,7 +223,7 @@ test.each([undefined, null, '', 'x'.repeat(2048), '🏭'])(
   },
 );
 
-test.each([new Date(0), new Date('2255-01-01T00:00:00Z')])('a time from 1970 to 2255 is taken: %p', async at => {
+test.each([new Date(0), new Date('2255-01-01T00:00:00Z')])('a time from 1970 to 2255 is accepted: %p', async at => {
   const { asked, control } = world();
 
   await control('').retry('a', { at });

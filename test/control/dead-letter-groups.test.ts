@@ -14,7 +14,7 @@ test.each([
   ['Überweisung 12,50 € · 2030-01-01T00:00:00.000Z', 'Überweisung … € · …'],
   ['', ''],
   ['x'.repeat(400), 'x'.repeat(300)],
-])('%j is like all errors %j', (message, pattern) => {
+])('the error %j has the pattern %j', (message, pattern) => {
   expect(errorPattern(message)).toBe(pattern);
 });
 
@@ -68,7 +68,7 @@ forEachDriver(driver => {
   test.each([
     ['a long line', `Error: ${'no card 😀 '.repeat(60)}`],
     ['a line as long as what is compared', `${'x'.repeat(299)}\r\n    at charge.ts:5`],
-  ])('a group has its jobs, though it was made of a part of their errors: %s', async (_, error) => {
+  ])('a group lists its jobs, although its pattern covers only part of their errors: %s', async (_, error) => {
     await fail('e', error);
     await fail('f', error);
 
@@ -78,7 +78,7 @@ forEachDriver(driver => {
     expect((await letters().list({ group: groups[0]!.id })).jobs.map(({ id }) => id)).toEqual(['f', 'e']);
   });
 
-  test('only the newest are looked at, and what matches the filter', async () => {
+  test('groups cover only the newest dead letters that match the filter', async () => {
     expect(await letters().groups({ newest: 2 })).toMatchObject({
       groups: [{ examples: [{ id: 'd' }] }, { examples: [{ id: 'c' }] }],
       searchedTo: new Date('2030-01-01T00:00:03Z'),
@@ -87,7 +87,7 @@ forEachDriver(driver => {
     expect((await jobs().scope('acme').deadLetters.groups()).groups).toMatchObject([{ count: 1 }]);
   });
 
-  test('what is done to a group is done to its jobs alone, and not to those that failed since', async () => {
+  test('an action on a group affects only its jobs, not those that failed since', async () => {
     const group = (await letters().groups()).groups[0]!.id;
     await fail('later', 'Error: no card 9');
 
@@ -101,7 +101,7 @@ forEachDriver(driver => {
     expect(await letters().retry({ group }, { limit: 10 })).toEqual({ matched: 0, affected: 0 });
   });
 
-  test('the audit trail says which errors a bulk call was about', async () => {
+  test('the audit trail records which errors a bulk call targeted', async () => {
     const group = (await letters().groups()).groups[0]!.id;
 
     await letters().purge({ group }, { limit: 10, actor: 'ann' });
@@ -110,7 +110,7 @@ forEachDriver(driver => {
     expect(entries.at(-1)!.details).toMatchObject({ filter: { names: ['card.charge'], error: 'Error: no card …' } });
   });
 
-  test('a job that came back and failed again is no longer what was looked at', async () => {
+  test('a job that was requeued and failed again no longer belongs to the earlier group', async () => {
     const group = (await letters().groups()).groups[0]!.id;
     await jobs().scope('acme').resurrect('c');
     clock.advance(1000);
@@ -121,7 +121,7 @@ forEachDriver(driver => {
     expect(await leftOver()).toBe('d c b');
   });
 
-  test('what a group says itself is refused beside it, and so is text that names none', async () => {
+  test("a filter that overlaps the group's own conditions is rejected, as is an invalid group id", async () => {
     const group = (await letters().groups()).groups[0]!.id;
     const refused = (option: string) => expect.objectContaining({ code: 'INVALID_OPTION', option });
 

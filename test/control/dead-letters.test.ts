@@ -54,7 +54,7 @@ forEachDriver(driver => {
     [{ includeCancelled: true, reason: ['cancel_requested'] }, 'cancelled', { cancel_requested: 1 }],
   ];
 
-  test.each(filters)('%j takes what matches, and nothing that was not asked for', async (filter, expected, counts) => {
+  test.each(filters)('%j selects only the matching dead letters', async (filter, expected, counts) => {
     expect((await letters().list(filter)).jobs.map(({ id }) => id).join(' ')).toBe(expected);
     expect(await letters().count(filter)).toEqual(counts);
     const matched = expected.split(' ').filter(Boolean).length;
@@ -65,7 +65,7 @@ forEachDriver(driver => {
     expect(hosts[0]!.log.of('dead_letters_purged')).toEqual([]);
   });
 
-  test('a failed workflow is brought back whole by one call', async () => {
+  test('one call requeues a whole failed workflow', async () => {
     const step = (id: string, parent?: string) =>
       mail.create({}, { id, scope: 'flow', ...(parent !== undefined && { after: [{ scope: 'flow', id: parent }] }) });
     await jobs().submit([step('first'), step('second', 'first'), step('third', 'second')]);
@@ -80,7 +80,7 @@ forEachDriver(driver => {
     expect((await jobs().scope('flow').counts()).byState).toMatchObject({ queued: 1, awaiting: 2 });
   });
 
-  test('so is one of hundreds, whose first job is the last to come back', async () => {
+  test('one call requeues a workflow of hundreds whose first job is processed last', async () => {
     const first = mail.create({}, { id: 'first', scope: 'flow' });
     await jobs().submit(first);
     await jobs().submit(Array.from({ length: 300 }, () => mail.create({}, { scope: 'flow', after: [first] })));
@@ -92,7 +92,7 @@ forEachDriver(driver => {
     expect((await jobs().scope('flow').counts()).byState).toMatchObject({ queued: 1, awaiting: 300 });
   });
 
-  test('a list comes in pages', async () => {
+  test('the list is paged', async () => {
     const first = await letters().list({}, { limit: 2 });
     const second = await letters().list({}, { limit: 2, cursor: first.next! });
 
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     expect(second.next).toBeNull();
   });
 
-  test('a retry leaves alone what has spent its starts, a resurrection does not; both say who did it', async () => {
+  test('a retry skips jobs without attempts left, a resurrection does not; both record the actor', async () => {
     expect(await letters().retry({}, { limit: 10, preview: true })).toEqual({ matched: 3, affected: 1 });
     expect(await letters().retry({}, { limit: 10, actor: 'ann' })).toEqual({ matched: 3, affected: 1 });
     expect(await jobs().scope('tenant').get('c')).toMatchObject({
@@ -114,13 +114,13 @@ forEachDriver(driver => {
     expect(await jobs().scope('').get('interrupted')).toMatchObject({ state: 'interrupted' });
   });
 
-  test('no more than the limit are taken, the newest first', async () => {
+  test('no more than the limit are changed, newest first', async () => {
     expect(await letters().resurrect({}, { limit: 2 })).toEqual({ matched: 2, affected: 2 });
 
     expect((await letters().list()).jobs.map(({ id }) => id)).toEqual(['a']);
   });
 
-  test('a retry goes on to older ones while newer ones have no starts left, and so does its preview', async () => {
+  test('a retry and its preview continue with older jobs when newer ones have no attempts left', async () => {
     await ended('starts-left', 'failed', 'timeout', 'tenant', report);
     await ended('spent', 'failed', 'timeout');
     const call = (preview: boolean) => letters().retry({}, { limit: 2, preview });
@@ -131,14 +131,14 @@ forEachDriver(driver => {
     expect(await call(false)).toEqual({ matched: 3, affected: 0 });
   });
 
-  test('a purge goes on to older ones while newer ones are waited for', async () => {
+  test('a purge continues with older jobs when newer ones have waiting children', async () => {
     await jobs().submit(mail.create({}, { id: 'child', after: [{ scope: '', id: 'interrupted' }] }));
 
     expect(await letters().purge({ includeInterrupted: true }, { limit: 1 })).toEqual({ matched: 2, affected: 1 });
     expect((await letters().list()).jobs.map(({ id }) => id)).toEqual(['b', 'a']);
   });
 
-  test('a purge deletes what it was asked to, with the attempts, and says who did it in the log', async () => {
+  test('a purge deletes the matching jobs and their attempts, and logs the actor', async () => {
     expect(await letters().purge({ reason: ['timeout'] }, { limit: 10, actor: 'ann' })).toEqual({ matched: 2, affected: 2 });
 
     expect(await jobs().scope('').get('b')).toBeNull();
@@ -148,7 +148,7 @@ forEachDriver(driver => {
     expect((await jobs().submit(mail.create({}, { id: 'b' }))).created).toBe(true);
   }); // prettier-ignore
 
-  test('a purge leaves alone what an awaiting job waits for', async () => {
+  test('a purge keeps the parents of an awaiting job', async () => {
     await jobs().submit(mail.create({}, { id: 'child', after: [{ scope: '', id: 'interrupted' }] }));
 
     const filter = { includeInterrupted: true, reason: ['lease_lapsed'] } as const;
@@ -156,7 +156,7 @@ forEachDriver(driver => {
     expect(await jobs().scope('').get('child')).toMatchObject({ state: 'awaiting' });
   });
 
-  test('those of one scope are never those of another', async () => {
+  test('dead letters are isolated by scope', async () => {
     const { deadLetters } = jobs().scope('tenant');
 
     expect((await deadLetters.list()).jobs.map(({ id }) => id)).toEqual(['c']);
@@ -166,7 +166,7 @@ forEachDriver(driver => {
     await expect(deadLetters.count({ scope: '' } as never)).rejects.toMatchObject({ option: 'scope' });
   });
 
-  describe('refused before any SQL', () => {
+  describe('rejected before any SQL', () => {
     test.each([
       ['resons', { resons: ['timeout'] }],
       ['reasons', { reasons: ['time out'] }],
@@ -180,7 +180,7 @@ forEachDriver(driver => {
       ['queue', { queue: '' }],
       ['finishedFrom', { finishedFrom: new Date('x') }],
       ['includeInterrupted', { includeInterrupted: 'yes' }],
-    ])('a filter with a wrong %s: %j', async (option, filter) => {
+    ])('a filter with an invalid %s: %j', async (option, filter) => {
       const { list, count, retry, resurrect, purge } = letters();
       const refused = expect.objectContaining({ code: 'INVALID_OPTION', option });
 
@@ -207,7 +207,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a repair of another definition, or another version, is refused by name', async () => {
+  test('a repair from another definition or version is rejected by name', async () => {
     const { resurrect } = jobs().scope('');
     const newer = defineJob<object>()({ name: 'mail', version: '2' });
 

@@ -15,7 +15,7 @@ forEachDriver(driver => {
   const on = useJobs(driver);
   examine(() => on);
 
-  test('a job of a scope among hundreds is found by its id alone', async () => {
+  test('a job is found by id alone among hundreds of scopes', async () => {
     const scopes = Array.from({ length: 1003 }, (_, index) => `tenant-${index}`);
     await on.jobs.submit(scopes.slice(0, 1000).map(scope => charge.create({}, { id: 'other', scope })));
     await on.jobs.submit(scopes.slice(1000).map(scope => charge.create({}, { id: 'wanted', scope })));
@@ -32,7 +32,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('of a family whose parents were deleted, the rest is shown', async () => {
+  test('a dependency graph whose parents were deleted shows the remaining jobs', async () => {
     const parent = charge.create({}, { id: 'parent' });
     await on.jobs.submit([parent, charge.create({}, { id: 'child', after: [parent] })]);
     await on.orm.em.fork().execute(`delete from durable_job where id = 'parent'`);
@@ -54,7 +54,7 @@ describe('in memory', () => {
 });
 
 function examine(host: () => { readonly jobs: AnyJobs; readonly clock: ManualClock }): void {
-  test('a job is found by its id in whatever scopes it is, the newest first', async () => {
+  test('a job is found by id in every scope that has it, newest first', async () => {
     const { jobs, clock } = host();
     for (const scope of ['b', '', 'a']) {
       clock.advance(1000);
@@ -97,7 +97,7 @@ function examine(host: () => { readonly jobs: AnyJobs; readonly clock: ManualClo
     expect(await jobs.scope('acme').get('a', { payload: true })).toBeNull();
   });
 
-  test('a family has all that waited for each other, the closest first, and nobody else', async () => {
+  test('a dependency graph has all connected jobs, closest first, and no others', async () => {
     const { jobs } = host();
     const [order, stock] = [charge.create({}, { id: 'order' }), charge.create({}, { id: 'stock' })];
     const pay = charge.create({}, { id: 'pay', after: [order, stock] });
@@ -122,7 +122,7 @@ function examine(host: () => { readonly jobs: AnyJobs; readonly clock: ManualClo
     expect(await jobs.scope('').family('nobody')).toEqual({ jobs: [], edges: [], isMore: false });
   }); // prettier-ignore
 
-  test('wrong ids and options are refused by name', async () => {
+  test('invalid ids and options are rejected by name', async () => {
     const { jobs } = host();
     const calls: Array<[option: string, call: () => Promise<unknown>]> = [
       ['id', () => jobs.admin.find('a b')],

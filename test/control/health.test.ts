@@ -27,7 +27,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  test('all is well: a plain object with every check, and nothing is behind', async () => {
+  test('a healthy system returns a plain object with every check and no lag', async () => {
     const health = await world.jobs.health({ maxLag: '1s' });
 
     expect(JSON.parse(JSON.stringify(health))).toEqual({
@@ -87,7 +87,7 @@ forEachDriver(driver => {
     );
   });
 
-  test('queues may have limits of their own, and without one a lag is told and not judged', async () => {
+  test('queues can have their own lag limits, and without one the lag is reported but not checked', async () => {
     await world.jobs.store.register(idleExecutor);
     await world.jobs.submit([work.create({}, { queue: 'fast' }), work.create({}, { queue: 'slow' })]);
     clock.advance(5000);
@@ -97,7 +97,7 @@ forEachDriver(driver => {
     expect(await world.jobs.health()).toMatchObject({ status: 'ok', checks: { queues: { behind: [{ lagMs: 5000, maxLagMs: null }, { lagMs: 5000 }] } } }); // prettier-ignore
   });
 
-  test('`maxLag` also says how long jobs may wait for an executor', async () => {
+  test('`maxLag` also limits how long jobs may wait for an executor', async () => {
     await world.jobs.submit(work.create({}));
     clock.advance(1000);
 
@@ -105,7 +105,7 @@ forEachDriver(driver => {
     expect(await world.jobs.health()).toMatchObject({ status: 'degraded', problems: ['jobs_unserved'] });
   });
 
-  test('an executor is told with what is left of its lease, and one whose lease is over degrades', async () => {
+  test('an executor is listed with its remaining lease, and an expired lease degrades health', async () => {
     const leaseUntil = clock.now() + 60_000_000;
     await world.jobs.store.register({ id: 'leased', name: 'l', host: 'h', leaseUntil, metadata: {} });
     await world.jobs.store.register({ id: 'unleased', name: 'u', host: 'h', leaseUntil: null, metadata: {} });
@@ -190,7 +190,7 @@ forEachDriver(driver => {
       ['insert', 'durable_job_attempt', 'executor', 'relay'],
       ['update', 'durable_outbox_message', 'relay', 'executor'],
     ])(
-      'without %s on %s the %s is refused and health is down, naming the grant',
+      'without %s on %s the %s fails to start and health is down, naming the grant',
       (privilege, table, refused, other) => {
         return withRole(`${privilege} on ${table}`, async jobs => {
           const problem = expect.stringMatching(`^SchemaMissingError: .*Grant it ${privilege} on "?${table}"?\\.$`);
@@ -221,14 +221,14 @@ forEachDriver(driver => {
       });
     });
 
-    test('an append-only audit trail keeps no worker from starting', () => {
+    test('an append-only audit trail does not prevent a worker from starting', () => {
       return withRole('update, delete on durable_job_audit', async jobs => {
         expect(await startAll(jobs)).toMatchObject({ executor: 'started', relay: 'started', schema: fine });
       });
     });
   }
 
-  test('a database that gives no answer is down when the time is up, and not before it is asked again', async () => {
+  test('an unresponsive database is reported as down at the timeout, and is checked again on the next call', async () => {
     const [begun, gate] = [latch(), latch()];
     // One connection for each of the two: an ORM can't be closed while one that nobody waits for is still being made.
     await Promise.all([world.jobs.health(), world.jobs.health()]);
@@ -256,7 +256,7 @@ forEachDriver(driver => {
     expect(statements.filter(statement => statement.includes('max_running'))).toHaveLength(1);
   });
 
-  test('an ORM that is closed is down, and one that is opened again is not', async () => {
+  test('health is down for a closed ORM, and recovers when it is reopened', async () => {
     const first = await createOrm(driver, jobEntities, { file: true });
     const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(first) });
     const jobs = new Jobs({ orm });
@@ -274,7 +274,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a database that is gone is down, without an exception', async () => {
+    test('health is down for a dropped database, without throwing', async () => {
       await dropOrm(world.orm);
 
       const { status, checks } = await world.jobs.health({ timeout: '1m' });
@@ -285,7 +285,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('only a mistake of the caller is thrown', async () => {
+  test('health() throws only for invalid arguments', async () => {
     await expect(world.jobs.health({ maxLag: 'long' as never })).rejects.toMatchObject({ option: 'maxLag' });
     await expect(world.jobs.health({ maxLag: { mail: -1 } })).rejects.toMatchObject({ option: 'maxLag.mail' });
     await expect(world.jobs.health({ timeout: '60d' })).rejects.toMatchObject({ option: 'timeout' });
@@ -294,7 +294,7 @@ forEachDriver(driver => {
     await expect(inside).rejects.toMatchObject({ code: 'AMBIENT_TRANSACTION' });
   });
 
-  test('a health that was answered leaves no timer behind', async () => {
+  test('a completed health() leaves no timer', async () => {
     const timers = () => process.getActiveResourcesInfo().filter(resource => resource === 'Timeout').length;
     await world.jobs.health();
     const before = timers();
@@ -305,7 +305,7 @@ forEachDriver(driver => {
   });
 });
 
-test('jobs in memory have a health too', async () => {
+test('health() works for in-memory jobs', async () => {
   const clock = new ManualClock();
   const jobs = new MemoryJobs({ clock });
   await jobs.submit(work.create({}, { queue: 'mail' }));

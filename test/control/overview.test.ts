@@ -263,7 +263,7 @@ forEachDriver(driver => {
     expect(await indicator()).toEqual({ status: 'up' });
   });
 
-  test('an executor publishes the problems of the consumers of its process, and their end', async () => {
+  test("an executor publishes and clears the problems of its process's consumers", async () => {
     const reporter = messagingProblemsOf(on.jobs).reporter();
     const published = async () => (await on.jobs.admin.executors()).flatMap(({ problems }) => problems ?? []);
     const executor = on.jobs.executor({ handlers: [on.jobs.handler(sendMail, () => {})], lease: false });
@@ -284,7 +284,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('of a large inbox only the recent receipts are examined, and doctor examines all', async () => {
+  test('health() scans only the recent receipts of a large inbox, and doctor scans all', async () => {
     await processingMessage();
     await execute(`
       insert into durable_inbox_message (message_id, consumer, name, version, content_hash, state, failure_count, received_at, finished_at)
@@ -335,7 +335,7 @@ forEachDriver(driver => {
   });
 });
 
-test('the overview in memory finds unserved and orphaned jobs, and refuses wrong options', async () => {
+test('the in-memory overview finds unserved and orphaned jobs, and rejects invalid options', async () => {
   const jobs = new MemoryJobs();
   await jobs.store.register(anExecutor({ id: 'gone' }));
   await jobs.submit([aSubmission({ id: 'running' }), aSubmission()]);

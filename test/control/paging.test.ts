@@ -21,7 +21,7 @@ forEachDriver(driver => {
 
   const seeds = Array.from({ length: 12 }, (_, seed) => seed);
 
-  test.each(seeds)('pages have each job once and in order, whatever lanes and ties there are: seed %i', async seed => {
+  test.each(seeds)('pages list each job once and in order, across lanes and ties: seed %i', async seed => {
     const random = randomNumbers(seed);
     const below = (end: number) => Math.floor(random() * end);
     const [queues, instants] = [[1, 2, 15][seed % 3]!, [1, 3, 10, 1000][seed % 4]!];

@@ -36,7 +36,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('a purge deletes what has finished in a scope, in whatever state, with all that belongs to it', async () => {
+  test("a purge deletes a scope's finished jobs in every state, with all related rows", async () => {
     const before = await rowsOf('bob');
 
     expect(await of('ada').purge({}, { limit: 'all', actor: 'ann' })).toEqual({ matched: 4, affected: 4 });
@@ -47,7 +47,7 @@ forEachDriver(driver => {
     expect(hosts[0]!.log.of('jobs_purged')).toMatchObject([{ scope: 'ada', actor: 'ann', purged: 4 }]);
   });
 
-  test('a preview of it only counts', async () => {
+  test('a purge preview only counts', async () => {
     const before = await rowsOf('ada');
 
     expect(await of('ada').purge({}, { limit: 'all', preview: true })).toEqual({ matched: 4, affected: 4 });
@@ -56,7 +56,7 @@ forEachDriver(driver => {
     expect(hosts[0]!.log.of('jobs_purged')).toEqual([]);
   });
 
-  test('it takes what its filter says, and nothing that can still run', async () => {
+  test('a purge deletes only finished jobs that match its filter', async () => {
     expect(await of('ada').purge({ states: ['queued', 'running', 'awaiting'] }, { limit: 9 })).toEqual({ matched: 0, affected: 0 });
     expect(await of('ada').purge({ states: ['queued', 'failed'] }, { limit: 9 })).toEqual({ matched: 1, affected: 1 });
     expect(await of('ada').purge({ names: ['other'] }, { limit: 9 })).toEqual({ matched: 0, affected: 0 });
@@ -64,7 +64,7 @@ forEachDriver(driver => {
     expect((await of('ada').counts()).total).toBe(5);
   }); // prettier-ignore
 
-  test('it leaves a job that another one waits for', async () => {
+  test('a purge keeps a job that another job waits for', async () => {
     await submit('ada', 'child', ['interrupted']);
 
     expect(await of('ada').purge({}, { limit: 'all' })).toEqual({ matched: 4, affected: 3 });
@@ -73,7 +73,7 @@ forEachDriver(driver => {
     expect(await of('ada').get('child')).toMatchObject({ state: 'awaiting' });
   });
 
-  test('with all jobs of the scope cancelled before, nothing is left of it', async () => {
+  test('a purge leaves nothing of a scope whose jobs were all cancelled first', async () => {
     const why = { reason: 'the account is closed', actor: 'ann' };
     expect(await of('ada').cancelAll({}, { limit: 'all', ...why, preview: true })).toEqual({ matched: 3, affected: 3 });
     expect(await of('ada').cancelAll({}, { limit: 'all', ...why })).toMatchObject({ matched: 3 });
@@ -87,7 +87,7 @@ forEachDriver(driver => {
     expect((await of('bob').counts()).byState).toMatchObject({ queued: 1, awaiting: 1, running: 1, cancelled: 1 });
   }); // prettier-ignore
 
-  test('neither can be called in a transaction, which would see half of it', async () => {
+  test('neither a purge nor its preview can be called in a transaction', async () => {
     await hosts[0]!.orm.em.fork().transactional(async () => {
       await expect(of('ada').purge({}, { limit: 1 })).rejects.toThrow(AmbientTransactionError);
       await expect(of('ada').cancelAll({}, { limit: 1 })).rejects.toThrow(AmbientTransactionError);

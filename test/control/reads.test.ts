@@ -37,7 +37,7 @@ forEachDriver(driver => {
       [{ createdFrom: new Date('2030-01-01T00:01Z'), createdBefore: new Date('2030-01-01T00:02Z') }, 'b'],
     ];
 
-    test.each(filters)('of %j has what matches, the newest first', async (filter, expected) => {
+    test.each(filters)('filtered by %j has the matching jobs, newest first', async (filter, expected) => {
       await jobs().submit(mail.create({}, { id: 'a' }));
       clock.advance(minute);
       await jobs().submit(report.create({}, { id: 'b' }));
@@ -51,7 +51,7 @@ forEachDriver(driver => {
       expect((await jobs().admin.counts(filter)).total).toBe(expected.split(' ').filter(Boolean).length);
     });
 
-    test('comes in pages that hold each job once, though all were created in one instant and more come meanwhile', async () => {
+    test('returns each job once across pages, with equal creation times and concurrent inserts', async () => {
       await jobs().submit(
         Array.from({ length: 25 }, (_, n) => mail.create({}, { id: `j${n}`, scope: n % 2 ? 'x' : '' })),
       );
@@ -69,14 +69,14 @@ forEachDriver(driver => {
       expect(new Set(seen).size).toBe(25);
     });
 
-    test('ends without a next page, also where the last one is full', async () => {
+    test('ends without a next cursor, even if the last page is full', async () => {
       await jobs().submit([mail.create({}), mail.create({})]);
 
       expect(await jobs().admin.list({}, { limit: 2 })).toMatchObject({ next: null });
       expect(await jobs().admin.list({ scope: 'nobody' })).toEqual({ jobs: [], next: null, searchedTo: null });
     });
 
-    test('has the first line of each error on its own, and so have the attempts', async () => {
+    test('has the first line of each error as a separate field, as do the attempts', async () => {
       await jobs().submit([mail.create({}, { id: 'fine' }), mail.create({}, { id: 'broken' })]);
       const attempt = (await jobs().store.tryStart({ scope: '', id: 'broken' }, 'e'))!;
       const error = 'TypeError: no amount\n    at charge (shop.js:1:2)';
@@ -98,14 +98,14 @@ forEachDriver(driver => {
     });
 
     const broken = ['', 'x', '!!', 'bnVsbA', Buffer.from('[1,2,3]').toString('base64url'), Buffer.from('[1.5,"","a"]').toString('base64url'), Buffer.from('[1,"","a",1]').toString('base64url'), Buffer.from('{"createdAt":1}').toString('base64url'), "' or 1=1 --"]; // prettier-ignore
-    test.each(broken)('refuses the cursor %p', async cursor => {
+    test.each(broken)('rejects the cursor %p', async cursor => {
       await expect(jobs().admin.list({}, { cursor })).rejects.toMatchObject({
         code: 'INVALID_OPTION',
         option: 'cursor',
       });
     });
 
-    test('refuses cursors that no database could compare', async () => {
+    test('rejects cursors that no database could compare', async () => {
       for (const position of [
         { createdAt: 1, scope: '\ud800', id: 'a' },
         { createdAt: 1, scope: '', id: 'a\u0000' },
@@ -114,18 +114,18 @@ forEachDriver(driver => {
       }
     });
 
-    test.each([0, -1, 1.5, 201, Number.NaN])('refuses the limit %p', async limit => {
+    test.each([0, -1, 1.5, 201, Number.NaN])('rejects the limit %p', async limit => {
       await expect(jobs().admin.list({}, { limit })).rejects.toMatchObject({ option: 'limit' });
     });
 
-    test.each([{ state: ['queued'] }, { states: 'queued' }, { createdFrom: new Date('x') }, { scope: 'a\u0000' }])('refuses the filter %j', async filter => {
+    test.each([{ state: ['queued'] }, { states: 'queued' }, { createdFrom: new Date('x') }, { scope: 'a\u0000' }])('rejects the filter %j', async filter => {
       await expect(jobs().admin.list(filter as never)).rejects.toMatchObject({ name: expect.stringMatching(/Invalid/) });
       await expect(jobs().admin.counts(filter as never)).rejects.toThrow();
       await expect(jobs().admin.cancelAll(filter as never, { limit: 1 })).rejects.toThrow();
     }); // prettier-ignore
   });
 
-  test('counts tell every state, also those of which there is none', async () => {
+  test('counts include every state, even those with no jobs', async () => {
     await jobs().submit([mail.create({}), mail.create({}), report.create({})]);
 
     expect(await jobs().admin.counts()).toEqual({
@@ -138,7 +138,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('who steers a queue is told what it has, which is nothing where its name is misspelt', async () => {
+  test("queue controls return the queue's counts, which are zero for a misspelt name", async () => {
     await jobs().submit([mail.create({}), mail.create({}, { delay: '1h' }), report.create({})]);
     const { queues } = jobs();
 
@@ -147,7 +147,7 @@ forEachDriver(driver => {
     expect(await queues.resume('mial')).toEqual({ awaiting: 0, queued: 0, running: 0 });
   });
 
-  test('lag counts from the due time: what is for later is not late, nor does it hide what is', async () => {
+  test('lag is measured from the due time: future jobs neither count nor hide late ones', async () => {
     const soon = new Date('2030-01-01T00:10Z');
     await jobs().submit([mail.create({}, { id: 'soon', notBefore: soon }), report.create({})]);
     await jobs().queues.limit('reports', 2);
@@ -161,7 +161,7 @@ forEachDriver(driver => {
     expect((await jobs().admin.lag()).map(({ queue, lagMs }) => [queue, lagMs])).toEqual([['reports', 12 * minute], ['mails', 2 * minute]]); // prettier-ignore
   });
 
-  test('executors say what they serve and run; stopped ones only when asked for', async () => {
+  test('executors are listed with what they serve and run; stopped ones only on request', async () => {
     const executor = jobs().executor({ handlers: [jobs().handler(mail, () => {})], queues: ['mails'], concurrency: 2, name: 'worker' }); // prettier-ignore
     await executor.start();
     const [running] = (await jobs().admin.executors()).filter(({ name }) => name === 'worker');
@@ -173,7 +173,7 @@ forEachDriver(driver => {
     expect((await jobs().admin.executors({ all: true })).find(({ name }) => name === 'worker')!.state).toBe('stopped');
   });
 
-  test('unknown is what no active executor serves, by definition or by queue', async () => {
+  test('unknown() lists jobs whose definition or queue no active executor serves', async () => {
     await jobs().store.retire('e');
     const metadata = { definitions: [{ name: 'mail', version: '1' }], queues: ['mails'], concurrency: 1 };
     await jobs().store.register({ id: 'one', name: 'one', host: 'h', leaseUntil: null, metadata });
@@ -193,7 +193,7 @@ forEachDriver(driver => {
   });
 
   describe('in bulk', () => {
-    test('a preview changes nothing, the call changes at most so many, the newest first', async () => {
+    test('a preview changes nothing, and the call changes at most `limit` jobs, newest first', async () => {
       await jobs().submit(['a', 'b', 'c'].map(id => mail.create({}, { id })));
       await jobs().submit(report.create({}, { id: 'other' }));
 
@@ -204,7 +204,7 @@ forEachDriver(driver => {
       expect(await jobs().scope('').get('c')).toMatchObject({ state: 'cancelled', cancelReason: 'enough', changedBy: 'ann' });
     }); // prettier-ignore
 
-    test('a cancel reaches what runs, and counts what had ended as not matched', async () => {
+    test('a cancel reaches running jobs, and counts finished ones as not matched', async () => {
       await jobs().submit(['a', 'b'].map(id => mail.create({}, { id })));
       await jobs().store.tryStart({ scope: '', id: 'a' }, 'e');
       await fail((await jobs().store.tryStart({ scope: '', id: 'b' }, 'e'))!);
@@ -213,7 +213,7 @@ forEachDriver(driver => {
       expect(await jobs().scope('').get('a')).toMatchObject({ state: 'running', cancelRequestedAt: expect.any(Date) });
     });
 
-    test('a cancel that is repeated goes on to older ones while newer ones still run, until there are no more', async () => {
+    test('a repeated cancel continues with older jobs while newer ones still run, until none is left', async () => {
       await jobs().submit(['a', 'b', 'c'].map(id => mail.create({}, { id })));
       await jobs().store.tryStart({ scope: '', id: 'c' }, 'e');
       const affected = async () => (await jobs().admin.cancelAll({}, { limit: 1 })).affected;
@@ -221,7 +221,7 @@ forEachDriver(driver => {
       expect([await affected(), await affected(), await affected(), await affected()]).toEqual([1, 1, 1, 0]);
     });
 
-    test('a cancel without a limit goes on until all are cancelled, and tells how far it is', async () => {
+    test('a cancel without a limit continues until all jobs are cancelled, and reports progress', async () => {
       await jobs().submit(Array.from({ length: 600 }, () => mail.create({})));
       const told: object[] = [];
       const onProgress = (soFar: object) => void told.push(soFar);
@@ -232,7 +232,7 @@ forEachDriver(driver => {
       expect(told).toEqual([250, 500, 600].map(count => ({ matched: count, affected: count })));
     });
 
-    test('a cancel ends where `onProgress` throws, and what was cancelled stays so', async () => {
+    test('a cancel stops when `onProgress` throws, and cancelled jobs stay cancelled', async () => {
       await jobs().submit(Array.from({ length: 300 }, () => mail.create({})));
       const enough = new Error('enough');
 
@@ -242,13 +242,13 @@ forEachDriver(driver => {
       expect((await jobs().admin.counts()).byState).toMatchObject({ queued: 50, cancelled: 250 });
     });
 
-    test.each([0, 1001, Number.NaN, undefined, 'everything'])('the limit %p is refused', async limit => {
+    test.each([0, 1001, Number.NaN, undefined, 'everything'])('the limit %p is rejected', async limit => {
       await expect(jobs().admin.cancelAll({}, { limit } as never)).rejects.toMatchObject({ option: 'limit' });
     });
   });
 
   describe('wait()', () => {
-    test('answers the job when it has ended, also later', async () => {
+    test('resolves with the job when it finishes, or if it already has', async () => {
       await jobs().submit(mail.create({}, { id: 'a' }));
       const waiting = jobs().scope('').wait('a', { timeout: '50s' });
       await jobs().scope('').cancel('a');
@@ -256,7 +256,7 @@ forEachDriver(driver => {
       expect(await waiting).toMatchObject({ id: 'a', state: 'cancelled' });
     });
 
-    test('ends in an error that says how the job stood, or that there was none', async () => {
+    test("rejects with the job's last state, or with an error that it does not exist", async () => {
       await jobs().submit(mail.create({}, { id: 'a' }));
 
       await expect(jobs().scope('').wait('a', { timeout: 30 })).rejects.toEqual(expect.objectContaining({ code: 'WAIT_TIMEOUT', state: 'queued' })); // prettier-ignore
@@ -264,7 +264,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('no read for people asks the database for a payload', async () => {
+  test('admin reads never select the payload', async () => {
     const statements: string[] = [];
     const orm = await createOrm(driver, jobEntities, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
     const other = new Jobs({ orm });

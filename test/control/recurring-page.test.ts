@@ -8,7 +8,7 @@ const report = defineJob<object>()({ name: 'report.build' });
 forEachDriver(driver => {
   const { hosts } = useSeveral(driver, 1);
 
-  test('the recurring jobs of all scopes come in pages, with their last job and the next occurrences', async () => {
+  test('recurring jobs of all scopes are paged, with their last job and next occurrences', async () => {
     const { jobs } = hosts[0]!;
     for (const scope of ['', 'acme', 'blue']) {
       const daily = { cron: '0 3 * * *', job: report.create({}, { scope }) };
@@ -36,7 +36,7 @@ forEachDriver(driver => {
   });
 
   test.each([['limit', 0], ['limit', 201], ['cursor', 'x'], ['occurrences', 101], ['scope', '']])(
-    'a page with a wrong %s is refused: %j',
+    'a page with an invalid %s is rejected: %j',
     async (option, value) => {
       const { admin } = hosts[0]!.jobs;
       await expect(admin.recurring({ [option]: value })).rejects.toMatchObject({ code: 'INVALID_OPTION', option });

@@ -6,7 +6,7 @@ import { forEachDriver } from '../support/orm.ts';
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  test('a job that is claimed while it is repaired starts once, with the payload that the answer promises', async () => {
+  test('a job claimed during a repair starts once, with the payload that the result reports', async () => {
     const repaired = aSubmission({ payload: { to: 'right' } });
 
     for (let round = 0; round < 50; round++) {
@@ -21,7 +21,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('a repair is undone with the transaction that it was made in', async () => {
+  test('a repair is rolled back with its transaction', async () => {
     await on.jobs.submit(aSubmission({ id: 'a' }));
 
     const undone = on.orm.em.fork().transactional(async em => {
@@ -33,7 +33,7 @@ forEachDriver(driver => {
   });
 
   test.each([undefined, { priority: 1.5 }, { queue: '' }, { payload: {} }, { repaired: {} }])(
-    '%j is refused',
+    '%j is rejected',
     async how => {
       await expect(on.jobs.repair('a', how as RepairOptions)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
     },

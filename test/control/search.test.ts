@@ -93,17 +93,17 @@ forEachDriver(driver => {
   const idsOf = (page: { readonly jobs: ReadonlyArray<{ readonly id: string }> }) =>
     page.jobs.map(({ id }) => id).join(' ');
 
-  describe('among the jobs of some orders', () => {
+  describe('among the jobs of several orders', () => {
     beforeEach(() => arrange(jobs(), clock));
 
-    test.each(searches)('%j in %j are just those', async (filter, page, expected) => {
+    test.each(searches)('%j with %j finds exactly the matching jobs', async (filter, page, expected) => {
       const found = await jobs().admin.list(filter, page);
 
       expect(idsOf(found)).toBe(expected);
       expect(found).toMatchObject({ next: null, searchedTo: null });
     });
 
-    test.each(searches)('%j in %j comes whole in parts that each look at one job', async (filter, page, expected) => {
+    test.each(searches)('%j with %j finds all matches when each page scans one job', async (filter, page, expected) => {
       const seen: string[] = [];
       let turns = 0;
       for (let cursor: string | null | undefined; cursor !== null && turns < 20; turns++) {
@@ -117,7 +117,7 @@ forEachDriver(driver => {
       expect(turns).toBeLessThan(20);
     });
 
-    test('a filter counts and changes what it lists, and nothing else', async () => {
+    test('count and bulk calls match exactly the jobs that the filter lists', async () => {
       const filter = { text: ':receipt' };
       const all = { limit: 'all' } as const;
 
@@ -129,14 +129,14 @@ forEachDriver(driver => {
       expect(idsOf(await jobs().admin.list({ states: ['queued'] }))).toBe('late 7:charge');
     });
 
-    test('labels of punctuation are not found where two others meet', async () => {
+    test('a label made of punctuation does not match across two adjacent labels', async () => {
       await jobs().submit(charge.create({}, { id: 'odd', metadata: { a: 'x,', ':': 'v' } }));
 
       expect(idsOf(await jobs().admin.list({ metadata: { ':': 'v' } }))).toBe('odd');
       expect(idsOf(await jobs().admin.list({ metadata: { ',': ':' } }))).toBe('');
     });
 
-    test('jobs whose labels only look alike end no bulk call before it has come to the others', async () => {
+    test('jobs with similar labels do not end a bulk call before it reaches the matching ones', async () => {
       await jobs().submit(charge.create({}, { id: 'wanted', metadata: { a: '' } }));
       clock.advance(minute);
       await jobs().submit(Array.from({ length: 300 }, () => charge.create({}, { metadata: { 'x"a': '' } })));
@@ -145,14 +145,14 @@ forEachDriver(driver => {
       expect(await jobs().get('wanted')).toMatchObject({ state: 'cancelled' });
     }); // prettier-ignore
 
-    test('the search of one scope finds nothing of another', async () => {
+    test('a search in one scope finds nothing in another', async () => {
       expect(idsOf(await jobs().scope('acme').list({ text: 'receipt' }))).toBe('7:receipt');
       expect(idsOf(await jobs().scope('acme').deadLetters.list({ text: 'ECONN' }))).toBe('');
       expect(idsOf(await jobs().scope('acme').deadLetters.list({ states: ['cancelled'] }, { order: 'ended' }))).toBe('7:receipt');
     }); // prettier-ignore
   });
 
-  test('a search that finds too little says how far it looked, and goes on from there', async () => {
+  test('a search that hits its scan limit reports how far it got, and resumes from there', async () => {
     await jobs().submit(receipt.create({}, { id: 'old' }));
     for (let index = 0; index < 5; index++) {
       clock.advance(minute);
@@ -166,7 +166,7 @@ forEachDriver(driver => {
     expect(second).toMatchObject({ jobs: [{ id: 'old' }], next: null, searchedTo: null });
   });
 
-  test('what the defaults of a plain list find is whatever matches, however far away', async () => {
+  test('a plain list with default options finds every match, however old', async () => {
     await jobs().submit(receipt.create({}, { id: 'old' }));
     await many(12_000);
 
@@ -179,7 +179,7 @@ forEachDriver(driver => {
     expect(await jobs().admin.cancelAll({ text: 'old' }, { limit: 1 })).toEqual({ matched: 1, affected: 1 });
   });
 
-  test('jobs with the same times are listed once each, in every order', async () => {
+  test('jobs with equal timestamps are listed once each, in every sort order', async () => {
     await many(30);
     await hosts[0]!.orm.em.fork().execute('update durable_job set created_at = 5000000, next_run_at = 5000000');
     const list = (order: JobOrder, filter: JobFilter) => everything(order, filter, { limit: 4, examine: 7 });
@@ -190,7 +190,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('jobs that follow each other by a microsecond are found, whichever of them a part ends with', async () => {
+  test('jobs a microsecond apart are found, wherever a page ends', async () => {
     await jobs().submit(Array.from({ length: 30 }, (_, index) => charge.create({}, { id: `many-${index}` })));
 
     for (const order of ['created', 'due'] as const) {
@@ -198,7 +198,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('what is due next comes from whichever of many lanes has it', async () => {
+  test('the next due jobs are merged from many lanes', async () => {
     const ids = Array.from({ length: 24 }, (_, index) => `due-${index}`);
     const submissions = ids.map((id, index) => {
       const notBefore = new Date(clock.now() / 1000 + index * minute);
@@ -217,7 +217,7 @@ forEachDriver(driver => {
     expect(await everything('due', {}, { limit: 4 })).toEqual(ids);
   });
 
-  test('a search in one long and one short lane looks at no more than it should', async () => {
+  test('a search in one long and one short lane stays within its scan limit', async () => {
     await many(30);
     await jobs().submit(receipt.create({}));
 
@@ -230,7 +230,7 @@ forEachDriver(driver => {
   describe('a cursor', () => {
     beforeEach(() => many(5));
 
-    test('of another order or filter is refused, and so is one of a plain list', async () => {
+    test('from another sort order, another filter or a plain list is rejected', async () => {
       const { list } = jobs().admin;
       const cursorOf = async (...[filter, page]: Parameters<typeof list>) => (await list(filter, { ...page, limit: 2 })).next!;
       const own = await cursorOf({ queues: ['a', 'many'] }, { order: 'created' });
@@ -250,7 +250,7 @@ forEachDriver(driver => {
       await expect(list({}, { cursor: own })).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'cursor' });
     }); // prettier-ignore
 
-    test('goes on although "since yesterday" has moved', async () => {
+    test('stays valid when a relative time filter has moved', async () => {
       const since = () => ({ createdFrom: new Date(clock.now() / 1000 - 1440 * minute) });
       const first = await jobs().admin.list(since(), { order: 'created', limit: 3 });
       clock.advance(minute);
@@ -278,7 +278,7 @@ forEachDriver(driver => {
     ['metadata', { metadata: { orderId: 77 } }, {}],
     ['metadata', { metadata: { orderId: undefined } }, {}],
     ['metadata', { metadata: 'orderId' }, {}],
-  ])('a wrong %s is refused: %j, %j', async (option, filter, page) => {
+  ])('an invalid %s is rejected: %j, %j', async (option, filter, page) => {
     await expect(jobs().admin.list(filter as never, page as never)).rejects.toMatchObject({ code: 'INVALID_OPTION', option });
   }); // prettier-ignore
 
@@ -308,7 +308,7 @@ forEachDriver(driver => {
 });
 
 describe('in memory', () => {
-  test.each(searches)('%j in %j are just those', async (filter, page, expected) => {
+  test.each(searches)('%j with %j finds exactly the matching jobs', async (filter, page, expected) => {
     const clock = new ManualClock();
     const jobs = new MemoryJobs({ clock });
     await arrange(jobs, clock);
@@ -317,7 +317,7 @@ describe('in memory', () => {
   });
 });
 
-test('a store without a search is asked for nothing that it may not know', async () => {
+test('search filters are rejected for a store without search support', async () => {
   const store = { list: () => Promise.reject(new Error('it was asked')) } as unknown as JobQueries;
   const refused = { code: 'INVALID_OPTION' };
 

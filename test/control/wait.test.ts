@@ -21,7 +21,7 @@ forEachDriver(driver => {
     return answer;
   }
 
-  test('a job of which nothing remains has succeeded when it is gone', async () => {
+  test('a job that is deleted on success counts as succeeded when it is gone', async () => {
     const attempt = await aRunningJob(on, { keep: 'nothing' });
 
     const answer = await waitAround(attempt.id, () => on.store.settle([succeeded(attempt, { resultRef: null })]));
@@ -29,7 +29,7 @@ forEachDriver(driver => {
     expect(answer).toMatchObject({ state: 'succeeded' });
   });
 
-  test('any other job has not succeeded because somebody deleted it', async () => {
+  test('any other deleted job does not count as succeeded', async () => {
     await on.jobs.submit(aSubmission({ id: 'a' }));
 
     const answer = await waitAround('a', () => on.orm.em.fork().execute('delete from durable_job'));

@@ -17,7 +17,7 @@ forEachDriver(driver => {
     await em.execute(`update durable_executor set metadata = '${served()}' where id = 'executor-1'`);
   });
 
-  test('a job that isn’t there, one that runs, and one that is about to start are told apart', async () => {
+  test('a missing job, a running job and a job about to start have different reasons', async () => {
     expect(await why('nobody')).toEqual({ reason: 'not_found', text: expect.stringContaining('"nobody"') });
 
     await submit();
@@ -50,7 +50,7 @@ forEachDriver(driver => {
     expect(await why()).toMatchObject({ reason: 'queue_paused', queue: 'mails', changedBy: 'ben', changedAt });
   });
 
-  test('a full queue tells its cap, and what runs', async () => {
+  test('a full queue reports its concurrency limit and running count', async () => {
     await aRunningJob(on, { queue: 'mails' });
     await aRunningJob(on, { queue: 'mails' });
     await aRunningJob(on, { queue: 'others' });
@@ -62,7 +62,7 @@ forEachDriver(driver => {
     expect(await why()).toMatchObject({ reason: 'cap_reached', queue: 'mails', maxRunning: 2, running: 2 });
   });
 
-  test('what nobody serves says what is missing', async () => {
+  test('an unserved job reports what is missing', async () => {
     await submit({ definition: buildReport });
     expect(await why()).toMatchObject({ reason: 'not_served', missing: 'definition', lapsed: [] });
 
@@ -74,7 +74,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('the due jobs that are started before it are counted, and others are not', async () => {
+  test('only the due jobs ahead of a job are counted', async () => {
     await on.jobs.submit([
       aSubmission({ queue: 'a' }),
       aSubmission({ priority: 1 }),
@@ -97,7 +97,7 @@ forEachDriver(driver => {
     expect(await why()).toMatchObject({ reason: 'executors_busy', executors: 1, running: 2 });
   });
 
-  test('a job with parents names those that it waits for', async () => {
+  test('a job with parents names the ones that it waits for', async () => {
     const parent = await aRunningJob(on, { scope: 'acme', id: 'parent' });
     await submit({ after: [parent] });
     expect(await why()).toMatchObject({ reason: 'parents', parents: [{ id: 'parent', state: 'running' }] });
@@ -106,7 +106,7 @@ forEachDriver(driver => {
     expect(await why()).toMatchObject({ parents: [{ id: 'parent', state: 'interrupted' }] });
   });
 
-  test('a wrong id is refused before any SQL', async () => {
+  test('an invalid id is rejected before any SQL', async () => {
     await expect(why('')).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'id' });
   });
 

@@ -37,7 +37,7 @@ forEachDriver(driver => {
     await useAll(on.jobs);
   });
 
-  test('it does so in a transaction, too', async () => {
+  test('jobs without a scope can be controlled in a transaction', async () => {
     await on.orm.em.fork().transactional(async em => {
       await on.jobs.stage(em, aSubmission({ id: 'a' }));
 
@@ -49,6 +49,6 @@ forEachDriver(driver => {
   });
 });
 
-test('in memory as well', async () => {
+test('jobs without a scope can be controlled in memory', async () => {
   await useAll(new MemoryJobs());
 });

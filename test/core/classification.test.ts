@@ -17,7 +17,7 @@ const refuse = () => {
   throw new Error('a trap');
 };
 
-describe('errors of ours', () => {
+describe('library errors', () => {
   test('a PermanentError is permanent', () => {
     expect(classify(new PermanentError('declined'), now)).toEqual(permanent);
   });
@@ -28,7 +28,7 @@ describe('errors of ours', () => {
     ['an instant', new Date((now + minute) / 1000), now + minute],
     ['an instant that has passed', new Date(0), now],
     ['no time at all', 0, now],
-  ])('a RetryAfterError with %s is throttled until then, a SnoozeError snoozed', (_, delay, at) => {
+  ])('a RetryAfterError with %s is throttled until then, and a SnoozeError is snoozed', (_, delay, at) => {
     expect(classify(new RetryAfterError(delay), now)).toEqual({ kind: 'throttled', at });
     expect(classify(new SnoozeError(delay), now)).toEqual({ kind: 'snoozed', at });
   });
@@ -40,11 +40,11 @@ describe('errors of ours', () => {
     expect(classify(new Error('wrapped', { cause: error }), now)).toEqual({ kind: 'snoozed', at: now + minute });
   });
 
-  test('a ResultInvalidError is that', () => {
+  test('a ResultInvalidError is classified as result_invalid', () => {
     expect(classify(new ResultInvalidError('too long'), now)).toEqual({ kind: 'result_invalid' });
   });
 
-  test('an instant is kept as it was when the error was made', () => {
+  test('a Date is copied when the error is created', () => {
     const instant = new Date((now + minute) / 1000);
     const error = new RetryAfterError(instant);
 
@@ -53,17 +53,17 @@ describe('errors of ours', () => {
     expect(classify(error, now)).toEqual({ kind: 'throttled', at: now + minute });
   });
 
-  test('a class that extends one of ours is one of ours', () => {
+  test('a subclass is classified like its base class', () => {
     class CardDeclinedError extends PermanentError {}
 
     expect(classify(new CardDeclinedError('declined'), now)).toEqual(permanent);
   });
 
-  test('other errors of this library ask for nothing', () => {
+  test('other library errors get no special classification', () => {
     expect(classify(new InvalidSubmissionError('payload', 'be JSON'), now)).toEqual(transient);
   });
 
-  test('an error of another copy of this package is known by its symbol', () => {
+  test('an error from another copy of this package is recognised by its symbol', () => {
     const foreign = Object.assign(new Error('declined'), {
       code: 'PERMANENT',
       [Symbol.for('mikro-orm-jobs.error')]: true,
@@ -73,7 +73,7 @@ describe('errors of ours', () => {
   });
 
   test.each(['soon', NaN, -1, new Date(NaN), undefined, null, { ms: 5 }])(
-    'an error of another copy with a delay that is none, %p, is transient',
+    'an error from another copy with the invalid delay %p is transient',
     delay => {
       const marked = { [Symbol.for('mikro-orm-jobs.error')]: true, code: 'SNOOZE', delay };
 
@@ -81,13 +81,13 @@ describe('errors of ours', () => {
     },
   );
 
-  test.each(['PERMANENT', 'permanent_error'])('a stranger with the code %s is no error of ours', code => {
+  test.each(['PERMANENT', 'permanent_error'])('a foreign error with the code %s is not a library error', code => {
     expect(classify(Object.assign(new Error('x'), { code, name: 'PermanentError' }), now)).toEqual(transient);
   });
 });
 
 describe('wrapped errors', () => {
-  test('a cause is looked at, however deep', () => {
+  test('causes are inspected at any depth', () => {
     let error: Error = new PermanentError('declined');
     for (let depth = 0; depth < 50; depth++) {
       error = new Error('wrapped', { cause: error });
@@ -96,7 +96,7 @@ describe('wrapped errors', () => {
     expect(classify(error, now)).toEqual(permanent);
   });
 
-  test('the outermost error of ours decides', () => {
+  test('the outermost library error decides', () => {
     const snoozed = new PermanentError('outer', { cause: new SnoozeError('1m') });
     const throttled = new Error('outer', {
       cause: new RetryAfterError('1m', 'busy', { cause: new PermanentError('inner') }),
@@ -106,20 +106,20 @@ describe('wrapped errors', () => {
     expect(classify(throttled, now)).toMatchObject({ kind: 'throttled' });
   });
 
-  test('the errors of an AggregateError are looked at, the first of ours decides', () => {
+  test('the first library error in an AggregateError decides', () => {
     const errors = [new Error('a'), new RetryAfterError('1m'), new PermanentError('b')];
 
     expect(classify(new AggregateError(errors), now)).toEqual({ kind: 'throttled', at: now + minute });
   });
 
-  test('what is nearer decides before what is deeper', () => {
+  test('a shallower error takes precedence over a deeper one', () => {
     const deeper = new Error('a', { cause: new PermanentError('deeper') });
 
     expect(classify(new AggregateError([deeper, new SnoozeError('1m')]), now)).toMatchObject({ kind: 'snoozed' });
   });
 });
 
-describe('what is thrown may be anything, and it is transient', () => {
+describe('any other thrown value is transient', () => {
   const circular = new Error('circular');
   circular.cause = new Error('inner', { cause: circular });
   const { proxy: revoked, revoke } = Proxy.revocable({}, {});
@@ -147,7 +147,7 @@ describe('what is thrown may be anything, and it is transient', () => {
     expect(classify(thrown, now)).toEqual(transient);
   });
 
-  test('behind a getter that throws nothing is found, beside it everything', () => {
+  test('a getter that throws hides only its own property', () => {
     const broken = Object.defineProperty(new Error('x'), 'cause', { get: refuse });
 
     expect(classify(new AggregateError([broken, new PermanentError('y')]), now)).toEqual(permanent);

@@ -22,13 +22,13 @@ test('the first creation time is the wall time, at the epoch too', () => {
   expect(clockAt(5 * second).creation.next()).toBe(5 * second);
 });
 
-test('creation times of one moment are strictly increasing, a microsecond apart', () => {
+test('simultaneous creation times are strictly increasing, a microsecond apart', () => {
   const { creation } = clockAt(second);
 
   expect([creation.next(), creation.next(), creation.next()]).toEqual([second, second + 1, second + 2]);
 });
 
-test('creation times go with the wall time when it moves on', () => {
+test('creation times follow the wall time as it advances', () => {
   const { wall, creation } = clockAt(second);
   creation.next();
   creation.next();

@@ -6,20 +6,20 @@ import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 const define = (options: unknown) => defineJob<unknown>()(options as DefinitionOptions<string>);
 const text = (length: number) => 'x'.repeat(length);
 
-test('a definition says its name, version, timeout and retry policy, and is frozen', () => {
+test('a definition exposes its name, version, timeout and retry policy, and is frozen', () => {
   const definition = defineJob<{ id: string }>()({ name: 'mail.send', version: '2', timeout: '30s', retry: false });
 
   expect(definition).toMatchObject({ name: 'mail.send', version: '2', timeoutMs: 30_000, retryPolicy: false });
   expect(Object.isFrozen(definition)).toBe(true);
 });
 
-test('without a version it is the first, without a timeout it has none', () => {
+test('a definition defaults to the first version and no timeout', () => {
   expect(define({ name: 'mail.send' })).toMatchObject({
     version: '1', timeoutMs: null, retryPolicy: { baseMs: 2000, factor: 2, capMs: 600_000, jitter: 0.2, lifetimeMs: null },
   }); // prettier-ignore
 });
 
-test('an option that is undefined is one that is left out', () => {
+test('an undefined option is treated as omitted', () => {
   const options = {
     name: 'a', version: undefined, queue: undefined, priority: undefined, maxAttempts: undefined, retry: undefined, timeout: undefined, onInterrupt: undefined, keep: undefined,
   }; // prettier-ignore
@@ -39,7 +39,7 @@ test('changing the options afterwards changes nothing', () => {
   expect(definition.retryPolicy).toMatchObject({ baseMs: 1000 });
 });
 
-test('its functions can be passed around', () => {
+test("a definition's methods work unbound", () => {
   const { create, createFromJson, parse } = define({ name: 'a' });
 
   expect([create({}).name, createFromJson('1').name, parse('1')]).toEqual(['a', 'a', 1]);
@@ -52,7 +52,7 @@ test.each<[string, object]>([
   ['a name called __proto__', { name: '__proto__' }],
   ['a name called constructor', { name: 'constructor' }],
   ['a version of 64 characters', { name: 'a', version: text(64) }],
-])('%s is taken', (_, options) => {
+])('%s is accepted', (_, options) => {
   const definition = define(options);
 
   expect(definition).toMatchObject(options);
@@ -84,7 +84,7 @@ test.each<[string, string, unknown]>([
   ['null', 'options', null],
   ['a name alone', 'options', 'mail.send'],
   ['nothing', 'options', undefined],
-])('%s is refused as the option `%s`', (_, option, options) => {
+])('%s is rejected as the option `%s`', (_, option, options) => {
   expect(() => define(options)).toThrow(InvalidOptionError);
   expect(() => define(options)).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option }));
 });
@@ -98,14 +98,14 @@ describe('a definition with a schema', () => {
     ['an object without a prototype', Object.create(null)],
     ['another version of the standard', { '~standard': { version: 2, vendor: 'x', validate: () => ({ value: 1 }) } }],
     ['no validation', { '~standard': { version: 1, vendor: 'x' } }],
-  ])('refuses %s, and says what to do', (_, schema) => {
+  ])('rejects %s and names the fix', (_, schema) => {
     const make = () => defineJob({ name: 'a', schema: schema as never });
 
     expect(make).toThrow(InvalidOptionError);
     expect(make).toThrow('`schema` must implement Standard Schema (zod, valibot, arktype…); without one write');
   });
 
-  test('takes a function that is a schema, as arktype makes them', () => {
+  test('accepts a schema that is a function, as in arktype', () => {
     const schema = Object.assign(() => 1, {
       '~standard': { version: 1 as const, vendor: 'test', validate: (value: unknown) => ({ value }) },
     });
@@ -113,7 +113,7 @@ describe('a definition with a schema', () => {
     expect(defineJob({ name: 'a', schema }).create(5).payload).toBe('5');
   });
 
-  test('refuses options of null', () => {
+  test('rejects null options', () => {
     expect(() => defineJob(null as never)).toThrow(expect.objectContaining({ option: 'options' }));
   });
 });

@@ -46,13 +46,13 @@ test.each([
   new Date(0),
   Object.create(null),
   Symbol('5s'),
-])('%p is no duration, and the error names the option', duration => {
+])('%p is not a duration, and the error names the option', duration => {
   const read = () => durationMs(duration as Duration, 'timeout');
 
   expect(read).toThrow(InvalidOptionError);
   expect(read).toThrow(/^Invalid option: `timeout` must be milliseconds or a number with a unit such as '30s', up/);
 });
 
-test('more days than a number holds are no duration', () => {
+test('a number of days that overflows is not a duration', () => {
   expect(() => durationMs(`${'9'.repeat(400)}d` as Duration, 'timeout')).toThrow(InvalidOptionError);
 });

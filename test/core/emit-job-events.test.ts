@@ -35,7 +35,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
   const fail = () => Promise.reject(new PermanentError('no'));
   const job = (id: string, ...after: Submission[]) => work.create({}, { id, scope: 's', after });
 
-  test('a retry and a resurrection are told of with who did it', async () => {
+  test('a retry and a resurrection emit events with the actor', async () => {
     await jobs.submit([job('a'), job('b')]);
     await drain(fail);
     const scope = jobs.scope('s');
@@ -58,7 +58,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
     ]);
   });
 
-  test('a mark as succeeded is told of once, and not where the job had succeeded by itself', async () => {
+  test('marking as succeeded emits one event, and none if the job had already succeeded', async () => {
     await jobs.submit([job('a'), job('b')]);
     await drain(id => (id === 'a' ? fail() : null));
     const scope = jobs.scope('s');
@@ -72,7 +72,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
     ]);
   });
 
-  test('those of dead letters are told of one by one, and a preview and what is not affected are not', async () => {
+  test('dead letter actions emit one event per affected job, and none for a preview', async () => {
     await jobs.submit([job('a'), job('b')]);
     await drain(fail);
     const by = { limit: 10, actor: 'ann' };
@@ -91,7 +91,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
     expect(heard.of('job_retried')).toMatchObject([told, told]);
   });
 
-  test('a job that waited is told of when its parents have succeeded, and that is stored', async () => {
+  test("job_resolved is emitted when a job's parents have succeeded and its new state is stored", async () => {
     const [first, second] = [job('first'), job('second')];
     await jobs.submit([first, second, job('child', first, second)]);
     const seen: unknown[] = [];
@@ -108,7 +108,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
     expect(seen[0]).not.toBe('awaiting');
   });
 
-  test('jobs that are cancelled with their parent are told of, the grandchildren too', async () => {
+  test('job_resolved is emitted for jobs cancelled with their parent, including grandchildren', async () => {
     const parent = job('parent');
     const child = job('child', parent);
     await jobs.submit([parent, child, job('grandchild', child)]);
@@ -123,7 +123,7 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
     ]);
   });
 
-  test('a job whose parents have ended before it is submitted is staged as it is, and not resolved', async () => {
+  test('a job whose parents finished before its submission is emitted as staged, not as resolved', async () => {
     const parent = job('parent');
     await jobs.submit([parent]);
     await drain(() => {});

@@ -14,12 +14,12 @@ const throwingTraps = {
   getOwnPropertyDescriptor: refuse,
 };
 
-describe('what is kept of an error', () => {
+describe('the stored error text has', () => {
   test('name, message and stack', () => {
     expect(errorText(new RangeError('too far'))).toMatch(/^RangeError: too far\n {4}at .*error-text\.test\.ts/);
   });
 
-  test('the name that it has now, not the one that its stack was made with', () => {
+  test('the current name, not the one in the stack', () => {
     const error = new Error('card declined');
     expect(error.stack).toMatch(/^Error: card declined/);
 
@@ -29,7 +29,7 @@ describe('what is kept of an error', () => {
     expect(errorText(error).match(/card declined/g)).toHaveLength(1);
   });
 
-  test.each(['it was changed', 'at', 'r', ''])('the message that it has now: %j', message => {
+  test.each(['it was changed', 'at', 'r', ''])('the current message: %j', message => {
     const error = new Error('before');
     expect(error.stack).toMatch(/^Error: before/);
     error.message = message;
@@ -39,7 +39,7 @@ describe('what is kept of an error', () => {
     expect(error.stack!.split('\n')[1]).toBe(firstFrame);
   });
 
-  test('a message of several lines, once, even where it looks like a stack', () => {
+  test('a multi-line message once, even if it looks like a stack', () => {
     const error = new Error('first\n    at nowhere\nlast');
 
     expect(errorText(error)).toMatch(/^Error: first\n {4}at nowhere\nlast\n {4}at .*error-text\.test\.ts/);
@@ -50,7 +50,7 @@ describe('what is kept of an error', () => {
     ['that a handler threw', ['theirs', 'ours', 'core', 'ours', 'theirs'], ['theirs', 'core', 'theirs']],
     ['that we threw', ['ours', 'ours', 'theirs', 'ours'], ['ours', 'ours', 'theirs']],
     ['of nobody else', ['ours', 'ours'], ['ours', 'ours']],
-  ])('the frames of an error %s, without what of ours called the handler', (_, frames, kept) => {
+  ])('the frames of an error %s, without the library frames that called the handler', (_, frames, kept) => {
     const files = {
       theirs: '    at charge (file:///app/src/charge.ts:5:11)',
       ours: '    at run (C:\\app\\node_modules\\mikro-orm-jobs\\dist\\index.mjs:7:1)',
@@ -62,7 +62,7 @@ describe('what is kept of an error', () => {
     expect(errorText(error)).toBe(`Error: declined\n${lines(kept)}`);
   });
 
-  test('a stack in the style of somebody else', () => {
+  test('a stack in a non-standard format', () => {
     expect(errorText(Object.assign(new Error('failed'), { stack: 'main@app.js:1:2' }))).toBe(
       'Error: failed\nmain@app.js:1:2',
     );
@@ -88,14 +88,14 @@ describe('what is kept of an error', () => {
     ]);
   });
 
-  test('the cause also where the stack is very long', () => {
+  test('the cause, even if the stack is very long', () => {
     const error = new Error('outer', { cause: new Error('the root') });
     error.stack = `Error: outer${'\n    at somewhere (file.js:1:1)'.repeat(5000)}`;
 
     expect(heads(error)).toEqual(['Error: outer', 'Error: the root']);
   });
 
-  test('no cause where there is none', () => {
+  test('no cause if there is none', () => {
     expect(heads(new Error('alone', { cause: undefined }))).toEqual(['Error: alone']);
     expect(heads(new Error('alone', { cause: null }))).toEqual(['Error: alone']);
   });
@@ -107,7 +107,7 @@ describe('what is kept of an error', () => {
   });
 });
 
-describe('what is thrown may be anything', () => {
+describe('any thrown value is converted to text', () => {
   const circular: Record<string, unknown> = { status: 500 };
   circular.request = { response: circular };
   const { proxy: revoked, revoke } = Proxy.revocable({}, {});
@@ -156,7 +156,7 @@ describe('what is thrown may be anything', () => {
   }); // prettier-ignore
 });
 
-describe('a text that every database stores, of at most 8,192 bytes, at once', () => {
+describe('the text is storable in every database, at most 8,192 bytes, and built quickly', () => {
   const huge = 20_000_000;
 
   test.each<[string, () => unknown]>([
@@ -187,23 +187,23 @@ describe('a text that every database stores, of at most 8,192 bytes, at once', (
     expect(Buffer.byteLength(text)).toBeLessThanOrEqual(maxErrorBytes);
   }); // prettier-ignore
 
-  test('a long text fills them', () => {
+  test('a long text uses the whole limit', () => {
     const errors = Array.from({ length: 5 }, (_, index) => new Error(`${index}${'x'.repeat(4000)}`));
 
     expect(maxErrorBytes).toBe(8192);
     expect(Buffer.byteLength(errorText(new AggregateError(errors)))).toBe(8192);
   });
 
-  test('cutting breaks no character', () => {
+  test('truncation splits no character', () => {
     expect(errorText(new Error('🏭'.repeat(17_500)))).not.toContain('\ufffd');
     expect(errorText(new Error(`x${'🏭'.repeat(17_500)}`))).not.toContain('\ufffd');
   });
 
-  test('what can not be stored is replaced visibly', () => {
+  test('unstorable characters are replaced visibly', () => {
     expect(errorText('a\ud83db\u0000c')).toBe('a\ufffdb\ufffdc');
   });
 
-  test('of many causes the first ones are kept', () => {
+  test('only the first of many causes are kept', () => {
     expect(heads(nested(50)).slice(0, 4)).toEqual([0, 1, 2, 3].map(level => `Error: level ${level}`));
   });
 });

@@ -96,13 +96,13 @@ describe('each error of the library', () => {
     expect(classes.filter(([name, type]) => publicList[name] !== type)).toEqual([]);
   });
 
-  test('has a code of its own', () => {
+  test('has a unique code', () => {
     const codes = examples.map(([error]) => error.code);
 
     expect(codes.filter((code, index) => codes.indexOf(code) !== index)).toEqual([]);
   });
 
-  test('is declared where this test looks', () => {
+  test('is declared in a file that this test scans', () => {
     const source = new URL('../../src/', import.meta.url);
     const declared = readdirSync(source, { recursive: true, encoding: 'utf8' })
       .filter(file => file.endsWith('.ts') && !file.startsWith('cli')) // whose errors end a command, and reach no program
@@ -128,12 +128,12 @@ describe('each error of the library', () => {
   });
 });
 
-describe('facts are fields', () => {
-  test('of an option: which, its rule, its value', () => {
+describe('error details are fields', () => {
+  test('an option error has the option, its rule and its value', () => {
     expect(new InvalidOptionError('lease', 'be false', true)).toMatchObject({ option: 'lease', rule: 'be false', value: true });
   });
 
-  test('of a conflict: the key and each difference', () => {
+  test('a conflict has the key and each difference', () => {
     const differences = [{ field: 'queue' as const, stored: 'a', submitted: 'b' }, { field: 'payload' as const }];
 
     expect(new JobIdentityConflictError(key, differences)).toMatchObject({ key, differences });
@@ -144,14 +144,14 @@ describe('facts are fields', () => {
     ['timed_out', 'its time is up'],
     ['stopped', 'the executor is stopping'],
     ['lost', 'it no longer owns the job'],
-  ] as const)('of an abort: why (%s)', (why, explanation) => {
+  ] as const)('an abort has its reason (%s)', (why, explanation) => {
     expect(new abortReason.AttemptAbortedError(key, 2, why)).toMatchObject({
       key, attempt: 2, why, message: `Attempt 2 of job "order-1" in scope "acme" was aborted: ${explanation}.`,
     }); // prettier-ignore
   });
 }); // prettier-ignore
 
-describe('a conflict says both values, never a payload', () => {
+describe('a conflict message shows both values, but never a payload', () => {
   test.each([
     [{ field: 'queue', stored: 'a', submitted: 'b' }, `queue is 'a', submitted 'b'`],
     [{ field: 'maxAttempts', stored: 3, submitted: 5 }, 'maxAttempts is 3, submitted 5'],
@@ -183,11 +183,11 @@ test.each([
   ['a list', [{}, {}], 'an array of length 2'],
   ['an object without a prototype', Object.create(null), 'a value of type object'],
   ['an object whose toString throws', { toString: () => { throw new Error('no'); } }, 'a value of type object'],
-])('a wrong option is shown whatever it is: %s', (_, value, shown) => {
+])('any invalid option value can be displayed: %s', (_, value, shown) => {
   expect(new InvalidOptionError('a', 'be b', value).message).toBe(`Invalid option: \`a\` must be b, got ${shown}.`);
 }); // prettier-ignore
 
-describe('an error is known as one of ours', () => {
+describe('a library error is recognised', () => {
   test('from another copy of this package', () => {
     expect(isJobsError(Object.assign(new Error('x'), { [Symbol.for('mikro-orm-jobs.error')]: true }))).toBe(true);
   });
@@ -196,7 +196,7 @@ describe('an error is known as one of ours', () => {
     expect(isJobsError(value)).toBe(false);
   });
 
-  test('by a mark that does not show', () => {
+  test('by a hidden brand', () => {
     expect(Object.keys(new InvalidSubmissionError('queue', 'be text')).sort()).toEqual(['code', 'field', 'name', 'rule']);
     expect(Object.getOwnPropertySymbols({ ...new InvalidSubmissionError('queue', 'be text') })).toEqual([]);
   });

@@ -6,7 +6,7 @@ import { Log } from '../executor/support/log.ts';
 const staged: JobsEvent = { event: 'job_staged', scope: '', id: 'a', name: 'work', version: '1', queue: 'default', state: 'queued' }; // prettier-ignore
 const lost: JobsEvent = { event: 'attempt_lost', scope: '', id: 'a', name: 'work', version: '1', queue: 'default', attempt: 1 }; // prettier-ignore
 
-test('every listener hears every event, at once, until it ends its subscription', () => {
+test('every listener receives every event synchronously until it unsubscribes', () => {
   const stream = new EventStream(new Log());
   const heard: string[] = [];
   const listener = ({ event }: JobsEvent) => void heard.push(event);
@@ -24,7 +24,7 @@ test('every listener hears every event, at once, until it ends its subscription'
   expect([heard.length, stream.isHeard]).toEqual([3, false]);
 });
 
-test('a listener that throws or rejects disturbs nobody, is called all the same, and is logged once', async () => {
+test('a listener that throws or rejects affects no other, stays subscribed, and is logged once', async () => {
   const log = new Log();
   const stream = new EventStream(log);
   const heard: string[] = [];
@@ -46,7 +46,7 @@ test('a listener that throws or rejects disturbs nobody, is called all the same,
   expect(log.of('event_listener_failed').map(({ error }) => String(error))).toEqual(['Error: x', 'Error: y']);
 });
 
-test('a listener may end its own subscription, and cannot change what others hear', () => {
+test('a listener can unsubscribe itself, and cannot mutate the event for others', () => {
   const stream = new EventStream(new Log());
   const heard: JobsEvent[] = [];
   const end = stream.subscribe(event => {
@@ -61,7 +61,7 @@ test('a listener may end its own subscription, and cannot change what others hea
   expect(heard).toEqual([staged, staged]);
 });
 
-test('what an operator should read of is logged under its own name, what happens to every job is not', () => {
+test('operational events are logged under their own name, and per-job events are not', () => {
   const log = new Log();
   const stream = new EventStream(log);
   const error = new Error('no database');
@@ -78,7 +78,7 @@ test('what an operator should read of is logged under its own name, what happens
   ]);
 });
 
-test('a logger that throws is none of the teller’s business', () => {
+test('a logger that throws does not affect the emitter', () => {
   const broken = () => {
     throw new Error('no log');
   };
@@ -88,7 +88,7 @@ test('a logger that throws is none of the teller’s business', () => {
   expect(() => stream.emit(lost)).not.toThrow();
 });
 
-test('what is no function is refused', () => {
+test('a listener that is not a function is rejected', () => {
   expect(() => new EventStream(new Log()).subscribe({} as never)).toThrow(
     expect.objectContaining({ option: 'listener' }),
   );

@@ -5,31 +5,31 @@ import { PermanentError, RetryAfterError, SnoozeError } from '../../src/core/bas
 
 const bad = [-1, NaN, 'soon', null, undefined, new Date(NaN), { ms: 5 }];
 
-test('what a handler threw is kept as the cause', () => {
+test('the error that a handler threw is kept as the cause', () => {
   const cause = new Error('HTTP 429');
 
   expect(new PermanentError('declined', { cause }).cause).toBe(cause);
   expect(new RetryAfterError('1m', 'busy', { cause }).cause).toBe(cause);
 });
 
-test('a class of the host that extends one has its own name', () => {
+test("an application's subclass has its own name", () => {
   class CardDeclinedError extends PermanentError {}
 
   expect(new CardDeclinedError('declined')).toMatchObject({ name: 'CardDeclinedError', code: 'PERMANENT' });
 });
 
-describe('a delay is checked where it is thrown', () => {
-  test.each(bad)('RetryAfterError refuses %p', after => {
+describe('a delay is validated when the error is created', () => {
+  test.each(bad)('RetryAfterError rejects %p', after => {
     expect(() => new RetryAfterError(after as Duration)).toThrow(InvalidOptionError);
     expect(() => new RetryAfterError(after as Duration)).toThrow(expect.objectContaining({ option: 'after' }));
   });
 
-  test.each(bad)('SnoozeError refuses %p', delay => {
+  test.each(bad)('SnoozeError rejects %p', delay => {
     expect(() => new SnoozeError(delay as Duration)).toThrow(InvalidOptionError);
     expect(() => new SnoozeError(delay as Duration)).toThrow(expect.objectContaining({ option: 'delay' }));
   });
 
-  test('an instant is kept as it is now', () => {
+  test('a Date is copied', () => {
     const instant = new Date(5);
     const [retry, snooze] = [new RetryAfterError(instant), new SnoozeError(instant)];
 

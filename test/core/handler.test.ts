@@ -6,7 +6,7 @@ import { sendMail } from './builders.ts';
 
 const handle = () => 'mail-1';
 
-test('a registered handler is its definition and what runs, and is frozen', () => {
+test('a registered handler holds its definition and function, and is frozen', () => {
   const registered = registerHandler(sendMail, handle);
 
   expect(registered).toEqual({ definition: sendMail, run: handle });
@@ -20,7 +20,7 @@ test.each<[string, unknown]>([
   ['the options of a definition', { name: 'mail.send' }],
   ['a schema', z.string()],
   ['a submission', sendMail.create({})],
-])('%s is no definition', (_, definition) => {
+])('%s is rejected as a definition', (_, definition) => {
   expect(() => registerHandler(definition as typeof sendMail, handle)).toThrow(InvalidOptionError);
   expect(() => registerHandler(definition as typeof sendMail, handle)).toThrow('`definition` must be created by');
 });
@@ -29,7 +29,7 @@ test.each<[string, unknown]>([
   ['nothing', undefined],
   ['null', null],
   ['an object with a handle method', { handle }],
-])('%s is no handler, and the error says of which job', (_, run) => {
+])('%s is rejected as a handler, and the error names the job', (_, run) => {
   expect(() => registerHandler(sendMail, run as typeof handle)).toThrow(InvalidOptionError);
   expect(() => registerHandler(sendMail, run as typeof handle)).toThrow('`handler of mail.send` must be a function');
 });

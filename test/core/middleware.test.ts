@@ -15,8 +15,8 @@ function run(middleware: Middleware[], handler: () => HandlerResult | Promise<Ha
   return throughMiddleware(middleware, job, handler);
 }
 
-describe('the middleware', () => {
-  test('stands around the handler, the first outermost', async () => {
+describe('middleware', () => {
+  test('wraps the handler, the first outermost', async () => {
     const said: string[] = [];
     const saying =
       (name: string): Middleware =>
@@ -36,7 +36,7 @@ describe('the middleware', () => {
     expect(said).toEqual(['outer a', 'inner a', 'handler', 'inner ref', 'outer ref']);
   });
 
-  test('may change the result, and keeps it by answering nothing', async () => {
+  test('can change the result, and keeps it by returning nothing', async () => {
     expect(await run([async (_, next) => `${String(await next())}!`], () => 'ref')).toBe('ref!');
     expect(await run([async (_, next) => void (await next())], () => 'ref')).toBe('ref');
   });
@@ -49,7 +49,7 @@ describe('the middleware', () => {
     expect(isRun).toBe(false);
   });
 
-  test('may throw, before, after or instead of what the handler throws', async () => {
+  test('can throw before the handler, after it, or in place of its error', async () => {
     const fails = (message: string) => () => Promise.reject(new Error(message));
 
     await expect(run([fails('before')], () => 'ref')).rejects.toThrow('before');
@@ -58,13 +58,13 @@ describe('the middleware', () => {
     await expect(run([(_, next) => next().catch(fails('instead'))], fails('handler'))).rejects.toThrow('instead');
   });
 
-  test('that catches what the handler throws has made a success of it', async () => {
+  test("that catches the handler's error turns the attempt into a success", async () => {
     const forgiving: Middleware = (_, next) => next().catch(() => undefined);
 
     expect(await run([forgiving], () => Promise.reject(new Error('x')))).toBeUndefined();
   });
 
-  test('that doesn’t wait for next is waited for, and what the handler throws counts', async () => {
+  test("that doesn't await next still waits for the handler, whose error counts", async () => {
     const careless: Middleware = async (_, next) => void next();
     const gate = latch();
     let hasEnded = false;
@@ -83,7 +83,7 @@ describe('the middleware', () => {
     })).rejects.toThrow('late'); // prettier-ignore
   });
 
-  test('that throws while the handler still runs waits for it before its error counts', async () => {
+  test('that throws while the handler runs fails only after the handler ends', async () => {
     const gate = latch();
     let hasEnded = false;
     const running = run(
@@ -102,7 +102,7 @@ describe('the middleware', () => {
     await expect(running).rejects.toThrow('early');
   });
 
-  test('that calls next twice is refused, also where it doesn’t look: the handler runs once', async () => {
+  test('that calls next twice fails, even if it ignores the error, and the handler runs once', async () => {
     let runs = 0;
     const handler = () => void runs++;
     const twice = { code: 'MIDDLEWARE', message: expect.stringContaining('twice') as unknown };
@@ -112,7 +112,7 @@ describe('the middleware', () => {
     expect(runs).toBe(2);
   });
 
-  test('that calls next after it has ended is refused, and nothing is left unhandled', async () => {
+  test('that calls next after returning is rejected, without an unhandled rejection', async () => {
     let kept!: () => Promise<HandlerResult>;
     let runs = 0;
     await run([async (_, next) => void (kept = next)], () => void runs++);
@@ -125,7 +125,7 @@ describe('the middleware', () => {
   });
 });
 
-test('what is no list of functions is refused', () => {
+test('that is not an array of functions is rejected', () => {
   for (const wrong of [{}, 'x', [() => {}, null]]) {
     expect(() => checkedMiddleware(wrong as never)).toThrow(expect.objectContaining({ option: 'middleware' }));
   }

@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 
-test('a submit goes through although the timers of Node were stopped when the library was loaded', async () => {
+test('a submit completes even if fake timers were installed when the library was loaded', async () => {
   jest.useFakeTimers();
   const { defineJob } = await import('../../src/core/job/definition.ts');
   const { jobEntities } = await import('../../src/entities/index.ts');

@@ -6,13 +6,13 @@ import { resolveOnce, storedValue, valueText, waitForKeyMs } from '../../src/cor
 const work = async () => {};
 const ttl = '1h' as const;
 
-describe('what job.once is given', () => {
-  test('is a key, how long a result is kept, and work; a claim holds for a day unless said otherwise', () => {
+describe('the input of job.once()', () => {
+  test('is a key, a ttl and a callback; the key is held for a day by default', () => {
     expect(resolveOnce('k', { ttl }, work)).toEqual({ ttlMs: 3_600_000, claimTtlMs: 86_400_000 });
     expect(resolveOnce('k', { ttl: 1, claimTtl: '5m' }, work)).toEqual({ ttlMs: 1, claimTtlMs: 300_000 });
   });
 
-  test.each(['x'.repeat(255), ' ', '🦊', 'a\nb'])('may be the key %j', key => {
+  test.each(['x'.repeat(255), ' ', '🦊', 'a\nb'])('accepts the key %j', key => {
     expect(() => resolveOnce(key, { ttl }, work)).not.toThrow();
   });
 
@@ -37,7 +37,7 @@ describe('what job.once is given', () => {
     ['tll', 'k', { ttl, tll: '1h' }, work],
     ['work', 'k', { ttl }, undefined],
     ['work', 'k', { ttl }, Promise.resolve()],
-  ])('is refused with the name %s (%#)', (option, key, options, given) => {
+  ])('is rejected with the option name %s (%#)', (option, key, options, given) => {
     const resolve = () => resolveOnce(key, options as never, given);
 
     expect(resolve).toThrow(InvalidOptionError);
@@ -45,7 +45,7 @@ describe('what job.once is given', () => {
   });
 });
 
-describe('what the work gave', () => {
+describe('the result of job.once()', () => {
   test.each([
     [undefined, undefined],
     [null, null],
@@ -53,7 +53,7 @@ describe('what the work gave', () => {
     [0, 0],
     [{ at: new Date(0), gone: undefined }, { at: '1970-01-01T00:00:00.000Z' }],
     ['\u0000\ud800', '\u0000\ud800'],
-  ])('is stored as JSON and comes back as that (%#)', (value, expected) => {
+  ])('is stored and returned as JSON (%#)', (value, expected) => {
     const text = valueText('k', value);
 
     expect(text?.isWellFormed() ?? true).toBe(true);
@@ -65,19 +65,19 @@ describe('what the work gave', () => {
   circle.self = circle;
 
   test.each([[1n], [circle], [() => {}], [Symbol('x')], [{ cents: NaN }], [{ toJSON: () => { throw new Error('x'); } }]])(
-    'is refused where it is no JSON (%#)',
+    'is rejected if it is not JSON (%#)',
     value => {
       expect(() => valueText('k', value)).toThrow(ResultInvalidError);
     },
   ); // prettier-ignore
 
-  test('may have a million bytes of JSON, and no more', () => {
+  test('is limited to a million bytes of JSON', () => {
     expect(valueText('k', 'ä'.repeat(499_999))).toHaveLength(500_001);
     expect(() => valueText('k', 'ä'.repeat(499_999) + 'x')).toThrow(ResultInvalidError);
   });
 });
 
-test('a job comes back for a result after 2 s, then after twice as long with each start, at last each minute', () => {
+test('a job waiting for a result is retried after 2 s, doubling with each attempt up to a minute', () => {
   expect([1, 2, 3, 4, 5, 6, 7, 1_000_000].map(waitForKeyMs)).toEqual([
     2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000,
   ]);

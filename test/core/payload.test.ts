@@ -10,7 +10,7 @@ import { randomNumbers } from '../support/random.ts';
 import { sendMail } from './builders.ts';
 
 describe('an oversize payload', () => {
-  test('is refused with its limit in a heap of 256 MB', async () => {
+  test('is rejected with its limit in a heap of 256 MB', async () => {
     const program = spawnNode('test/core/oversize-program.ts', [], { NODE_OPTIONS: '--max-old-space-size=256' });
 
     expect(await program.exited).toEqual({ code: 0, signal: null });
@@ -27,7 +27,7 @@ describe('an oversize payload', () => {
     });
   });
 
-  test('is told from one that fits by the exact size of its JSON text', () => {
+  test('is detected by the exact size of its JSON text', () => {
     const random = randomNumbers(14);
     const leaves = [undefined, null, 7, '', 'é"', Buffer.from('abc'), new Date(0), () => 1];
     const valueOf = (depth: number): unknown => {
@@ -83,16 +83,16 @@ describe('a value becomes JSON text', () => {
     ['a toJSON that throws', { toJSON: refuse }, 'no `toJSON` that throws'],
     ['a getter that throws', { get a() { return refuse(); } }, 'no `toJSON` that throws'],
     ['a revoked proxy', revoked(), 'no `toJSON` that throws'],
-  ])('%s is refused', (_, payload, rule) => {
+  ])('%s is rejected', (_, payload, rule) => {
     expect(() => sendMail.create(payload)).toThrow(InvalidSubmissionError);
     expect(() => sendMail.create(payload)).toThrow(expect.objectContaining({ field: 'payload', rule: expect.stringContaining(rule) }));
   }); // prettier-ignore
 
-  test('what its own code threw is kept as the cause', () => {
+  test('an error thrown during serialisation is kept as the cause', () => {
     expect(() => sendMail.create({ toJSON: refuse })).toThrow(expect.objectContaining({ cause: new Error('no') }));
   });
 
-  test('getters and toJSON run once, when the submission is made', () => {
+  test('getters and toJSON run once, when the submission is created', () => {
     let reads = 0;
     const counting = {
       get a() {
@@ -108,7 +108,7 @@ describe('a value becomes JSON text', () => {
     expect(reads).toBe(2);
   });
 
-  test('an object that is changed afterwards changes nothing', () => {
+  test('mutating the object afterwards has no effect', () => {
     const payload = { to: ['ann'] };
     const submission = sendMail.create(payload);
 
@@ -145,18 +145,18 @@ describe('raw JSON text', () => {
     ['nothing', undefined],
     ['a number', 5],
     ['a String object', new String('5')],
-  ])('%s is refused', (_, json) => {
+  ])('%s is rejected', (_, json) => {
     const create = () => sendMail.createFromJson(json as string);
 
     expect(create).toThrow(InvalidSubmissionError);
     expect(create).toThrow(expect.objectContaining({ field: 'payload', rule: 'be a valid JSON string' }));
   });
 
-  test('what the parser said is kept as the cause', () => {
+  test("the parser's error is kept as the cause", () => {
     expect(() => sendMail.createFromJson('[1,]')).toThrow(expect.objectContaining({ cause: expect.any(Error) }));
   });
 
-  test('a lone surrogate that is not escaped is refused, as no database would store it', () => {
+  test('an unescaped lone surrogate is rejected, as no database would store it', () => {
     expect(() => sendMail.createFromJson('"\ud800"')).toThrow('`payload` must be a well-formed string without NUL');
   });
 });
@@ -167,11 +167,11 @@ describe('a schema', () => {
     schema: z.object({ id: z.string(), due: z.coerce.date(), copies: z.number().default(1) }),
   });
 
-  test('checks what is submitted, and the text of its input is stored', () => {
+  test('validates the submitted value, and its input is what is stored', () => {
     expect(invoice.create({ id: 'i-1', due: '2026-12-01' }).payload).toBe('{"id":"i-1","due":"2026-12-01"}');
   });
 
-  test('sees what the handler will see: the text parsed back', () => {
+  test('validates the JSON round trip of the value, as the handler will see it', () => {
     const seen: unknown[] = [];
     const due = new Date(0);
 
@@ -180,23 +180,23 @@ describe('a schema', () => {
     expect(seen).toEqual([{ due: due.toJSON() }]);
   });
 
-  test('makes of the stored text what the handler gets', () => {
+  test("transforms the stored JSON into the handler's payload", () => {
     expect(invoice.parse('{"id":"i-1","due":"2026-12-01"}')).toEqual({
       id: 'i-1', due: new Date('2026-12-01'), copies: 1,
     }); // prettier-ignore
   });
 
-  test('refuses raw text too', () => {
+  test('validates raw JSON text too', () => {
     expect(() => invoice.createFromJson('{"id":1}')).toThrow(expect.objectContaining({ field: 'payload' }));
   });
 
-  test('is named with the path of what does not fit', () => {
+  test('error names the path of the invalid value', () => {
     expect(() => invoice.create({ id: 1, due: 'soon' } as never)).toThrow(
       /^Invalid submission: `payload` must match the schema of its definition \(id: .+; due: .+\)\.$/,
     );
   });
 
-  test('that wants a Date is told that it sees text, and what takes both', () => {
+  test('that expects a Date gets an error that explains JSON strings and names the fix', () => {
     const { create } = defineJob({ name: 'a', schema: z.object({ lines: z.array(z.object({ due: z.date() })) }) });
     const rule = (payload: unknown) => () => create(payload as never);
 
@@ -216,7 +216,7 @@ describe('a schema', () => {
     ['that promises and breaks it', aSchema(() => Promise.reject(new Error('later')))],
     ['with a promise of another realm', aSchema(() => ({ then: () => {} }) as unknown as Promise<never>)],
     ['of zod with an asynchronous check', z.string().refine(async () => true)],
-  ])('%s is refused, when submitting and before a handler', async (_, schema) => {
+  ])('%s is rejected, on submit and before a handler', async (_, schema) => {
     const definition = defineJob({ name: 'a', schema });
 
     expect(() => definition.create('x' as never)).toThrow(expect.objectContaining({ field: 'schema' }));
@@ -231,7 +231,7 @@ describe('a schema', () => {
     expect(() => definition.parse('1')).toThrow(expect.objectContaining({ code: 'PAYLOAD_INVALID', cause }));
   });
 
-  test('is not asked about a payload that is too large', () => {
+  test('is not run for an oversize payload', () => {
     const definition = defineJob({ name: 'a', schema: aSchema(refuse) });
 
     expect(() => definition.create('x'.repeat(1_000_000))).toThrow('1,000,000 bytes');
@@ -239,22 +239,22 @@ describe('a schema', () => {
 });
 
 describe('a stored payload', () => {
-  test('is parsed where there is no schema', () => {
+  test('is parsed when there is no schema', () => {
     expect(sendMail.parse('{"a":[1]}')).toEqual({ a: [1] });
   });
 
-  test('that is no JSON any more is invalid', () => {
+  test('that is no longer valid JSON is invalid', () => {
     expect(() => sendMail.parse('{"a":')).toThrow(PayloadInvalidError);
   });
 
-  test('that does not fit is invalid, and the message says where', () => {
+  test('that fails validation is invalid, and the message has the path', () => {
     const definition = defineJob({ name: 'a', schema: z.object({ id: z.string() }) });
 
     expect(() => definition.parse('{"id":5}')).toThrow(PayloadInvalidError);
     expect(() => definition.parse('{"id":5}')).toThrow(/^The stored payload does not fit the schema: id: /);
   });
 
-  test('reaches no prototype', () => {
+  test('cannot pollute a prototype', () => {
     const parsed = sendMail.parse('{"__proto__":{"admin":true}}') as { admin?: boolean };
 
     expect(parsed.admin).toBeUndefined();

@@ -13,7 +13,7 @@ test('by default succeeded and cancelled jobs are kept for 30 days, and dead let
   expect(Object.isFrozen(resolveRetention())).toBe(true);
 });
 
-test('each state has a time of its own, or is kept for ever', () => {
+test('each state has its own retention, or is kept for ever', () => {
   expect(resolveRetention({ succeeded: false, cancelled: '1m', failed: '90d', interrupted: 365 * day })).toEqual({
     succeeded: null,
     cancelled: 60_000,
@@ -46,7 +46,7 @@ test.each([
   ['retention.audit', { audit: '1s' }],
   ['retention.queued', { queued: '30d' }],
   ['retention.Failed', { Failed: '30d' }],
-])('%s is refused as it is in %j', (option, retention) => {
+])('%s is rejected in %j', (option, retention) => {
   expect(() => resolveRetention(retention as never)).toThrow(InvalidOptionError);
   expect(() => resolveRetention(retention as never)).toThrow(expect.objectContaining({ option }));
 });

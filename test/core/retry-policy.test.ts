@@ -6,7 +6,7 @@ import { aPolicy } from './builders.ts';
 const middle = 0.5;
 const tenMinutes = 600_000;
 
-test('a policy that says nothing is exponential from 2 s, doubling, at most 10 min, with a jitter of 0.2', () => {
+test('the default policy is exponential from 2 s, doubling up to 10 min, with a jitter of 0.2', () => {
   const defaults = { baseMs: 2000, factor: 2, capMs: tenMinutes, jitter: 0.2, lifetimeMs: null };
 
   expect(resolveRetryPolicy()).toEqual(defaults);
@@ -61,7 +61,7 @@ test.each<[string, RetryPolicy]>([
   expect([0, 0.1, middle, 0.9, 1].flatMap(delaysWith).filter(delay => !isSound(delay))).toEqual([]);
 });
 
-test('jitter takes away or adds at most its share of the delay', () => {
+test('jitter changes the delay by at most its fraction', () => {
   const policy = aPolicy({ base: '10s', jitter: 0.2 });
 
   expect(retryDelayMs(policy, 1, 0)).toBe(8000);
@@ -70,11 +70,11 @@ test('jitter takes away or adds at most its share of the delay', () => {
   expect(retryDelayMs(policy, 1, 1)).toBe(12_000);
 });
 
-test('jitter adds nothing above the cap', () => {
+test('jitter never exceeds the maximum delay', () => {
   expect(retryDelayMs(aPolicy({ jitter: 1 }), 20, 1)).toBe(tenMinutes);
 });
 
-test('without jitter chance has no say', () => {
+test('without jitter the delay is deterministic', () => {
   const policy = aPolicy({ jitter: 0 });
 
   expect(new Set([0, 0.3, 1].map(random => retryDelayMs(policy, 4, random)))).toEqual(new Set([16_000]));
@@ -104,7 +104,7 @@ test.each<[string, unknown, string]>([
   ['true', true, 'retry'],
   ['a number of attempts', 5, 'retry'],
   ['a duration', '5s', 'retry'],
-])('%s is refused by name', (_, policy, option) => {
+])('%s is rejected by name', (_, policy, option) => {
   const resolve = () => resolveRetryPolicy(policy as RetryPolicy);
 
   expect(resolve).toThrow(InvalidOptionError);

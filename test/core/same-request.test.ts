@@ -5,7 +5,7 @@ const stored: RequestFields = {
   name: 'mail.send', version: '1', payload: '{"a":1,"b":2}', queue: 'default', maxAttempts: 10, notBefore: new Date(5),
 }; // prettier-ignore
 
-test('a request that says the same in all six fields is the same one', () => {
+test('requests that are equal in all six fields are the same request', () => {
   expect(differencesBetween(stored, { ...stored, notBefore: new Date(5) })).toEqual([]);
   expect(differencesBetween({ ...stored, notBefore: null }, { ...stored, notBefore: null })).toEqual([]);
 });
@@ -34,14 +34,14 @@ describe('a difference in one field makes a different request', () => {
   });
 
   test.each(['{"b":2,"a":1}', '{"a":1, "b":2}', '{"a":1,"b":2} ', '{"a":1.0,"b":2}', '{"a":1,"b":2,"a":1}'])(
-    'payload, whatever JSON would say: %s',
+    'payload, even if equal as parsed JSON: %s',
     payload => {
       // its values are never shown
       expect(differencesBetween(stored, { ...stored, payload })).toEqual([{ field: 'payload' }]);
     },
   );
 
-  test('a not-before of the creation time is another than none', () => {
+  test('a not-before equal to the creation time differs from none', () => {
     expect(differencesBetween({ ...stored, notBefore: null }, stored)).toEqual([
       { field: 'notBefore', stored: null, submitted: new Date(5) },
     ]);

@@ -44,7 +44,7 @@ describe('a fixed time that the clock skips falls on the first instant after the
   ]); // prettier-ignore
 });
 
-describe('a fixed time that a gap takes along to the next day is left out', () => {
+describe('a fixed time that a gap would move to the next day is skipped', () => {
   comes([
     ['in the last hour of the day', '30 23 * * *', 'America/Nuuk', '2024-03-29T12:00-02:00', ['2024-03-29T23:30-02:00', '2024-03-31T23:30-01:00']],
     ['but not the midnight at the end of the gap', '0 0 * * *', 'America/Nuuk', '2024-03-30T12:00-02:00', ['2024-03-31T00:00-01:00', '2024-04-01T00:00-01:00']],
@@ -57,7 +57,7 @@ describe('a fixed time that a gap takes along to the next day is left out', () =
   ]); // prettier-ignore
 });
 
-describe('a fixed time in an hour that comes twice comes in its first pass only', () => {
+describe('a fixed time in a repeated hour occurs in the first pass only', () => {
   comes([
     ['in the middle', '30 1 * * *', 'America/New_York', '2026-10-31T12:00-04:00', ['2026-11-01T01:30-04:00', '2026-11-02T01:30-05:00']],
     ['at its first minute', '0 1 * * *', 'America/New_York', '2026-10-31T12:00-04:00', ['2026-11-01T01:00-04:00', '2026-11-02T01:00-05:00']],
@@ -91,7 +91,7 @@ describe('a fixed time in an hour that comes twice comes in its first pass only'
   ]); // prettier-ignore
 });
 
-describe('a pattern with * or steps leaves out what the clock skips', () => {
+describe('a pattern with * or steps omits the times that the clock skips', () => {
   comes([
     ['each minute', '* * * * *', 'America/New_York', '2026-03-08T01:58-05:00', ['2026-03-08T01:59-05:00', '2026-03-08T03:00-04:00', '2026-03-08T03:01-04:00']],
     ['each second', '* * * * * *', 'America/New_York', '2026-03-08T01:59:58-05:00', ['2026-03-08T01:59:59-05:00', '2026-03-08T03:00-04:00', '2026-03-08T03:00:01-04:00']],
@@ -114,7 +114,7 @@ describe('a pattern with * or steps leaves out what the clock skips', () => {
   ]); // prettier-ignore
 });
 
-describe('a pattern with * or steps comes in both passes of an hour that comes twice', () => {
+describe('a pattern with * or steps occurs in both passes of a repeated hour', () => {
   comes([
     ['each minute', '* * * * *', 'America/New_York', '2026-11-01T01:58-04:00', ['2026-11-01T01:59-04:00', '2026-11-01T01:00-05:00', '2026-11-01T01:01-05:00']],
     ['each minute, out of the second pass', '* * * * *', 'America/New_York', '2026-11-01T01:58-05:00', ['2026-11-01T01:59-05:00', '2026-11-01T02:00-05:00']],
@@ -138,7 +138,7 @@ describe('a pattern with * or steps comes in both passes of an hour that comes t
   ]); // prettier-ignore
 });
 
-describe('dates go on through a clock change', () => {
+describe('dates continue across a clock change', () => {
   comes([
     ['the 1st or a Sunday', '0 3 1 * SUN', 'America/New_York', '2026-10-30T00:00-04:00', ['2026-11-01T03:00-05:00', '2026-11-08T03:00-05:00']],
     ['the 29th or a Monday', '0 3 29 * MON', 'Europe/Berlin', '2026-03-24T00:00+01:00', ['2026-03-29T03:00+02:00', '2026-03-30T03:00+02:00', '2026-04-06T03:00+02:00']],
@@ -164,18 +164,18 @@ test.each([
   ['0 0 30,31 2 *', 'Pacific/Apia'],
   ['30 2 31 4,6,9,11 *', 'Europe/Berlin'],
   ['*/30 2 * 3 SUNL', 'Europe/Berlin'],
-])('%s in %s never comes and is refused', (cron, zone) => {
+])('%s in %s never occurs and is rejected', (cron, zone) => {
   expect(() => new Schedule(cron, zone)).toThrow(/`cron`.*match at least one date/);
 });
 
-describe('around every change of the clock from 2010 to 2035', () => {
+describe('around every clock change from 2010 to 2035', () => {
   const zones = [
     'America/New_York', 'Europe/Berlin', 'Australia/Lord_Howe', 'Pacific/Chatham', 'America/Sao_Paulo', 'Asia/Beirut', 'America/Havana',
     'America/Nuuk', 'America/St_Johns', 'Africa/Casablanca', 'Antarctica/Troll', 'Pacific/Apia',
   ]; // prettier-ignore
   const patterns = ['30 2 * * *', '0 0 * * *', '15 0-3,23 * * *', '0 * * * *', '*/20 1-2 * * *', '45 23 * * 6'];
 
-  test.each(zones)('comes what the rules say, listed or asked again from each one, in %s', zone => {
+  test.each(zones)('occurrences follow the rules, whether listed or computed one by one, in %s', zone => {
     const changes = changesOf(zone, 2010, 2035);
     expect(changes.length).toBeGreaterThan(0);
 
@@ -185,7 +185,7 @@ describe('around every change of the clock from 2010 to 2035', () => {
   test.each([
     ['UTC', 0],
     ['Asia/Kathmandu', 345],
-  ])('there is none in %s, where years and leap days end like any other day', (zone, offset) => {
+  ])('%s has no clock change, and years and leap days end like any other day', (zone, offset) => {
     expect(changesOf(zone, 2010, 2035)).toEqual([]);
 
     for (let year = 2010; year <= 2035; year++) {

@@ -57,7 +57,7 @@ describe('the next occurrence', () => {
     expect(nexts(new Schedule(cron, zone), after, expected.length)).toEqual(instants(expected));
   });
 
-  test('comes sixty times in the hour that comes twice, each minute', () => {
+  test('of a per-minute pattern falls sixty times in the repeated hour', () => {
     const runs = nexts(new Schedule('* * * * *', 'Europe/London'), '2016-10-30T00:59Z', 61);
 
     expect([runs[0], runs[60]]).toEqual(instants(['2016-10-30T01:00Z', '2016-10-30T02:00Z']));
@@ -72,7 +72,7 @@ describe('the next occurrence', () => {
 });
 
 // What comes around changes of the clock is in schedule-clock-changes.test.ts; here is the time between them.
-test.each(['America/New_York', 'Europe/London', 'Asia/Kolkata'])('a thousand daily occurrences in %s come day by day', zone => {
+test.each(['America/New_York', 'Europe/London', 'Asia/Kolkata'])('a thousand daily occurrences in %s fall on consecutive days', zone => {
   const schedule = new Schedule('30 12 * * *', zone);
   let last = schedule.next(micros('2009-01-01T00:00Z'))!;
   for (let i = 0; i < 1000; i++) {
@@ -83,28 +83,28 @@ test.each(['America/New_York', 'Europe/London', 'Asia/Kolkata'])('a thousand dai
   }
 }); // prettier-ignore
 
-describe('refused', () => {
-  test.each(['0 0 31 2 *', '0 0 30 2 *', '0 0 31 4,6,9,11 *', '0 0 30,31 feb *'])('%s, which never comes', cron => {
+describe('rejected', () => {
+  test.each(['0 0 31 2 *', '0 0 30 2 *', '0 0 31 4,6,9,11 *', '0 0 30,31 feb *'])('%s, which never occurs', cron => {
     expect(() => new Schedule(cron, 'UTC')).toThrow(/`cron`.*match at least one date/);
   });
 
-  test.each(['* 2 * 3 SUNL', '* 30 2 * 3 SUNL', '*/30 * 2 * 3 SUNL', '* * 2 * 3 SUNL', '0-59 */2 2 * 3 SUNL'])('%s, which only comes in a gap', cron => {
+  test.each(['* 2 * 3 SUNL', '* 30 2 * 3 SUNL', '*/30 * 2 * 3 SUNL', '* * 2 * 3 SUNL', '0-59 */2 2 * 3 SUNL'])('%s, which only occurs in a gap', cron => {
     expect(() => new Schedule(cron, 'Europe/Berlin')).toThrow(/`cron`.*match at least one date/);
   }); // prettier-ignore
 
-  test.each(['30 2 * 3 SUNL', '7 30 2 * 3 SUNL', '0-59 30 2 * 3 SUNL'])('but not %s, a fixed time, which moves out of it', cron => {
+  test.each(['30 2 * 3 SUNL', '7 30 2 * 3 SUNL', '0-59 30 2 * 3 SUNL'])('but not %s, a fixed time, which moves out of the gap', cron => {
     expect(new Schedule(cron, 'Europe/Berlin').next(0)).not.toBeNull();
   }); // prettier-ignore
 
-  test('nor steps of which a gap of half an hour takes only some', () => {
+  test('but not steps that a half-hour gap only partly skips', () => {
     expect(new Schedule('*/45 2 * 10 SUN#1', 'Australia/Lord_Howe').next(0)).not.toBeNull();
   });
 
-  test.each(['0 25 * * *', '60 * * * *', '* * 0 * *', '* * 32 * *', '* * * 13 *', '* * * * 8', 'x * * * *', '*/0 * * * *', '5-1 * * * *', '', '* * * *', '* * * * * * *', '@daily', '2026-01-01T00:00:00', `0 0 ${'1,'.repeat(200)}1 * *`])('%s, which is no expression', cron => {
+  test.each(['0 25 * * *', '60 * * * *', '* * 0 * *', '* * 32 * *', '* * * 13 *', '* * * * 8', 'x * * * *', '*/0 * * * *', '5-1 * * * *', '', '* * * *', '* * * * * * *', '@daily', '2026-01-01T00:00:00', `0 0 ${'1,'.repeat(200)}1 * *`])('%s, which is not a cron expression', cron => {
     expect(() => new Schedule(cron, 'UTC')).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option: 'cron', value: cron }));
   }); // prettier-ignore
 
-  test.each([null, 5, {}])('%p, which is no text', cron => {
+  test.each([null, 5, {}])('%p, which is not a string', cron => {
     expect(() => new Schedule(cron as never, 'UTC')).toThrow(/`cron`/);
   });
 
@@ -155,7 +155,7 @@ describe('a plan', () => {
     ['*/10 * * * *', 'Australia/Lord_Howe', '2026-04-04T12:00Z', '2026-04-04T18:00Z'],
     ['15 1,2 * * *', 'Australia/Lord_Howe', '2026-10-02T12:00Z', '2026-10-05T12:00Z'],
     ['0 0 * * *', 'America/Sao_Paulo', '2014-10-17T12:00Z', '2014-10-21T12:00Z'],
-  ])('makes up for exactly what would have come: %s in %s', (cron, zone, from, to) => {
+  ])('catches up on exactly the missed occurrences: %s in %s', (cron, zone, from, to) => {
     const schedule = new Schedule(cron, zone);
     const expected: Micros[] = [];
     for (let at = schedule.next(micros(from))!; at <= micros(to); at = schedule.next(at)!) expected.push(at);
@@ -165,7 +165,7 @@ describe('a plan', () => {
     expect(fire.map(iso)).toEqual(expected.map(iso));
   });
 
-  test('after a year of missed minutes walks through the latest only', () => {
+  test('iterates over only the latest occurrences after a year of missed minutes', () => {
     const schedule = new Schedule('* * * * *', 'Europe/Berlin');
     const cpu = process.cpuUsage();
 

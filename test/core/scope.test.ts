@@ -22,7 +22,7 @@ test.each([
   ['full-width digits', '1', '\uff11'],
   ['no scope and a space', '', ' '],
   ['a zero-width space', 'acme', 'ac\u200bme'],
-])('scopes that differ in %s are different ones', (_, one, other) => {
+])('scopes that differ in %s are distinct', (_, one, other) => {
   expect(scopeHash(one)).not.toBe(scopeHash(other));
 });
 
@@ -33,7 +33,7 @@ test.each([
   ['NUL', 'ac\u0000me'],
   ['null', null],
   ['a number', 7],
-])('a scope with %s is refused', (_, scope) => {
+])('a scope with %s is rejected', (_, scope) => {
   expect(() => scopeHash(scope as string)).toThrow(InvalidSubmissionError);
   expect(() => scopeHash(scope as string)).toThrow('`scope` must be a well-formed string without NUL');
 });

@@ -32,7 +32,7 @@ function decide(
   return settlementFor(anAttempt(attempt), outcome, { policy: retrying, progress: null, now, random: 0.5, ...context });
 }
 
-describe('what is written for an attempt that ended', () => {
+describe('the settlement of a finished attempt', () => {
   const rows: [title: string, Outcome, Partial<Attempt>, Partial<SettlementContext>, Partial<Settlement>][] = [
     ['it returned nothing', returned(undefined), {}, {}, { outcome: 'succeeded', resultRef: null }],
     ['it returned null', returned(null), {}, {}, { outcome: 'succeeded', resultRef: null }],
@@ -107,7 +107,7 @@ describe('what is written for an attempt that ended', () => {
     }
   });
 
-  test('every reason that is written is one of the stable ones', () => {
+  test('every stored failure reason is one of the stable codes', () => {
     const reasons = rows.flatMap(([, outcome, attempt, context]) => {
       const settlement = decide(outcome, attempt, context);
       return 'failureReason' in settlement ? [settlement.failureReason] : [];
@@ -128,7 +128,7 @@ describe('what is written for an attempt that ended', () => {
     },
   );
 
-  test('what a handler wrongly returned is not written', () => {
+  test('an invalid return value is not stored', () => {
     const settlement = decide(returned('secret\u0000'));
 
     expect(settlement).toMatchObject({
@@ -139,13 +139,13 @@ describe('what is written for an attempt that ended', () => {
     expect(JSON.stringify(settlement)).not.toContain('secret');
   });
 
-  test('of what a handler wrongly returned its type is written', () => {
+  test('the type of an invalid return value is stored', () => {
     expect(decide(returned({ ok: true }))).toMatchObject({
       error: expect.stringContaining('it returned a value of type object.'),
     });
   });
 
-  test('whatever is thrown and whatever the policy, the next run is a whole instant that a column holds', () => {
+  test('for any error and policy, the next run time is an integer that fits its column', () => {
     const errors = [
       new Error('x'), new RetryAfterError(0.5), new RetryAfterError('36525d'), new RetryAfterError(new Date(8.64e15)),
       new SnoozeError(0.0001), new SnoozeError('36525d'), new SnoozeError(new Date(-8.64e15)),

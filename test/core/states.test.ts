@@ -6,7 +6,7 @@ test('a job is active or finished, never both, never neither', () => {
   expect(jobStates.filter(isFinished)).toEqual([...finishedStates]);
 });
 
-test('an attempt ends as its job does, or snoozed', () => {
+test('an attempt ends in a finished job state, or as snoozed', () => {
   const ends = attemptStates.filter(state => state !== 'running' && state !== 'snoozed');
 
   expect(ends).toEqual([...finishedStates]);

@@ -21,7 +21,7 @@ const create = (options: unknown) => sendMail.create({}, options as Options);
 const text = (length: number) => 'x'.repeat(length);
 
 describe('a submission', () => {
-  test('has the defaults where nothing is said', () => {
+  test('uses the defaults for omitted options', () => {
     expect({ ...sendMail.create({ to: 'ann' }) }).toEqual({
       scope: '',
       id: expect.stringMatching(/^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/),
@@ -44,7 +44,7 @@ describe('a submission', () => {
     });
   });
 
-  test('has what its definition says', () => {
+  test("inherits its definition's options", () => {
     const definition = defineJob<unknown>()({
       name: 'mail.send', version: '2', queue: 'mail', priority: 5, maxAttempts: 3, onInterrupt: 'requeue', timeout: '30s', retry: { lifetime: '1d' },
     }); // prettier-ignore
@@ -56,7 +56,7 @@ describe('a submission', () => {
     }); // prettier-ignore
   });
 
-  test('has what it says itself, against its definition', () => {
+  test("overrides its definition's options", () => {
     const definition = defineJob<unknown>()({
       name: 'mail.send', queue: 'mail', priority: 5, maxAttempts: 3, onInterrupt: 'requeue', timeout: '30s', retry: { lifetime: '1d' },
     }); // prettier-ignore
@@ -77,7 +77,7 @@ describe('a submission', () => {
     expect(definition.create({}, { retry: {} })).toMatchObject({ lifetimeMs: null });
   });
 
-  test('treats an option that is undefined as one that is left out', () => {
+  test('treats an undefined option as omitted', () => {
     const options: Options = {
       scope: undefined, queue: undefined, priority: undefined, maxAttempts: undefined, retry: undefined, timeout: undefined, onInterrupt: undefined, uniqueKey: undefined, metadata: undefined, id: undefined, notBefore: undefined, delay: undefined,
     }; // prettier-ignore
@@ -87,14 +87,14 @@ describe('a submission', () => {
     expect(sendMail.create({}, undefined)).toMatchObject({ notBefore: null });
   });
 
-  test('made without an id is another one each time', () => {
+  test('without an id gets a new id each time', () => {
     const ids = Array.from({ length: 1000 }, () => sendMail.create({}).id);
 
     expect(new Set(ids).size).toBe(1000);
     expect([...ids].sort()).toEqual(ids);
   });
 
-  test('is frozen, with all that is in it', () => {
+  test('is deeply frozen', () => {
     const submission = sendMail.create({}, { metadata: { by: 'ann' }, retry: {}, notBefore: new Date(5) });
 
     expect([submission, submission.metadata, submission.retryPolicy].every(Object.isFrozen)).toBe(true);
@@ -102,7 +102,7 @@ describe('a submission', () => {
     expect(submission.notBefore).toEqual(new Date(5));
   });
 
-  test('is not changed by what happens to its options', () => {
+  test('is not affected by mutating its options', () => {
     const options = { id: 'a', notBefore: new Date(5), metadata: { by: 'ann' } };
     const submission = sendMail.create({}, options);
 
@@ -144,7 +144,7 @@ describe('limits', () => {
     ['an empty label', { metadata: { '': '' } }],
   ]; // prettier-ignore
 
-  test.each(allowed)('%s is taken', (_, options) => {
+  test.each(allowed)('%s is accepted', (_, options) => {
     expect(create(options)).toMatchObject({ name: 'mail.send' });
   });
 
@@ -223,7 +223,7 @@ describe('limits', () => {
     ['options as text', 'options', 'order-1'],
   ]; // prettier-ignore
 
-  test('a parent that is no key is told how to be one, not that its scope is another', () => {
+  test('the error for a parent that is not a job key names the fix, not a scope mismatch', () => {
     const rule = 'name each job as a submission or as { scope, id }';
     expect(() => create({ after: [{ id: 'order-1' }] })).toThrow(expect.objectContaining({ rule }));
   });
@@ -233,7 +233,7 @@ describe('limits', () => {
     [{ id: 'order 77' }, "without spaces, got 'order 77'."],
     [{ queue: null }, 'without NUL, got null.'],
     [{ timeout: 'soon' }, "got 'soon'."],
-  ])('the message about %j says what was given', (options, message) => {
+  ])('the message for %j shows the given value', (options, message) => {
     expect(() => create(options)).toThrow(message);
   });
 
@@ -259,7 +259,7 @@ describe('limits', () => {
     expect(() => create(options)).toThrow(expect.objectContaining({ code: 'INVALID_SUBMISSION', field, message }));
   }); // prettier-ignore
 
-  test.each(refused)('%s is refused as `%s`', (_, field, options) => {
+  test.each(refused)('%s is rejected as `%s`', (_, field, options) => {
     expect(() => create(options)).toThrow(InvalidSubmissionError);
     expect(() => create(options)).toThrow(expect.objectContaining({ code: 'INVALID_SUBMISSION', field }));
   });
@@ -269,7 +269,7 @@ describe('limits', () => {
     ['one byte a character', text(1_000_000 - 1), false],
     ['three bytes a character', '租'.repeat(333_332), true],
     ['three bytes a character', '租'.repeat(333_333), false],
-  ])('a payload has a million bytes at the most: %s', (_, payload, isTaken) => {
+  ])('a payload is limited to a million bytes: %s', (_, payload, isTaken) => {
     const submit = () => sendMail.create(payload);
 
     if (isTaken) {
@@ -279,7 +279,7 @@ describe('limits', () => {
     }
   });
 
-  test('a delay counts from when the submission is made', () => {
+  test('a delay counts from the creation of the submission', () => {
     const before = Date.now();
     const { notBefore } = sendMail.create({}, { delay: '1h' });
 
@@ -287,7 +287,7 @@ describe('limits', () => {
     expect(notBefore!.getTime()).toBeLessThanOrEqual(Date.now() + 3_600_000);
   });
 
-  test('a delay that is counted from another instant makes another submission, alike in all else', () => {
+  test('delayedFrom() returns a copy that differs only in its not-before', () => {
     const submission = sendMail.create({ to: 'ann' }, { delay: '1h' });
     const before = submission.notBefore;
 
@@ -299,7 +299,7 @@ describe('limits', () => {
     expect(delayedFrom(later, microsOf(new Date(5))).notBefore).toEqual(new Date(3_600_005));
   });
 
-  test('without a delay there is nothing to count', () => {
+  test('delayedFrom() changes nothing without a delay', () => {
     const submission = sendMail.create({}, { id: 'a', notBefore: new Date(5) });
 
     expect(delayedFrom(submission, microsOf(new Date('2030-01-01')))).toBe(submission);
@@ -310,7 +310,7 @@ describe('limits', () => {
     ['a structured clone', structuredClone],
     ['what stands on it', submission => Object.create(submission) as Submission],
     ['the same one', submission => submission],
-  ])('%s reads its instant as a Date that nobody else has', (_, copied) => {
+  ])('%s returns its time as a new Date', (_, copied) => {
     const submission = sendMail.create({}, { id: 'a', notBefore: new Date(5) });
 
     copied(submission).notBefore!.setTime(0);
@@ -319,7 +319,7 @@ describe('limits', () => {
     expect(copied(sendMail.create({})).notBefore).toBeNull();
   });
 
-  test('labels called __proto__ are labels, and nothing more', () => {
+  test('a label named __proto__ is an ordinary label', () => {
     const { metadata } = create({ metadata: JSON.parse('{"__proto__":"x"}') });
 
     expect(JSON.stringify(metadata)).toBe('{"__proto__":"x"}');
@@ -327,10 +327,10 @@ describe('limits', () => {
   });
 });
 
-describe('only a definition makes submissions', () => {
+describe('only a definition creates submissions', () => {
   const submission = sendMail.create({}, { id: 'a' });
 
-  test('its own are taken', () => {
+  test('a submission created by a definition is accepted', () => {
     expect(checkedSubmission(submission)).toBe(submission);
   });
 
@@ -343,19 +343,19 @@ describe('only a definition makes submissions', () => {
     ['null', null],
     ['nothing', undefined],
     ['text', 'order-1'],
-  ])('%s is refused', (_, value) => {
+  ])('%s is rejected', (_, value) => {
     expect(() => checkedSubmission(value)).toThrow(InvalidSubmissionError);
     expect(() => checkedSubmission(value)).toThrow('Pass `definition.create(payload)`.');
   });
 
-  test('what a submission says can be read, logged and compared', () => {
+  test("a submission's fields can be read, logged and compared", () => {
     const { notBefore }: Submission = sendMail.create({}, { id: 'a', notBefore: new Date(5) });
 
     expect(JSON.parse(JSON.stringify({ notBefore }))).toEqual({ notBefore: '1970-01-01T00:00:00.005Z' });
   });
 });
 
-test('what remains is up to the definition, but an identity that the caller gave ends only where that submission says so', () => {
+test("`keep` defaults to the definition's, but a job with an explicit id is deleted only if its submission says so", () => {
   const short = defineJob<object>()({ name: 'short', keep: 'nothing' });
 
   expect(short.create({}).keep).toBe('nothing');
@@ -366,7 +366,7 @@ test('what remains is up to the definition, but an identity that the caller gave
 });
 
 describe('the dependencies of one call', () => {
-  test('are refused exactly if a job is its own ancestor', () => {
+  test('are rejected exactly if a job is its own ancestor', () => {
     const random = randomNumbers(13);
     const ids = [...'abcdef'];
 

@@ -16,7 +16,7 @@ test.each([
   expect(storable(text) === text).toBe(expected);
 });
 
-test('what no database would store is replaced visibly', () => {
+test('unstorable characters are replaced visibly', () => {
   expect(storable(`a\u0000b${lone}c🏭`)).toBe('a\ufffdb\ufffdc🏭');
 });
 
@@ -39,11 +39,11 @@ test.each([
   ['aaa🏭', 7, 'aaa🏭'],
   ['a', 0, ''],
   ['', 5, ''],
-])('%j cut to %d bytes is %j', (text, bytes, expected) => {
+])('%j truncated to %d bytes is %j', (text, bytes, expected) => {
   expect(cutToBytes(text, bytes)).toBe(expected);
 });
 
-test('a cut text is never longer than it may be, never more than one character too short, and well-formed', () => {
+test('a truncated string is within its limit, at most one character short of it, and well-formed', () => {
   const text = 'aé租🏭'.repeat(20);
 
   for (let bytes = 0; bytes <= 200; bytes++) {
@@ -56,18 +56,18 @@ test('a cut text is never longer than it may be, never more than one character t
   }
 });
 
-test('a text of no more than the allowed length stays as it is', () => {
+test('a string within the limit is unchanged', () => {
   expect(shortened('x'.repeat(100), 100)).toBe('x'.repeat(100));
 });
 
-test('a longer text loses its middle, and keeps beginning and end', () => {
+test('a longer string loses its middle, and keeps its beginning and end', () => {
   const text = `begin${'x'.repeat(200)}end`;
 
   expect(shortened(text, 100)).toHaveLength(100);
   expect(shortened(text, 100)).toMatch(/^beginx+ … x+end$/);
 });
 
-test.each([0, 1])('the middle that is lost never takes half a character, wherever it begins (%d)', offset => {
+test.each([0, 1])('removing the middle never splits a character, wherever it begins (%d)', offset => {
   const text = `${'x'.repeat(offset)}${'🏭'.repeat(100)}`;
 
   for (let length = 50; length < 58; length++) {

@@ -1,19 +1,19 @@
 import { expect, test } from '@jest/globals';
 import { dateOf, latestInstant, microsOf, microsOfMs } from '../../src/core/basics/time.ts';
 
-test('every instant that is taken is a safe integer of microseconds', () => {
+test('every accepted timestamp is a safe integer of microseconds', () => {
   expect(Number.isSafeInteger(latestInstant)).toBe(true);
   expect(dateOf(latestInstant)).toEqual(new Date('2255-01-01T00:00:00Z'));
 });
 
-test('a Date survives the way there and back', () => {
+test('a Date survives the round trip', () => {
   const instant = new Date('2026-11-30T12:34:56.789Z');
 
   expect(microsOf(instant)).toBe(1_796_042_096_789_000);
   expect(dateOf(microsOf(instant))).toEqual(instant);
 });
 
-test('a Date shows the millisecond that an instant lies in', () => {
+test('a timestamp is rounded down to the millisecond in a Date', () => {
   expect(dateOf(1_999)).toEqual(new Date(1));
 });
 

@@ -32,14 +32,14 @@ test.each<[string, unknown, TraceContext | null]>([
   expect(traceContextOf(value)).toEqual(expected);
 }); // prettier-ignore
 
-test('a submission has the trace that it was made with, and one that is none costs nothing', () => {
+test('a submission keeps its trace context, and an invalid one is ignored', () => {
   expect(work.create({}, { trace: { traceParent } }).trace).toEqual({ traceParent });
   expect(work.create({}, { trace: { traceParent: 'broken' } }).trace).toBeNull();
   expect(work.create({}, { trace: null }).trace).toBeNull();
   expect(work.create({}).trace).toBeNull();
 });
 
-test('the hook gives a trace to what has none, asked once a call, and changes nothing else', () => {
+test('the hook is called once per call, and only adds a trace context to submissions without one', () => {
   let calls = 0;
   const tracing = new Tracing(() => (calls++, { traceParent: other }), new Log());
   const own = work.create({}, { trace: { traceParent } });
@@ -56,7 +56,7 @@ test('the hook gives a trace to what has none, asked once a call, and changes no
   expect(none.trace).toBeNull();
 });
 
-test('a hook that throws, or answers nonsense, costs no job, and is logged once', () => {
+test('a hook that throws or returns an invalid value affects no job, and is logged once', () => {
   const log = new Log();
   const throwing = new Tracing(() => {
     throw new Error('no tracer');

@@ -73,27 +73,27 @@ interface Case {
 const cases: Case[] = [
   { title: 'nothing holds back a due job that is served', expected: null },
   { title: 'a running job doesn’t wait', job: { state: 'running', attemptCount: 2 }, expected: { reason: 'not_waiting', state: 'running' }, text: 'It is running, in attempt 2 of 8.' },
-  { title: 'nor does one that has succeeded', job: { state: 'succeeded' }, expected: { reason: 'not_waiting', state: 'succeeded' }, text: 'It has succeeded.' },
-  { title: 'a failed job is to be run again', job: { state: 'failed', failureReason: 'timeout', attemptCount: 8 }, expected: { reason: 'not_waiting', state: 'failed' }, text: 'It failed permanently (timeout), in attempt 8 of 8. To run it again, call `resurrect()`.' },
-  { title: 'an interrupted job is to be decided about', job: { state: 'interrupted', failureReason: 'lease_lapsed' }, expected: { reason: 'not_waiting', state: 'interrupted' }, text: '`markSucceeded()`, otherwise `retry()`' },
-  { title: 'a cancelled job says why', job: { state: 'cancelled', failureReason: 'cancelled_by_parent' }, expected: { reason: 'not_waiting', state: 'cancelled' }, text: 'It was cancelled (cancelled_by_parent).' },
+  { title: 'a succeeded job doesn\'t wait', job: { state: 'succeeded' }, expected: { reason: 'not_waiting', state: 'succeeded' }, text: 'It has succeeded.' },
+  { title: 'a failed job needs a retry', job: { state: 'failed', failureReason: 'timeout', attemptCount: 8 }, expected: { reason: 'not_waiting', state: 'failed' }, text: 'It failed permanently (timeout), in attempt 8 of 8. To run it again, call `resurrect()`.' },
+  { title: 'an interrupted job needs a decision', job: { state: 'interrupted', failureReason: 'lease_lapsed' }, expected: { reason: 'not_waiting', state: 'interrupted' }, text: '`markSucceeded()`, otherwise `retry()`' },
+  { title: 'a cancelled job has its reason', job: { state: 'cancelled', failureReason: 'cancelled_by_parent' }, expected: { reason: 'not_waiting', state: 'cancelled' }, text: 'It was cancelled (cancelled_by_parent).' },
   { title: 'a job waits for its parents, also when it would be due later', job: { state: 'awaiting', nextRunAt: later }, facts: { parents }, expected: { reason: 'parents', parents }, text: 'It is waiting for "a" (running), "b" (deleted), and starts' },
   { title: 'an interrupted parent needs a decision', job: { state: 'awaiting' }, facts: { parents: [{ id: 'a', state: 'interrupted' }] }, expected: { reason: 'parents', parents: [{ id: 'a', state: 'interrupted' }] }, text: 'Resolve the interrupted ones' },
-  { title: 'of many parents some are named', job: { state: 'awaiting' }, facts: { parents: [...parents, ...parents, ...parents] }, expected: { reason: 'parents', parents: [...parents, ...parents, ...parents] }, text: '"a" (running) and 3 others' },
+  { title: 'only some of many parents are named', job: { state: 'awaiting' }, facts: { parents: [...parents, ...parents, ...parents] }, expected: { reason: 'parents', parents: [...parents, ...parents, ...parents] }, text: '"a" (running) and 3 others' },
   { title: 'a job whose parents have succeeded is about to be queued', job: { state: 'awaiting' }, expected: { reason: 'about_to_start' } },
   { title: 'a scheduled job is due later, whatever else holds it back', job: { nextRunAt: later }, facts: { executors: [], settings: { ...settings, isPaused: true } }, expected: { reason: 'due_later', dueAt: later }, text: 'It is due at 2030-01-01T15:00:00.000Z. To start it now, call `runNow()`.' },
   { title: 'a job that has failed waits for its retry', job: { nextRunAt: later, failureReason: 'handler_error', attemptCount: 1 }, expected: { reason: 'waits_for_retry', dueAt: later, failureReason: 'handler_error' }, text: '(handler_error), and the next one is due at 2030-01-01T15:00:00.000Z' },
-  { title: 'a pause comes before what else is wrong', facts: { settings: { ...settings, isPaused: true }, executors: [] }, expected: { reason: 'queue_paused', queue: 'reports', changedBy: 'ben', changedAt: before }, text: 'last changed by ben at 2030-01-01T11:00:00.000Z' },
-  { title: 'nobody need have said who paused the queue', facts: { settings: { ...settings, isPaused: true, changedBy: null } }, expected: { reason: 'queue_paused', queue: 'reports', changedBy: null, changedAt: before }, text: 'last changed at 2030' },
+  { title: 'a pause takes precedence over other reasons', facts: { settings: { ...settings, isPaused: true }, executors: [] }, expected: { reason: 'queue_paused', queue: 'reports', changedBy: 'ben', changedAt: before }, text: 'last changed by ben at 2030-01-01T11:00:00.000Z' },
+  { title: 'a pause may have no actor', facts: { settings: { ...settings, isPaused: true, changedBy: null } }, expected: { reason: 'queue_paused', queue: 'reports', changedBy: null, changedAt: before }, text: 'last changed at 2030' },
   { title: 'no executor is active', facts: { executors: [] }, expected: { ...notServed, missing: 'executor' }, text: 'No executor is active.' },
-  { title: 'nobody has the handler', facts: { executors: [{ ...worker, definitions: mail }] }, expected: { ...notServed, missing: 'definition' }, text: 'has a handler for "report.build" (version 2)' },
-  { title: 'a handler for another version is none', facts: { executors: [{ ...worker, definitions: [{ name: 'report.build', version: '1' }] }] }, expected: { ...notServed, missing: 'definition' } },
-  { title: 'nobody takes the queue', facts: { executors: [{ ...worker, queues: ['mails'] }] }, expected: { ...notServed, missing: 'queue' }, text: 'the queue "reports". Add it to the `queues`' },
-  { title: 'handler and queue are at different executors', facts: { executors: [{ ...worker, queues: [] }, { ...worker, definitions: mail }] }, expected: { ...notServed, missing: 'both' }, text: 'and also takes' },
-  { title: 'an executor whose lease has ended serves nothing', facts: { executors: [{ ...worker, leaseUntil: now }] }, expected: { ...notServed, missing: 'executor', lapsed: [{ id: 'e-1', name: 'worker', host: 'alpha' }] }, text: '"worker" on alpha handled such jobs until its lease expired' },
-  { title: 'an executor without a lease, or that says nothing, serves all', facts: { executors: [{ ...worker, leaseUntil: null, definitions: null, queues: null }] }, expected: null },
+  { title: 'no executor has the handler', facts: { executors: [{ ...worker, definitions: mail }] }, expected: { ...notServed, missing: 'definition' }, text: 'has a handler for "report.build" (version 2)' },
+  { title: 'a handler for another version does not count', facts: { executors: [{ ...worker, definitions: [{ name: 'report.build', version: '1' }] }] }, expected: { ...notServed, missing: 'definition' } },
+  { title: 'no executor serves the queue', facts: { executors: [{ ...worker, queues: ['mails'] }] }, expected: { ...notServed, missing: 'queue' }, text: 'the queue "reports". Add it to the `queues`' },
+  { title: 'handler and queue are on different executors', facts: { executors: [{ ...worker, queues: [] }, { ...worker, definitions: mail }] }, expected: { ...notServed, missing: 'both' }, text: 'and also takes' },
+  { title: 'an executor whose lease has expired serves nothing', facts: { executors: [{ ...worker, leaseUntil: now }] }, expected: { ...notServed, missing: 'executor', lapsed: [{ id: 'e-1', name: 'worker', host: 'alpha' }] }, text: '"worker" on alpha handled such jobs until its lease expired' },
+  { title: 'an executor without a lease or without metadata serves everything', facts: { executors: [{ ...worker, leaseUntil: null, definitions: null, queues: null }] }, expected: null },
   { title: 'a full queue starts nothing', facts: { settings: { ...settings, maxRunning: 2 }, running: 2 }, expected: { reason: 'cap_reached', queue: 'reports', maxRunning: 2, running: 2 }, text: 'has reached its concurrency limit of 2 (2 running)' },
-  { title: 'one below its cap does', facts: { settings: { ...settings, maxRunning: 2 }, running: 1 }, expected: null },
+  { title: 'a queue below its concurrency limit starts jobs', facts: { settings: { ...settings, maxRunning: 2 }, running: 1 }, expected: null },
 ]; // prettier-ignore
 
 test.each(cases)('$title', ({ job: its, facts: given, expected, text }) => {
@@ -136,7 +136,7 @@ describe('when nothing holds a job back', () => {
   });
 });
 
-test('the jobs of a lane come first where every executor takes them, and nothing holds them back', () => {
+test('a lane counts as ahead of a job if every executor serves it and nothing holds it back', () => {
   const other = { ...worker, definitions: [...worker.definitions!, ...mail], queues: null };
   const held = [
     { ...settings, maxRunning: 2 },
@@ -153,7 +153,7 @@ test('the jobs of a lane come first where every executor takes them, and nothing
   expect(isBeforeIn(job, [other, worker], held)(inQueue('reports'))).toBe(true);
 });
 
-test('of a job that isn’t there people are told where it may be', () => {
+test('the text for a missing job names the id and the scope', () => {
   const text = waitingText({ reason: 'not_found' }, { scope: 'acme', id: 'x' }, null);
   expect(text).toContain('There is no job "x" in the scope "acme"');
 });

@@ -53,7 +53,7 @@ async function claimsBySuspicion(store: JobStore): Promise<string[][]> {
 
 const bySuspicion = [['deployed undefined'], ['once true'], ['again true'], ['last true']];
 
-test('the memory store skips jobs above the suspicion of a claim', async () => {
+test("the memory store skips jobs above a claim's suspicion limit", async () => {
   expect(await claimsBySuspicion(new MemoryJobs().store)).toEqual(bySuspicion);
 });
 
@@ -89,12 +89,12 @@ forEachDriver(driver => {
     expect([...began].sort()).toEqual([...ids].sort());
   }
 
-  test('a claim skips jobs above its suspicion', async () => {
+  test('a claim skips jobs above its suspicion limit', async () => {
     expect(await claimsBySuspicion(world.jobs.store)).toEqual(bySuspicion);
   });
 
   describe('jobs that were interrupted together', () => {
-    test('start together at once after one crash, and after any number of deployments', async () => {
+    test('restart concurrently after one crash, and after any number of deployments', async () => {
       await crashed(['a', 'b', 'c'], 3, 1);
       await interrupted(world.jobs.store, ['d', 'e'], 3, 'shutdown', 'shutdown');
 
@@ -104,7 +104,7 @@ forEachDriver(driver => {
       expect(world.log.troubles).toEqual([]);
     });
 
-    test('take turns on their last start, however long one runs, while new jobs start', async () => {
+    test('run their last attempts one at a time, however long each takes, while new jobs still start', async () => {
       await crashed(['a', 'b', 'c'], 2, 1);
       await start();
       await expectBegun(['a']);
@@ -134,7 +134,7 @@ forEachDriver(driver => {
       await until(async () => (await problems()).length === 0);
     });
 
-    test('are not claimed while a suspect runs, and no handler begins before the others are released', async () => {
+    test('are not claimed while a suspect runs, and no handler starts before the others are released', async () => {
       const released: Array<[begun: number, ids: string[]]> = [];
       await crashed(['a', 'b', 'c'], 2, 1);
 
@@ -148,7 +148,7 @@ forEachDriver(driver => {
       expect(released).toEqual([[0, ['b', 'c']]]);
     });
 
-    test('wait until the outcome of the one before is stored', async () => {
+    test("wait until the previous job's outcome is stored", async () => {
       const [sent, stored] = [latch(), latch()];
       await crashed(['a', 'b'], 2, 1);
       await start({ settle: call => (sent.open(), stored.opened.then(call)) });
@@ -166,7 +166,7 @@ forEachDriver(driver => {
       [2, 5000],
       [3, 20_000],
       [8, 80_000],
-    ])('start one by one after %i crashes, each when the one before has survived %i ms', async (crashes, ms) => {
+    ])('start one by one after %i crashes, each when the previous one has survived %i ms', async (crashes, ms) => {
       await crashed(['a', 'b', 'c'], 10, crashes);
       await start();
       await expectBegun(['a']);
@@ -177,7 +177,7 @@ forEachDriver(driver => {
       await expectBegun(['a', 'b']);
     });
 
-    test('never run a last start beside another job that has crashed', async () => {
+    test('never run a last attempt concurrently with another job that has crashed', async () => {
       await crashed(['later'], 10, 1);
       const pausedQueue = (await world.job('later')).queue;
       await world.jobs.queues.pause(pausedQueue);
@@ -194,7 +194,7 @@ forEachDriver(driver => {
       await expectBegun(['once', 'last']);
     });
 
-    test('wait up to five seconds for jobs that have yet to show that they are harmless', async () => {
+    test('wait up to five seconds for running jobs that could still crash the process', async () => {
       await crashed(['a'], 2, 1);
       await world.jobs.submit(work.create({}, { id: 'new' }));
       await start();
@@ -204,7 +204,7 @@ forEachDriver(driver => {
       await expectBegun(['new', 'a']);
     });
 
-    test('are not held up by one that a stopped executor claimed and released', async () => {
+    test('are not blocked by a job that a stopped executor claimed and released', async () => {
       const [claimed, answered, released] = [latch(), latch(), latch()];
       await crashed(['a'], 2, 1);
       const taps: Taps = {
@@ -223,7 +223,7 @@ forEachDriver(driver => {
       await expectBegun(['a']);
     });
 
-    test('take turns across the executors of one process', async () => {
+    test('run one at a time across the executors of one process', async () => {
       await crashed(['a', 'b', 'c'], 2, 1);
 
       await Promise.all([start(), start()]);

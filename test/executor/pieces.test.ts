@@ -77,15 +77,15 @@ describe('progress', () => {
     expect(reported(...calls)).toEqual(expected);
   });
 
-  test.each([NaN, '50', undefined, null, {}])('refuses the value %p', value => {
+  test.each([NaN, '50', undefined, null, {}])('rejects the value %p', value => {
     expect(() => new AttemptProgress().report(value as number)).toThrow('`percent` must be a number');
   });
 
-  test('refuses a message that is no text', () => {
+  test('rejects a message that is not a string', () => {
     expect(() => new AttemptProgress().report(1, 7 as never)).toThrow('`message` must be a string');
   });
 
-  test('is to be sent until it was, and again when it has changed', () => {
+  test('is pending until it is sent, and again when it changes', () => {
     const progress = new AttemptProgress();
     progress.report(10);
     const first = progress.unsent!;
@@ -129,7 +129,7 @@ describe('sleeping', () => {
     expect(timers()).toBe(timersBefore);
   });
 
-  test('a sleep longer than a timer can be does not end at once', async () => {
+  test('a sleep longer than the maximum timer delay does not end immediately', async () => {
     const controller = new AbortController();
 
     const slept = await settlesWithin(sleep(2 ** 31, controller.signal), 20);
@@ -139,7 +139,7 @@ describe('sleeping', () => {
   });
 });
 
-test('room below a cap that is heard of after the poller has ended wakes nobody', async () => {
+test('capacity freed after the poller has stopped starts no timer', async () => {
   const timersBefore = timers();
   const [stopping, budget] = [new AbortController(), AbortSignal.abort()];
   let looks = 0;
@@ -165,7 +165,7 @@ test('room below a cap that is heard of after the poller has ended wakes nobody'
   expect(timers()).toBe(timersBefore);
 });
 
-test('claims that failed count as recovered when one was answered, not while there is no lease to claim under', async () => {
+test('failing claims count as recovered after a successful claim, not while there is no lease', async () => {
   const [stopping, budget] = [new AbortController(), AbortSignal.abort()];
   const told: string[] = [];
   const answers = [new Error('no database'), null, null, { attempts: [], nextDueAt: null, isHeldBack: false }];
@@ -195,7 +195,7 @@ test('claims that failed count as recovered when one was answered, not while the
   expect(told.slice(0, 6)).toEqual(['asked 1', 'loop_failed', 'asked 2', 'asked 3', 'asked 4', 'loop_recovered']);
 });
 
-test('delays double up to their limit, and begin anew after a success', () => {
+test('backoff delays double up to their limit and reset after a success', () => {
   const backOff = new Backoff(50, 300);
 
   const delays = [backOff.next(), backOff.next(), backOff.next(), backOff.next(), backOff.next()];

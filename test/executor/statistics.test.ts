@@ -38,7 +38,7 @@ forEachDriver(driver => {
     await until(async () => (await world.jobs.admin.list()).jobs.every(({ attemptCount }) => attemptCount === 1));
   };
 
-  test('a stop writes what the executor has counted, of every way in which an attempt ends', async () => {
+  test("a stop writes the executor's counts for every kind of outcome", async () => {
     const hows = ['return', 'transactional', 'fail', 'retry'];
     await world.jobs.submit(hows.map(how => work.create({ how })));
     const counting = executor(true);
@@ -57,7 +57,7 @@ forEachDriver(driver => {
     expect(periods[0]).toMatchObject({ started: 0, waitMs: { p50: null } });
   });
 
-  test('with `statistics: false` it counts nothing', async () => {
+  test('with `statistics: false` nothing is counted', async () => {
     await world.jobs.submit(work.create({ how: 'return' }));
     const silent = executor(false);
     await silent.start();
@@ -75,7 +75,7 @@ forEachDriver(driver => {
   });
 });
 
-describe('the numbers of an executor', () => {
+describe("an executor's statistics", () => {
   let clock: ManualClock;
   let written: PeriodCounts[];
   let statistics: AttemptStatistics;
@@ -95,7 +95,7 @@ describe('the numbers of an executor', () => {
     statistics.started(attempt);
   };
 
-  test('are written once a minute, and only what has changed', async () => {
+  test('are written once a minute, and only where they changed', async () => {
     start();
     await statistics.writeInTime();
     expect(written).toEqual([]);
@@ -117,7 +117,7 @@ describe('the numbers of an executor', () => {
     ]); // prettier-ignore
   });
 
-  test('are of 100 definitions, and of all others together', async () => {
+  test('cover 100 definitions individually and the rest together', async () => {
     for (let index = 0; index < 103; index++) start(`work-${index}`);
     await statistics.close();
 
@@ -125,7 +125,7 @@ describe('the numbers of an executor', () => {
     expect(written[0]!.definitions.at(-1)).toMatchObject({ queue: null, name: null, version: null, started: 3 });
   });
 
-  test('are written again where the database refused them', async () => {
+  test('are written again after a failed write', async () => {
     let isRefusing = true;
     const writeStatistics = async (counts: PeriodCounts) => {
       if (isRefusing) throw new Error('no');
@@ -143,7 +143,7 @@ describe('the numbers of an executor', () => {
   }); // prettier-ignore
 });
 
-test('jobs in memory have them, too', async () => {
+test('in-memory jobs have statistics too', async () => {
   const jobs = new MemoryJobs();
   const executor = jobs.executor({ handlers: [jobs.handler(work, () => {})] });
   await jobs.submit(work.create({ how: 'return' }));

@@ -28,7 +28,7 @@ forEachDriver(driver => {
     ['1h', true],
     [false, false],
   ] as const)(
-    'a job whose outcome a failover lost is recovered and not run again (lease: %s, failed claim: %s)',
+    'a job whose outcome was lost in a failover is recovered and not run again (lease: %s, failed claim: %s)',
     async (lease, failsClaim) => {
       let [starts, failures] = [0, 0];
       await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -60,7 +60,7 @@ forEachDriver(driver => {
     gate.open();
   });
 
-  test('renewals that see a claim before its response arrives take nothing from it', async () => {
+  test('renewals that see a claim before its response arrives do not release its jobs', async () => {
     let renewals = 0;
     await world.jobs.submit(work.create({}, { id: 'a' }));
     const taps: Taps = {

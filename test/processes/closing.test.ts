@@ -23,7 +23,7 @@ import { until } from '../support/until.ts';
 const step = defineJob<object>()({ name: 'step' });
 
 forEachDriver(driver => {
-  test('an ORM that is closed right after a submit is closed, and the job is there', async () => {
+  test('an ORM can be closed right after a submit, and the job is stored', async () => {
     const orm = await createOrm(driver, jobEntities, { file: true });
     const submitting = await openOrm(driver, jobEntities, { dbName: dbNameOf(orm) });
 
@@ -34,7 +34,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  test('a process that submits and closes its ORM ends by itself, at once', async () => {
+  test('a process that submits and closes its ORM exits immediately', async () => {
     const orm = await createOrm(driver, jobEntities, { file: true });
 
     const child = spawnNode('test/processes/programs/submit-and-close.ts', [driver, dbNameOf(orm)]);
@@ -94,7 +94,7 @@ forEachDriver(driver => {
       expect(await host.isConnected()).toBe(false);
     });
 
-    test('ends its jobs when nobody waited for its stop', async () => {
+    test('finishes its jobs if its stop() was not awaited', async () => {
       const gate = latch();
       const executor = await startedExecutor(gate);
 
@@ -108,7 +108,7 @@ forEachDriver(driver => {
       expect(await host.isConnected()).toBe(false);
     });
 
-    test('ends as well when nobody waited for its start', async () => {
+    test('stops even if its start() was not awaited', async () => {
       const executor = jobs.executor({ handlers: [jobs.handler(step, () => {})] });
 
       const started = executor.start().catch(() => {});
@@ -119,7 +119,7 @@ forEachDriver(driver => {
       expect(await host.isConnected()).toBe(false);
     });
 
-    test('leaves its jobs to the next start when the connections are closed beneath the ORM', async () => {
+    test('leaves its jobs to the next start when the connections are closed directly', async () => {
       const gate = latch();
       const executor = await startedExecutor(gate);
 
@@ -132,7 +132,7 @@ forEachDriver(driver => {
       expect(await host.isConnected()).toBe(false);
     });
 
-    test('goes on when the ORM only connects anew', async () => {
+    test('keeps running when the ORM only reconnects', async () => {
       const gate = latch();
       const executor = await startedExecutor(gate);
 
@@ -145,7 +145,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a call after the end of the ORM is refused, and does not open it again', async () => {
+  test('a call after the ORM was closed is rejected, and does not reopen it', async () => {
     const orm = await createOrm(driver, jobEntities);
     const jobs = new Jobs({ orm, logger: new Log() });
     await closeOrm(orm);
@@ -166,7 +166,7 @@ forEachDriver(driver => {
     return;
   }
 
-  test('an ORM that is closed while a notification still connects is closed, and the notification is given up or sent', async () => {
+  test('an ORM can be closed while a notification is still connecting, and the notification is dropped or sent', async () => {
     const [notified, connecting, gate] = [latch(), latch(), latch()];
     let held = Infinity;
     class HeldClient extends pg.Client {

@@ -11,7 +11,7 @@ import { eventually } from './support/wait.ts';
 const step = defineJob<object>()({ name: 'step' });
 
 forEachDriver(driver => {
-  test('an executor that idles sends at most one statement in three seconds, with its default intervals', async () => {
+  test('an idle executor sends at most one statement per three seconds with the default intervals', async () => {
     const statements: string[] = [];
     const orm = await createOrm(driver, jobEntities, {
       debug: ['query'],

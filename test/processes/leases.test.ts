@@ -21,7 +21,7 @@ forEachDriver(driver => {
     const { hosts, clock } = useSeveral(driver, 4);
     const rounds = driver === 'postgresql' ? 50 : 10;
 
-    test('lets exactly one of four declare an executor dead, and recovers each of its jobs once', async () => {
+    test('lets exactly one of four callers declare an executor dead, and recovers each of its jobs once', async () => {
       for (let round = 1; round <= rounds; round++) {
         const { jobs } = hosts[0]!;
         const id = `executor-${round}`;
@@ -39,7 +39,7 @@ forEachDriver(driver => {
       }
     });
 
-    test('declares none dead a moment before the end of its lease, nor one that renewed at the last moment', async () => {
+    test('declares no executor dead just before its lease expires, nor one that renewed at the last moment', async () => {
       const { store } = hosts[0]!.jobs;
       await store.register({ id: 'e', name: 'n', host: 'h', leaseUntil: clock.now() + 1e6, metadata: {} });
 
@@ -50,7 +50,7 @@ forEachDriver(driver => {
       expect(await store.recoverLapsed(10)).toEqual({ lapsed: [], recovered: [] });
     });
 
-    test('tells when the next lease ends, if that is within the horizon', async () => {
+    test('returns the next lease expiry, if it is within the horizon', async () => {
       const { store } = hosts[0]!.jobs;
       const end = clock.now() + 1e6;
       await store.register({ id: 'later', name: 'n', host: 'h', leaseUntil: end + 1, metadata: {} });
@@ -60,7 +60,7 @@ forEachDriver(driver => {
       expect(await store.recoverLapsed(10, end + 1)).toEqual({ lapsed: [], recovered: [], nextLapseAt: end });
     });
 
-    test('recovers a dead executor’s jobs as each declares: held, run again, cancelled, or out of starts', async () => {
+    test('recovers each job of a dead executor by its own settings: held, requeued, cancelled or out of attempts', async () => {
       const { jobs } = hosts[0]!;
       await jobs.store.register({ id: 'e', name: 'n', host: 'h', leaseUntil: clock.now() + 1e6, metadata: {} });
       const ids = ['hold', 'requeue', 'cancelled', 'spent'];
@@ -116,7 +116,7 @@ forEachDriver(driver => {
     });
     afterEach(async () => void (await Promise.all(children.splice(0).map(child => child.kill()))));
 
-    test('that are killed at random leave every job ended, and every effect there once', async () => {
+    test('that are killed at random still finish every job, with each effect exactly once', async () => {
       const random = randomNumbers(20_260_101);
       const count = driver === 'postgresql' ? 3 : 2;
       const kills = driver === 'postgresql' ? 6 : 3;
@@ -158,7 +158,7 @@ forEachDriver(driver => {
       expect(await wrongAttempts()).toEqual([]);
     }, 180_000);
 
-    test('that were stopped past their lease tell their handlers, whose results count no more', async () => {
+    test('that were suspended past their lease abort their handlers, whose results are discarded', async () => {
       const stopped = await start('stopped');
       await only().jobs.submit(held.create({}, { id: 'held', onInterrupt: 'hold' }));
       await stopped.line('began held 1');

@@ -15,7 +15,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
   beforeAll(async () => void (orm = await createOrm('postgresql', jobEntities)));
   afterAll(() => dropOrm(orm));
 
-  test('is replaced when the network forgot it, and nobody was told', async () => {
+  test('is replaced when the network drops it silently', async () => {
     const proxy = await PostgresProxy.start();
     const log = new Log();
     const heard: Array<string | undefined> = [];
@@ -48,7 +48,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
     await proxy.stop();
   });
 
-  test('sends keep-alives before firewalls forget it', async () => {
+  test('sends keep-alives before firewalls drop it', async () => {
     const asked: unknown[][] = [];
     const { setKeepAlive } = net.Socket.prototype;
     net.Socket.prototype.setKeepAlive = function (...options) {
@@ -65,7 +65,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
     expect(asked).toEqual([[true, 60_000]]);
   });
 
-  describe('that goes around a pooler', () => {
+  describe('that bypasses a pooler', () => {
     let server: SecureServer;
     let managed: TestOrm;
     beforeAll(async () => {
@@ -101,14 +101,14 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
   });
 
   if (mikroOrmMajor === 7) {
-    describe('beneath a Kysely of the host’s own', () => {
+    describe('with an application-supplied Kysely', () => {
       let behind: TestOrm;
       beforeAll(async () => {
         const kysely = (orm.em as unknown as { getKysely(): object }).getKysely();
         behind = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm), driverOptions: kysely } as never);
       });
 
-      test('can’t be had, which is said once and is no trouble', async () => {
+      test('is unavailable, which is logged once and is not an error', async () => {
         const log = new Log();
         const end = new Jobs({ orm: behind, logger: log }).store.subscribe(() => {});
 
@@ -118,7 +118,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
         expect(log.entries).toMatchObject([{ level: 'info', event: 'listen_unavailable' }]);
       });
 
-      test('is made of a connection string', async () => {
+      test('is created from a connection string', async () => {
         const log = new Log();
         const hints: string[] = [];
         const notifications = { connectionString: urlOf(orm) };

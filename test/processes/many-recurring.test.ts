@@ -39,7 +39,7 @@ forEachDriver(driver => {
       expect(calls).toBeLessThan(10);
     });
 
-    test('are fired one by one by a store that knows no other way', async () => {
+    test('are fired one by one by a store without batch firing', async () => {
       await first().jobs.recurring.replaceAll(named(120, daily));
       clock.advance((day / 24) * 9);
       const { recurring } = first();
@@ -52,7 +52,7 @@ forEachDriver(driver => {
       expect((await first().jobs.admin.counts()).total).toBe(120);
     });
 
-    test('for which nobody looked in time are missed', async () => {
+    test('are missed if no scheduler polled in time', async () => {
       await first().jobs.recurring.replaceAll(named(3, daily));
       clock.advance((day / 24) * 9 + 60_001);
 
@@ -61,7 +61,7 @@ forEachDriver(driver => {
       expect((await first().jobs.admin.counts()).total).toBe(0);
     });
 
-    test('are not hidden by hundreds that nobody can read', async () => {
+    test('are not hidden by hundreds of unreadable schedules', async () => {
       await first().jobs.recurring.replaceAll({ ...named(250, { ...daily, cron: '0 8 * * *' }), sound: daily });
       await touch(`update durable_recurring_job set time_zone = 'Mars/Base' where id <> 'sound'`);
       clock.advance((day / 24) * 9);
@@ -72,7 +72,7 @@ forEachDriver(driver => {
       expect(first().log.of('schedule_broken')).toHaveLength(250);
     });
 
-    test('are all made but for the one that the database refuses', async () => {
+    test('are all fired except the one that the database rejects', async () => {
       await first().jobs.recurring.replaceAll(named(40, daily));
       await touch(`update durable_recurring_job set max_attempts = 0 where id = 'r-17'`);
       // SQLite has rules of its own.

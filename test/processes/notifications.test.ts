@@ -67,7 +67,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     afterAll(() => child.end());
 
     test.each(['submit', 'stage'])(
-      'that did a %s has its job started at once, whatever the poll interval',
+      'that did a %s has its job started immediately, whatever the poll interval',
       async what => {
         const ran: string[] = [];
         await started(jobsOn(), job => void ran.push(job.id));
@@ -79,7 +79,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       },
     );
 
-    test('that cancels a running job reaches its handler at once, whatever the renewal', async () => {
+    test('that cancels a running job aborts its handler immediately, whatever the renewal interval', async () => {
       const aborted: string[] = [];
       const began: string[] = [];
       await started(jobsOn(), async job => {
@@ -97,7 +97,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await eventually(async () => (await other.scope('').get('cancelled'))!.state === 'cancelled');
     });
 
-    test('that makes a recurring job is heard of by the schedulers', async () => {
+    test('that creates a recurring job wakes the schedulers', async () => {
       const ran: string[] = [];
       await started(jobsOn(), job => void ran.push(job.id));
 
@@ -109,7 +109,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
   });
 
   describe('the listener', () => {
-    test('comes back when its connection is cut, and looks for what it missed', async () => {
+    test('reconnects after a lost connection and polls for missed jobs', async () => {
       const ran: string[] = [];
       await started(jobsOn(), job => void ran.push(job.id));
       const [before] = await eventually(async () => nonEmpty(await listening()));
@@ -128,7 +128,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       ]);
     });
 
-    test('comes back and looks after whatever it could have been told of: recurring jobs, waiting ones, cancels', async () => {
+    test('catches up on recurring jobs, waiting jobs and cancels after it reconnects', async () => {
       const ran: string[] = [];
       const aborted: string[] = [];
       const later = { pollInterval: '1h', maintenanceInterval: '1h', renewEvery: '1h', lease: '2h' } as const;
@@ -158,7 +158,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await other.recurring.remove('secondly');
     });
 
-    test('is one for all executors of a process, and gone after the last has stopped', async () => {
+    test('is shared by all executors of a process, and closed after the last has stopped', async () => {
       const jobs = jobsOn();
       const [one, two] = [await started(jobs), await started(jobs)];
       await eventually(async () => (await listening()).length > 0);
@@ -182,7 +182,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     });
 
     test.each(['its own', 'the pool’s'])(
-      'on %s connection is not waited for when its server never answers',
+      'on %s connection is not awaited when its server never responds',
       async whose => {
         const gate = await Gate.open();
         const behind = await openOrm('postgresql', jobEntities, {
@@ -203,7 +203,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       },
     );
 
-    test('is not waited for by a stop when its server is gone without a word', async () => {
+    test('does not delay a stop when its server has silently gone away', async () => {
       const gate = await Gate.open();
       const jobs = jobsOn({ notifications: { connectionString: gate.urlFor(urlOf(dbNameOf(orm))) } });
       const executor = await started(jobs);
@@ -216,7 +216,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await gate.close();
     });
 
-    test('is not waited for by a stop that comes while it connects', async () => {
+    test('does not delay a stop while it connects', async () => {
       const jobs = jobsOn();
 
       for (let round = 0; round < 10; round++) {
@@ -228,7 +228,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await eventually(async () => (await listening()).length === 0);
     });
 
-    test('hears garbage on its channel and goes on', async () => {
+    test('ignores garbage on its channel', async () => {
       const ran: string[] = [];
       await started(jobsOn(), job => void ran.push(job.id));
       await eventually(async () => (await listening()).length === 1);
@@ -263,7 +263,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       ],
     ];
 
-    test.each(ways)('%s polling does the work, and the executor stops', async (_, option, warnings) => {
+    test.each(ways)('%s polling runs the jobs, and the executor stops', async (_, option, warnings) => {
       const ran: string[] = [];
       const executor = await started(jobsOn({ notifications: await option() }), job => void ran.push(job.id), {
         ...quiet,
@@ -279,7 +279,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(log.troubles).toEqual(warnings);
     });
 
-    test('whose server never answers the executor still stops, also before it has begun to connect', async () => {
+    test('because their server never responds, the executor still stops, even before it starts to connect', async () => {
       const sockets: net.Socket[] = [];
       const mute = net.createServer(socket => void sockets.push(socket.on('error', () => {}).resume()));
       const port = await new Promise<number>(resolve => mute.listen(0, '127.0.0.1', () => resolve((mute.address() as net.AddressInfo).port))); // prettier-ignore
@@ -294,13 +294,13 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       mute.close();
     });
 
-    test.each([{}, { connectionString: '' }, 'yes', null])('%j is refused', notifications => {
+    test.each([{}, { connectionString: '' }, 'yes', null])('%j is rejected', notifications => {
       expect(() => jobsOn({ notifications: notifications as never })).toThrow(/`notifications`/);
     });
   });
 
-  describe('what is told', () => {
-    test('is nothing before the commit, and nothing after a rollback', async () => {
+  describe('a notification', () => {
+    test('is not sent before the commit, or after a rollback', async () => {
       const em = submitting.em.fork();
       await em.begin();
       await other.stage(em, step.create({ n: 1 }));
@@ -317,7 +317,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(told).toEqual([]);
     });
 
-    test('comes after the commit, on another connection than the host’s', async () => {
+    test("is sent after the commit, on a different connection from the caller's", async () => {
       const em = submitting.em.fork();
       await em.begin();
       await other.stage(em, step.create({ n: 1 }));
@@ -330,7 +330,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(pid).toBeGreaterThan(0);
     });
 
-    test('is little: a thousand submits are told of in at most one notification in ten milliseconds', async () => {
+    test('is sent at most once per ten milliseconds for a thousand submits', async () => {
       const began = performance.now();
       for (let batch = 0; batch < 100; batch++) {
         await Promise.all(Array.from({ length: 10 }, (_, n) => other.submit(step.create({ n }))));
@@ -343,7 +343,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(told.length).toBeLessThan(1000);
     }, 120_000);
 
-    test('is one notification for what comes in one turn', async () => {
+    test('covers all changes of one event loop turn', async () => {
       await other.submit(step.create({ n: 0 }));
       await eventually(() => told.length === 1);
       await heard();
@@ -356,7 +356,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(told.length).toBeLessThanOrEqual(3);
     });
 
-    test('names a cancelled job, and leaves the names out where they would not fit', async () => {
+    test('names a cancelled job, and omits the names if they would not fit', async () => {
       const jobs = jobsOn();
       const began: string[] = [];
       await started(
@@ -382,7 +382,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await jobs.scope(scope).cancel('long');
     });
 
-    test('is heard once by an executor whose process tells through another Jobs', async () => {
+    test('from another Jobs in the same process reaches an executor once', async () => {
       const hints: string[] = [];
       const end = jobsOn().store.subscribe(({ kind }) => void hints.push(kind));
       await eventually(() => hints.length === 1);
@@ -397,7 +397,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await end();
     });
 
-    test('is heard by other processes and not by the one that tells', async () => {
+    test('is received by other processes, but not by its sender', async () => {
       const jobs = jobsOn();
       const hints: string[] = [];
       const end = jobs.store.subscribe(({ kind }) => void hints.push(kind));

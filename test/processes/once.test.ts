@@ -38,7 +38,7 @@ forEachDriver(driver => {
   const results = async () => (await all()).map(({ state, resultRef }) => [state, resultRef]);
   const untilAllSucceeded = () => eventually(async () => (await results()).every(([state]) => state === 'succeeded'));
 
-  test('many jobs in several processes do their work once under one key, and all get its result', async () => {
+  test('many jobs in several processes run the work for one key once, and all get its result', async () => {
     await Promise.all(['one', 'two', 'three'].map(worker));
     for (const key of ['a', 'b', 'c']) await submit(10, { key, hangs: false });
 
@@ -54,7 +54,7 @@ forEachDriver(driver => {
     );
   });
 
-  test('what a killed process was at work at is done by another, once, while a third waits for it', async () => {
+  test('the work of a killed process is redone once by another, while a third waits for it', async () => {
     const doomed = await worker('doomed');
     await submit(1, { key: 'a', hangs: true });
     await doomed.line('hangs');

@@ -16,7 +16,7 @@ afterEach(() => world.close());
 
 const stateOf = async (id: string) => (await world.job(id)).state;
 
-test('one open transaction that cancelled a running job holds up that job alone', async () => {
+test('an open transaction that cancelled a running job blocks only that job', async () => {
   const [began, gate] = [latch(), latch()];
   await world.jobs.submit(slow.create({}, { id: 'slow' }));
   const executor = world.executor([
@@ -40,7 +40,7 @@ test('one open transaction that cancelled a running job holds up that job alone'
   expect(await stateOf('slow')).toBe('cancelled');
 });
 
-test('one that cancelled a waiting child holds up neither its parent nor the other children', async () => {
+test('an open transaction that cancelled a waiting child blocks neither its parent nor its siblings', async () => {
   const after = [{ scope: '', id: 'parent' }];
   await world.jobs.submit([
     quick.create({}, { id: 'parent' }),
@@ -59,7 +59,7 @@ test('one that cancelled a waiting child holds up neither its parent nor the oth
   expect(await stateOf('held')).toBe('cancelled');
 });
 
-test('a child that is added while its parent cannot end starts when that has', async () => {
+test("a child added while its parent's settlement is blocked starts after that settlement", async () => {
   const settling = latch();
   await world.jobs.submit(slow.create({}, { id: 'parent' }));
   const executor = world.executor([
@@ -88,7 +88,7 @@ test('a child that is added while its parent cannot end starts when that has', a
   await until(async () => (await stateOf('child')) === 'succeeded');
 });
 
-test('a stop recovers interrupted jobs that an open transaction holds when that has ended', async () => {
+test('a stop recovers interrupted jobs locked by an open transaction once that transaction ends', async () => {
   const began = latch();
   await world.jobs.submit(slow.create({}, { id: 'held' }));
   const untilAborted = async ({ signal }: { readonly signal: AbortSignal }) => {
@@ -112,7 +112,7 @@ test('a stop recovers interrupted jobs that an open transaction holds when that 
   expect(world.log.of('recover_failed')).toEqual([]);
 });
 
-test('one that holds a job of a dead executor keeps no other from starting', async () => {
+test("an open transaction that locks a dead executor's job does not prevent other jobs from starting", async () => {
   const { store } = world.jobs;
   await store.register({ id: 'dead', name: 'dead', host: 'h', leaseUntil: null, metadata: {} });
   await world.jobs.submit([slow.create({}, { id: 'held' }), slow.create({}, { id: 'free' })]);

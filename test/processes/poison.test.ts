@@ -18,7 +18,7 @@ forEachDriver(driver => {
     beforeEach(async () => void (world = await World.open(driver, { file: true })));
     afterEach(() => world.close());
 
-    test('each time ends when its starts are spent, and those behind it run', async () => {
+    test('on every attempt ends when its attempts are exhausted, and later jobs run', async () => {
       await world.jobs.submit(poison.create({}, { id: 'poison', onInterrupt: 'requeue', priority: 1 }));
       for (let start = 1; start <= 3; start++) {
         const child = runWorker();
@@ -42,7 +42,7 @@ forEachDriver(driver => {
       expect(attempts.map(({ state }) => state)).toEqual(['interrupted', 'interrupted', 'interrupted']);
     });
 
-    test('is held after its first start, unless it may be run again unasked', async () => {
+    test('is held after its first attempt, unless it may be requeued automatically', async () => {
       await world.jobs.submit(poison.create({}, { id: 'poison' }));
       const child = runWorker();
       await child.line('began 1');
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     });
 
     test.each([2, 3])(
-      'leaves its neighbours a start of their own, with two such jobs and %i attempts',
+      'leaves its neighbours an attempt of their own, with two such jobs and %i attempts',
       async maxAttempts => {
         const options = { onInterrupt: 'requeue', maxAttempts } as const;
         const neighbours = ['a', 'b', 'c', 'd'];
@@ -89,7 +89,7 @@ forEachDriver(driver => {
     }
   });
 
-  test('an executor takes what a dead one ran from it, once or recurring, and ends none of it for not knowing its definition', async () => {
+  test("an executor recovers a dead one's one-off and recurring jobs, and fails none for an unknown definition", async () => {
     const clock = new ManualClock();
     const world = await World.open(driver, { clock });
     const { store } = world.jobs;

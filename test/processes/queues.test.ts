@@ -31,13 +31,13 @@ forEachDriver(driver => {
   const stops: Array<() => Promise<void>> = [];
   afterEach(async () => void (await Promise.all(stops.splice(0).map(stop => stop()))));
 
-  describe('a cap', () => {
+  describe('a concurrency limit', () => {
     beforeEach(async () => {
       await first().jobs.store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
       await first().jobs.queues.limit('capped', cap);
     });
 
-    test('is never exceeded by claimers on connections of their own, and all jobs are done', async () => {
+    test('is never exceeded by claims on separate connections, and all jobs finish', async () => {
       const count = driver === 'postgresql' ? 240 : 60;
       await submit(count);
       let most = 0;
@@ -60,7 +60,7 @@ forEachDriver(driver => {
       expect((await first().jobs.admin.counts()).byState).toMatchObject({ queued: 0, succeeded: count });
     });
 
-    test('is filled, and not exceeded, by claims that begin at once', async () => {
+    test('is reached but not exceeded by simultaneous claims', async () => {
       const rounds = driver === 'postgresql' ? 40 : 8;
       for (let round = 0; round < rounds; round++) {
         await submit(10);
@@ -75,7 +75,7 @@ forEachDriver(driver => {
       }
     });
 
-    test('is kept by three executors, and what they end makes room at once: no poll is waited for', async () => {
+    test('holds across three executors, and freed capacity is used without waiting for a poll', async () => {
       const count = driver === 'postgresql' ? 150 : 40;
       let now = 0;
       let most = 0;
@@ -105,7 +105,7 @@ forEachDriver(driver => {
       expect(isHeldBack).toBe(false);
     });
 
-    test('gives its room to the most urgent', async () => {
+    test('gives free capacity to the most urgent jobs', async () => {
       await first().jobs.submit([1, 9, 5, 7].map(priority => work.create({ n: priority }, { priority })));
 
       const { attempts } = await first().jobs.store.claim(request(10));
@@ -113,7 +113,7 @@ forEachDriver(driver => {
       expect(attempts.map(({ priority }) => priority)).toEqual([9, 7, 5]);
     });
 
-    test('that was lowered lets what runs end, and starts nothing until there is room', async () => {
+    test('that was lowered lets running jobs finish, and starts nothing until capacity is free', async () => {
       await submit(6);
       const { attempts } = await first().jobs.store.claim(request(10));
       await first().jobs.queues.limit('capped', 1);
@@ -125,7 +125,7 @@ forEachDriver(driver => {
       expect((await first().jobs.store.claim(request(10))).attempts).toHaveLength(1);
     });
 
-    test('that was lifted holds nothing back', async () => {
+    test('that was removed holds nothing back', async () => {
       await submit(6);
       await first().jobs.store.claim(request(10));
       await first().jobs.queues.limit('capped', null);
@@ -152,7 +152,7 @@ forEachDriver(driver => {
       });
     }
 
-    test('counts what runs under every executor, also under one that died', async () => {
+    test('counts the running jobs of every executor, including dead ones', async () => {
       await first().jobs.store.register({ id: 'dead', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
       await submit(5);
       await first().jobs.store.claim({ ...request(2), executorId: 'dead' });
@@ -162,10 +162,10 @@ forEachDriver(driver => {
     });
   });
 
-  describe('between the look and the claim', () => {
+  describe('between the poll query and the claim', () => {
     beforeEach(() => first().jobs.store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} }));
 
-    test('a pause or a cap that comes is obeyed', async () => {
+    test('a new pause or concurrency limit is respected', async () => {
       const changes: Array<[change: () => Promise<void>, claimed: number]> = [
         [() => first().jobs.queues.pause('capped'), 0],
         [() => first().jobs.queues.limit('capped', 1), 0],
@@ -186,7 +186,7 @@ forEachDriver(driver => {
       }
     });
 
-    test('a queue that is paused beside claims gives nothing once its pause has been answered', async () => {
+    test('a queue paused during claims yields no job once pause() has resolved', async () => {
       const rounds = driver === 'postgresql' ? 40 : 8;
       for (let round = 0; round < rounds; round++) {
         await first().jobs.queues.resume('capped');
@@ -213,7 +213,7 @@ forEachDriver(driver => {
   });
 
   describe('an executor', () => {
-    test('starts nothing of a paused queue, and what waits at once when it is resumed', async () => {
+    test('starts no job of a paused queue, and starts waiting jobs as soon as it is resumed', async () => {
       const ran: number[] = [];
       await first().jobs.queues.pause('capped', { actor: 'ann' });
       await submit(3);
@@ -231,7 +231,7 @@ forEachDriver(driver => {
       expect(await first().jobs.queues.list()).toMatchObject([{ name: 'capped', isPaused: false, changedBy: 'bob' }]);
     });
 
-    test('starts more at once when a cap is raised', async () => {
+    test('starts more jobs as soon as a concurrency limit is raised', async () => {
       const begun: number[] = [];
       const gate = latch();
       await first().jobs.queues.limit('capped', 1);
@@ -255,7 +255,7 @@ forEachDriver(driver => {
       ['ends', () => {}],
       ['ends in job.transactional()', job => job.transactional(async () => {})],
     ] as ReadonlyArray<[string, (job: RunningJob<never, never>) => unknown]>)(
-      'uses the room below a cap that a job of another executor leaves when it %s',
+      "uses the capacity that another executor's job frees when it %s",
       async (_, end) => {
         // On SQLite processes don't hear of each other: there it is another executor of the process.
         const other = driver === 'postgresql' ? hosts[1]! : first();
@@ -288,7 +288,7 @@ forEachDriver(driver => {
       ['here', 'slotFreed'],
       ['elsewhere', 'roomMade'],
     ] as const)(
-      'uses the room that a job leaves which ends %s while a claim still sees the cap reached',
+      'uses the capacity freed by a job that ends %s while a claim still sees the limit reached',
       async (_, tell) => {
         const { store } = first().jobs;
         await store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
@@ -315,7 +315,7 @@ forEachDriver(driver => {
       },
     );
 
-    test('looks less and less often for room that others get, and misses none', async () => {
+    test('backs off while other executors take the free capacity, and misses none', async () => {
       const begun: string[] = [];
       let [claims, isFull] = [0, true];
       const attempt = { id: 'a' } as Attempt;

@@ -40,7 +40,7 @@ forEachDriver(driver => {
   const rounds = driver === 'postgresql' ? 80 : 15;
 
   describe('firing', () => {
-    test('of an occurrence is won by one of four that see it due at once, and makes one job', async () => {
+    test('of an occurrence is won by one of four concurrent callers, and creates one job', async () => {
       await recurring().upsert('r', minutely);
       for (let round = 1; round <= rounds; round++) {
         clock.advance(minuteMs);
@@ -56,7 +56,7 @@ forEachDriver(driver => {
       }
     });
 
-    test('by four schedulers makes one job for each occurrence, and none of them complains', async () => {
+    test('by four schedulers creates one job per occurrence, and logs no error', async () => {
       await recurring().upsert('a', minutely);
       await recurring().upsert('b', { cron: '*/2 * * * *', job });
       hosts.forEach(startScheduler);
@@ -76,7 +76,7 @@ forEachDriver(driver => {
       expect(fired()).toHaveLength(9);
     });
 
-    test('makes a job that is due at its occurrence and says whose it is, also when it is late', async () => {
+    test('creates a job that is due at its occurrence and names its recurring job, even when late', async () => {
       await recurring().upsert('r', minutely);
       startScheduler(first());
 
@@ -95,7 +95,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('is followed by that of the next occurrence, however long nobody else would look', async () => {
+    test('continues with the next occurrence, whatever the poll interval', async () => {
       await recurring().upsert('r', { ...minutely, cron: '* * * * * *' });
       startScheduler(first(), 3_600_000);
 
@@ -107,7 +107,7 @@ forEachDriver(driver => {
       expect((await made('r')).map(occurrence)).toEqual([1, 2].map(second => minute(0) + second * 1_000_000));
     });
 
-    test('that can’t insert its job doesn’t move the schedule either, and goes on when it can', async () => {
+    test("that can't insert its job doesn't advance the schedule, and resumes when it can", async () => {
       await recurring().upsert('r', minutely);
       const allow = await refuseInserts(first(), 'r');
       startScheduler(first());
@@ -123,7 +123,7 @@ forEachDriver(driver => {
       expect((await made('r')).map(occurrence)).toEqual(minutes(1));
     });
 
-    test('of one that fails stops no other', async () => {
+    test('that fails for one recurring job does not stop the others', async () => {
       await recurring().upsert('broken', { cron: '* * * * *', job });
       await recurring().upsert('sound', { cron: '*/2 * * * *', job });
       const allow = await refuseInserts(first(), 'broken');
@@ -138,7 +138,7 @@ forEachDriver(driver => {
       await allow();
     });
 
-    test('of one that fails doesn’t hide when the others come next', async () => {
+    test("that fails for one recurring job does not hide the others' next due time", async () => {
       await recurring().upsert('broken', { cron: '* * * * *', job });
       await recurring().upsert('sound', { cron: '*/2 * * * *', job });
       const allow = await refuseInserts(first(), 'broken');
@@ -155,7 +155,7 @@ forEachDriver(driver => {
       ['one', [4]],
       ['none', []],
       [{ upTo: 3 }, [2, 3, 4]],
-    ] as const)('makes up for what was missed as it is told: %j', async (missed, expected) => {
+    ] as const)('catches up on missed occurrences as configured: %j', async (missed, expected) => {
       await recurring().upsert('r', { ...minutely, cron: '* * * * *', missed });
       await recurring().pause('r');
       await touch(`update durable_recurring_job set paused = ${driver === 'sqlite' ? 0 : 'false'}`);
@@ -170,7 +170,7 @@ forEachDriver(driver => {
       expect((await recurring().get('r'))!.nextFireAt).toEqual(dateOf(minute(61)));
     });
 
-    test('at the due time needs no look in between', async () => {
+    test('happens at the due time without an intermediate poll', async () => {
       await recurring().upsert('r', minutely);
       clock.advance(minuteMs - 300);
       startScheduler(first(), 3_600_000);
@@ -183,7 +183,7 @@ forEachDriver(driver => {
       expect((await made('r')).map(occurrence)).toEqual(minutes(1));
     });
 
-    test('leaves a stored schedule that nobody can read as it is: it stops no other, and an upsert takes it up', async () => {
+    test('skips an unreadable stored schedule without stopping others, and an upsert repairs it', async () => {
       await recurring().upsert('broken', minutely);
       await recurring().upsert('sound', minutely);
       await touch(`update durable_recurring_job set time_zone = 'Mars/Base' where id = 'broken'`);
@@ -201,7 +201,7 @@ forEachDriver(driver => {
       expect(await recurring().get('broken')).toMatchObject({ timeZone: 'UTC', nextFireAt: dateOf(minute(3)) });
     });
 
-    test('puts every option of its job on each: in time, made up for, and by hand', async () => {
+    test('applies every job option to on-time, catch-up and manual occurrences', async () => {
       const options = {
         queue: 'reports',
         priority: 7,
@@ -237,7 +237,7 @@ forEachDriver(driver => {
   });
 
   describe('an upsert', () => {
-    test('with the same cron never takes an occurrence back that is fired beside it', async () => {
+    test('with the same cron never rewinds an occurrence that is fired concurrently', async () => {
       const schedule = new Schedule('* * * * *', 'UTC');
       await recurring().upsert('r', minutely);
 
@@ -261,7 +261,7 @@ forEachDriver(driver => {
       expect(await made('r')).toHaveLength(rounds);
     });
 
-    test('with the same cron and zone keeps what is due, another one takes its own', async () => {
+    test('keeps the due time with the same cron and zone, and recomputes it otherwise', async () => {
       await recurring().upsert('r', minutely);
       clock.advance(10 * minuteMs);
 
@@ -275,7 +275,7 @@ forEachDriver(driver => {
       expect((await recurring().get('r'))!.nextFireAt).toEqual(new Date('2030-01-01T02:00Z'));
     });
 
-    test('leaves a paused one paused', async () => {
+    test('leaves a paused recurring job paused', async () => {
       await recurring().upsert('r', minutely);
       await recurring().pause('r');
 
@@ -294,7 +294,7 @@ forEachDriver(driver => {
       ['job', { ...minutely, job: report.create({ region: 'EU' }, { delay: '1s' }) }],
       ['job', { ...minutely, job: report.create({ region: 'EU' }, { after: [{ scope: '', id: 'x' }] }) }],
       ['job.scope', { ...minutely, job: report.create({ region: 'EU' }, { scope: 'tenant' }) }],
-    ])('is refused for its %s, and none of a replaceAll is stored', async (option, options) => {
+    ])('is rejected for its %s, and replaceAll stores nothing', async (option, options) => {
       const refusal = expect.objectContaining({ code: 'INVALID_OPTION', option });
 
       await expect(recurring().upsert('r', options as never)).rejects.toEqual(refusal);
@@ -302,13 +302,13 @@ forEachDriver(driver => {
       expect(await recurring().list()).toEqual([]);
     });
 
-    test.each(['', 'with space', 'x'.repeat(129)])('is refused for the id %p', async id => {
+    test.each(['', 'with space', 'x'.repeat(129)])('is rejected for the id %p', async id => {
       await expect(recurring().upsert(id, minutely)).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'id' });
     });
   });
 
   describe('a recurring job', () => {
-    test('that is paused doesn’t fire; resumed, it goes on with the next and makes up for nothing', async () => {
+    test("that is paused doesn't fire; when resumed, it continues with the next occurrence without catching up", async () => {
       await recurring().upsert('r', minutely);
       await recurring().upsert('other', minutely);
       expect(await recurring().pause('r')).toBe(true);
@@ -323,7 +323,7 @@ forEachDriver(driver => {
       expect((await made('r')).map(occurrence)).toEqual(minutes(6));
     });
 
-    test('that isn’t paused keeps what is due when it is resumed', async () => {
+    test("that isn't paused keeps its due time when it is resumed", async () => {
       await recurring().upsert('r', minutely);
       clock.advance(10 * minuteMs);
 
@@ -332,7 +332,7 @@ forEachDriver(driver => {
       expect((await recurring().get('r'))!.nextFireAt).toEqual(dateOf(minute(1)));
     });
 
-    test('whose cron is changed while it is resumed goes on with an occurrence of the new one', async () => {
+    test('whose cron is changed while it is resumed continues with an occurrence of the new cron', async () => {
       await recurring().upsert('r', minutely);
       await recurring().pause('r');
       let reads = 0;
@@ -363,7 +363,7 @@ forEachDriver(driver => {
       expect(await made('r')).toEqual([]);
     });
 
-    test('that is removed leaves its jobs, and they say whose they were', async () => {
+    test('that is removed leaves its jobs, which still name it', async () => {
       await recurring().upsert('r', minutely);
       clock.advance(minuteMs);
       startScheduler(first());
@@ -376,7 +376,7 @@ forEachDriver(driver => {
       expect((await first().jobs.admin.list({ recurringId: 'r' })).jobs).toHaveLength(1);
     });
 
-    test('that nobody knows is answered so', async () => {
+    test('that does not exist is reported as not found', async () => {
       expect(await recurring().pause('x')).toBe(false);
       expect(await recurring().resume('x')).toBe(false);
       expect(await recurring().remove('x')).toBe(false);
@@ -384,7 +384,7 @@ forEachDriver(driver => {
       expect(await recurring().get('x')).toBeNull();
     });
 
-    test('makes one job by hand, due now, and keeps its schedule', async () => {
+    test('that is run manually creates one job, due now, and keeps its schedule', async () => {
       await recurring().upsert('r', minutely);
       clock.advance(1500);
 
@@ -394,7 +394,7 @@ forEachDriver(driver => {
       expect(await recurring().get('r')).toMatchObject({ nextFireAt: dateOf(minute(1)), lastFireAt: null });
     });
 
-    test('that skips overlaps makes none while one is queued or runs, and the next after its end', async () => {
+    test('that skips overlaps creates no job while one is queued or running, and resumes afterwards', async () => {
       const { store } = first().jobs;
       await recurring().upsert('skips', { ...minutely, overlap: 'skip' });
       await recurring().upsert('queues', { ...minutely, overlap: 'queue' });
@@ -420,7 +420,7 @@ forEachDriver(driver => {
       expect((await made('skips')).map(occurrence)).toEqual(minutes(1, 4));
     });
 
-    test('of one tenant is none of another’s, and its jobs are the tenant’s', async () => {
+    test('belongs to one scope, and so do its jobs', async () => {
       const of = (scope: string) => first().jobs.scope(scope).recurring;
       for (const scope of ['a', 'b']) {
         await of(scope).upsert('r', { ...minutely, job: report.create({ region: scope }, { scope }) });
@@ -438,7 +438,7 @@ forEachDriver(driver => {
       expect(await recurring().list()).toEqual([]);
     });
 
-    test('that skips overlaps in one scope holds none up in another', async () => {
+    test('that skips overlaps in one scope does not block another scope', async () => {
       for (const scope of ['a', 'b']) {
         const control = first().jobs.scope(scope).recurring;
         await control.upsert('r', { ...minutely, overlap: 'skip', job: report.create({ region: scope }, { scope }) });
@@ -449,7 +449,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('replaceAll leaves exactly what it names, keeps what was fired, and says what it removed', async () => {
+  test('replaceAll keeps exactly the given recurring jobs and their fired jobs, and returns those it removed', async () => {
     await recurring().replaceAll({ a: minutely, b: minutely });
     clock.advance(5 * minuteMs);
 
@@ -459,7 +459,7 @@ forEachDriver(driver => {
     expect(await recurring().list()).toEqual([]);
   });
 
-  test('a list tells the next occurrences in the zone of each', async () => {
+  test("a list has the next occurrences in each recurring job's time zone", async () => {
     await recurring().upsert('berlin', { cron: '30 2 * * *', timeZone: 'Europe/Berlin', job });
     clock.set(microsOf(new Date('2030-03-30T12:00Z')));
     await recurring().upsert('later', { cron: '0 0 1 1 *', job });

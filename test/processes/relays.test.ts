@@ -71,7 +71,7 @@ forEachDriver(driver => {
     }
   }, 180_000);
 
-  test('a message that kills its process waits for a person in the end, and the others are sent', async () => {
+  test('a message that kills its process ends up in review, and the others are sent', async () => {
     await jobs.unitOfWork.execute(async ({ outbox }) => {
       ids(200).forEach(({ id }) => outbox.add(aMessage({ id, name: id === 'm-77' ? 'poison' : 'order.placed' })));
     });

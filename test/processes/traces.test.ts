@@ -29,7 +29,7 @@ forEachDriver(driver => {
     return Object.fromEntries(spans.map(span => [span.name, span]));
   };
 
-  test('a trace goes from the request in one process over a worker that was killed to the last job in another', async () => {
+  test('a trace runs from a request in one process, through a killed worker, to the last job in another', async () => {
     const web = await sentBy(start('web'));
     const doomed = start('hanging');
     await doomed.line('hangs');

@@ -18,7 +18,7 @@ forEachDriver(driver => {
   afterEach(async () => void (await Promise.all(executors.splice(0).map(executor => executor.stop()))));
 
   test.each(['waits for it', 'was staged in it'])(
-    'what %s starts when the transaction that settles a job has committed, and no poll is waited for',
+    'a job that %s starts when the settling transaction commits, without waiting for a poll',
     async what => {
       const { jobs, orm } = hosts[0]!;
       const ran: string[] = [];
@@ -58,7 +58,7 @@ forEachDriver(driver => {
   );
 
   if (driver === 'postgresql') {
-    test('what waits for two jobs starts when both settle in transactions that do not see each other', async () => {
+    test('a child of two jobs starts when both settle in transactions that do not see each other', async () => {
       const { jobs, orm } = hosts[0]!;
       const ran: string[] = [];
       let settled = 0;
@@ -92,7 +92,7 @@ forEachDriver(driver => {
       await eventually(async () => (await jobs.admin.counts()).byState.succeeded === 3);
     });
 
-    test('what is staged while its parent’s transaction commits starts with it', async () => {
+    test("a child staged while its parent's transaction commits starts after that commit", async () => {
       const { jobs, orm } = hosts[0]!;
       const ran: string[] = [];
       const [isSettled, isStaged] = [latch(), latch()];

@@ -42,7 +42,7 @@ forEachDriver(driver => {
 
   describe('a process whose clock is five hours ahead', () => {
     test.each(['runs beside it', 'starts after it'])(
-      'doesn’t silence recurring jobs: one that %s puts them back',
+      "doesn't silence recurring jobs: a process that %s resets their schedules",
       async when => {
         const right = hosts[0]!;
         await right.jobs.recurring.upsert('hourly', { cron: '0 * * * *', job: work.create({}) });
@@ -82,7 +82,7 @@ forEachDriver(driver => {
   const { hosts, clock } = useSeveral(driver, 1);
 
   test.each([['one'], [{ upTo: 3 }]] as const)(
-    'no occurrence is fired twice after a put-back, with missed: %j',
+    'no occurrence is fired twice after a schedule reset, with missed: %j',
     async missed => {
       const { jobs, recurring, orm, log } = hosts[0]!;
       const ahead = hostOn(driver, orm, { now: () => clock.now() + 5 * hour * 1000 });

@@ -5,7 +5,7 @@ import { randomNumbers } from '../support/random.ts';
 const messages = (count: number, failureCount: number) => Array.from({ length: count }, () => ({ failureCount }));
 const random = randomNumbers(3);
 
-test('messages that never failed go together, and others with the fewer the more often they have failed', () => {
+test('messages that never failed are batched together, and batches shrink as failures grow', () => {
   const given = [...messages(3, 9), ...messages(200, 1), ...messages(297, 0)];
 
   expect(groupsOf(given, 500, random).map(({ length }) => length)).toEqual([297, 83, 83, 34, 1, 1, 1]);
@@ -19,7 +19,7 @@ test('each message is in one group', () => {
   expect(grouped).toHaveLength(given.length);
 });
 
-test('one that ends its process each time is alone before it and the others have failed ten times', () => {
+test('a message that always kills its process is isolated before it and the others have failed ten times', () => {
   const poison = { failureCount: 0 };
   let waiting = [...messages(499, 0), poison];
 

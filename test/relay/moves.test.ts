@@ -36,7 +36,7 @@ forEachDriver(driver => {
     expect(again.messages[0]).toMatchObject({ sendCount: 2, failureCount: 1, wasAbandoned: true });
   });
 
-  test('a relay whose messages another one has claimed since changes nothing', async () => {
+  test('a relay cannot change messages that another relay has since claimed', async () => {
     await world.add(ids(2));
     const first = await one.claim(due);
     world.clock.advance(2 * leaseMs);
@@ -55,7 +55,7 @@ forEachDriver(driver => {
     expect((await world.message('m-1')).state).toBe('sent');
   });
 
-  test('a late answer that nobody has overtaken is written', async () => {
+  test('a late outcome is written if no other relay has claimed the message', async () => {
     await world.add(ids(1));
     const { token } = await one.claim(due);
     world.clock.advance(10 * leaseMs);
@@ -64,7 +64,7 @@ forEachDriver(driver => {
     expect((await other.claim(due)).messages).toEqual([]);
   });
 
-  test('what was certainly not sent is given back as if it had never been claimed, and is first again', async () => {
+  test('a message that was certainly not sent is released unchanged, and is first again', async () => {
     await world.add([{ id: 'first' }]);
     world.clock.advance(1);
     await world.add([{ id: 'second' }]);
@@ -78,7 +78,7 @@ forEachDriver(driver => {
     expect(idsOf(await one.claim({ ...due, limit: 1 }))).toEqual(['first']);
   });
 
-  test('of a key only the first unfinished message can be claimed, whoever holds it, and however far the clocks are apart', async () => {
+  test("only a key's first unfinished message can be claimed, whichever relay holds it and despite clock skew", async () => {
     await world.add([{ id: 'a-1' }], { key: 'a' });
     world.clock.advance(-5000);
     await world.add([{ id: 'a-2' }], { key: 'a' });
@@ -93,7 +93,7 @@ forEachDriver(driver => {
     expect(idsOf(await other.claim(ordered))).toEqual(['a-2']);
   });
 
-  test('claims go from key to key in turns, however few they take at a time', async () => {
+  test('claims rotate through the keys, however small the batch', async () => {
     for (const key of ['a', 'b', 'c']) await world.add(ids(2, key), { key });
     const taken: string[] = [];
 
@@ -109,7 +109,7 @@ forEachDriver(driver => {
     expect(taken).toEqual(['a-1', 'b-1', 'c-1', 'a-2', 'b-2', 'c-2']);
   });
 
-  test('a person changes no message that a relay holds', async () => {
+  test('an operator cannot change a message that a relay holds', async () => {
     await world.add(ids(1));
     const { token } = await one.claim(due);
     const options = { limit: 10, actor: 'ann' };
@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect(await world.jobs.outbox.discard({ ids: ['m-1'] }, options)).toEqual({ matched: 1, affected: 0 });
   });
 
-  test('a discarded message lets its key go on, and is told from one that was sent', async () => {
+  test('a discarded message unblocks its key, and is distinguishable from a sent one', async () => {
     await world.add(ids(2, 'a'), { key: 'a' });
 
     expect(await world.jobs.outbox.discard({ ids: ['a-1'] }, { limit: 1, actor: 'ann', preview: true })).toEqual({
@@ -135,7 +135,7 @@ forEachDriver(driver => {
     expect(await world.jobs.outbox.counts()).toEqual({ pending: 1, review: 0, lagMs: 0 });
   });
 
-  test('all that wait are changed in batches, and nothing else', async () => {
+  test('a bulk call changes all unclaimed messages in batches, and no others', async () => {
     await world.add(ids(600));
     await one.claim({ ...due, limit: 50 });
     const told: number[] = [];
@@ -155,7 +155,7 @@ forEachDriver(driver => {
     [{ states: ['sent'] }, 'states'],
     [{ reasons: ['late'] }, 'reasons'],
     [{ createdBefore: 'yesterday' }, 'createdBefore'],
-  ])('a filter that says nothing known is refused, and changes nothing: %p', async (filter, option) => {
+  ])('an unrecognised filter is rejected and changes nothing: %p', async (filter, option) => {
     await world.add(ids(1));
 
     await expect(world.jobs.outbox.discard(filter as never, { limit: 1 })).rejects.toMatchObject({

@@ -17,7 +17,7 @@ function clockAhead(ms: number): Clock {
 }
 
 forEachDriver(driver => {
-  test('several relays whose clocks differ send no message before those of its key that were added earlier, whatever is refused', async () => {
+  test('relays with skewed clocks keep the order of each key, whichever messages are refused', async () => {
     const random = randomNumbers(11);
     const first = await createOrm(driver, jobEntities, { file: true });
     const orms: TestOrm[] = [first];

@@ -26,7 +26,7 @@ const was = (deliveries: ReadonlyMap<string, { readonly was: string }>, what: st
   return [...deliveries].filter(([, delivery]) => delivery.was === what).map(([id]) => id);
 };
 
-test('one message that breaks its batch is found with some twenty calls, and the others are sent', async () => {
+test('a message that breaks its batch is isolated in about twenty calls, and the others are sent', async () => {
   for (const bad of ['m-0', 'm-249', 'm-251', 'm-499']) {
     const parts = receiver(ids => ids.includes(bad));
     const { deliveries, outage } = await publishBatch(messages, parts);
@@ -38,7 +38,7 @@ test('one message that breaks its batch is found with some twenty calls, and the
   }
 });
 
-test('where one alone is rejected, too, the receiver is away after two calls, and no message is to blame', async () => {
+test('if a single message is rejected too, an outage is assumed after two calls, and no failure is counted', async () => {
   const parts = receiver(() => true);
   const { deliveries, outage } = await publishBatch(messages, parts);
 
@@ -47,7 +47,7 @@ test('where one alone is rejected, too, the receiver is away after two calls, an
   expect(was(deliveries, 'unknown')).toHaveLength(500);
 });
 
-test('a connection that is lost in the middle costs one innocent message a failure at most', async () => {
+test('a connection lost mid-batch counts a failure for at most one healthy message', async () => {
   const random = randomNumbers(7);
 
   for (let round = 0; round < 50; round++) {
@@ -101,7 +101,7 @@ test('a message that is sent alone and rejected has failed', async () => {
   expect(was(deliveries, 'refused')).toEqual(['m-0']);
 });
 
-test('without time for another call, what is left is neither sent nor to blame', async () => {
+test('without time for another call, the remaining messages are not sent and count no failure', async () => {
   expect(
     was(
       (

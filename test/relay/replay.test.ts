@@ -18,7 +18,7 @@ forEachDriver(driver => {
     return consumed.outcome;
   };
 
-  test('messages that have failed for good are listed page by page, the last one first', async () => {
+  test('dead-lettered messages are listed page by page, newest first', async () => {
     for (const { id } of ids(3)) {
       world.clock.advance(1000);
       await deliver(id, id === 'm-2' ? 'shipping' : 'billing', false);

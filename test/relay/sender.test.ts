@@ -38,17 +38,17 @@ async function sendEach(...messages: Array<{ readonly id: string; readonly failu
 
 const error = new Error('rejected');
 
-test('one message that is rejected again and again is to blame', async () => {
+test('a single message that is rejected repeatedly counts failures', async () => {
   expect(await sendEach({ id: 'a', error }, { id: 'a', error }, { id: 'a', error })).toEqual([]);
 });
 
-test('from the second message that is rejected in a row, the receiver is away, until it takes one', async () => {
+test('two different messages rejected in a row mean an outage, until one is accepted', async () => {
   const rejected = ['a', 'b', 'c', 'a'].map(id => ({ id, error }));
 
   expect(await sendEach(...rejected, { id: 'd' }, { id: 'b', error })).toEqual(['b', 'c', 'a']);
 });
 
-test('messages that are rejected before and after a success are to blame, but only once for each success', async () => {
+test('messages rejected before and after a success count a failure, but only once per success', async () => {
   const rejected = ['a', 'b', 'c'].map(id => ({ id, error }));
 
   expect(await sendEach(...rejected, { id: 'd' }, ...rejected)).toEqual(['b', 'c']);

@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   const isSent = async (id: string) => (await world.message(id)).state === 'sent';
 
-  test('a message of a committed unit of work arrives as it was added, and its receipt is kept', async () => {
+  test('a message of a committed unit of work arrives unchanged, and its receipt is kept', async () => {
     world.receiver.answer = messages => messages.map(({ id }) => `got ${id}`);
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       destination: 'orders',
@@ -48,7 +48,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a running relay hears of a commit, and of nothing that is rolled back', async () => {
+  test('a running relay is notified of a commit, but not of a rollback', async () => {
     await world.relay({ pollInterval: '1h' }).start();
     await until(() => world.receiver.calls.length === 0);
 
@@ -74,7 +74,7 @@ forEachDriver(driver => {
     expect(world.receiver.ids).toEqual(['in mine', 'in a unit']);
   });
 
-  test('messages of one key are sent one after the other, in the order in which they were added', async () => {
+  test('messages with one key are sent sequentially, in the order in which they were added', async () => {
     await world.add(ids(5, 'a'), { key: 'a' });
     await world.add(ids(5, 'b'), { key: 'b' });
     await world.add(ids(3, 'free'));
@@ -88,7 +88,7 @@ forEachDriver(driver => {
     expect(world.receiver.calls.every(call => call.filter(id => id.startsWith('a')).length <= 1)).toBe(true);
   });
 
-  test('a message that was refused holds its key, until a person resends or discards it', async () => {
+  test('a refused message blocks its key until an operator resends or discards it', async () => {
     world.receiver.answer = messages => messages.map(({ id }) => (id === 'a-1' ? new PermanentError('no') : undefined));
     await world.add(ids(2, 'a'), { key: 'a' });
     await world.add(ids(1, 'b'), { key: 'b' });
@@ -109,7 +109,7 @@ forEachDriver(driver => {
     expect((await world.message('a-1')).changedBy).toBe('ann');
   });
 
-  test('a receiver that refuses a message for good is not reported as failing', async () => {
+  test('a receiver that refuses a message permanently is not reported as failing', async () => {
     world.receiver.answer = () => [new PermanentError('no')];
     await world.add([{ id: 'refused' }]);
     const relay = world.relay();
@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect(world.log.of('relay_failed')).toEqual([]);
   });
 
-  describe('what the receiver answers for one message decides about that one', () => {
+  describe("the receiver's result for a message affects only that message", () => {
     test.each([
       [
         'an error',
@@ -152,7 +152,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a message that has failed as often as it may waits for a person', async () => {
+  test('a message that reaches its failure limit goes to review', async () => {
     world.receiver.answer = () => [new Error('no')];
     await world.add(ids(1));
     await world.relay({ maxFailures: 2, retry: { base: 0, jitter: 0 } }).start();
@@ -162,7 +162,7 @@ forEachDriver(driver => {
     expect(world.receiver.calls).toHaveLength(2);
   });
 
-  test('what is too late or was damaged is not sent', async () => {
+  test('expired and corrupted messages are not sent', async () => {
     await world.add([{ id: 'late' }], { sendBefore: new Date(world.clock.now() / 1000) });
     await world.add([{ id: 'damaged' }, { id: 'whole' }]);
     await world.orm.em
@@ -179,7 +179,7 @@ forEachDriver(driver => {
     expect((await world.message('damaged')).stopCode).toBe('damaged');
   });
 
-  test('while the receiver is away nothing counts as a failure, and all arrive afterwards', async () => {
+  test('a receiver outage counts no failures, and all messages arrive afterwards', async () => {
     world.receiver.answer = () => {
       throw new Error('connection refused');
     };
@@ -198,7 +198,7 @@ forEachDriver(driver => {
     await until(() => world.receiver.ids.length === 10);
   });
 
-  test('while the receiver is away, messages that come one by one do not fail either', async () => {
+  test('a receiver outage counts no failures for messages that are added one by one', async () => {
     world.receiver.answer = () => {
       throw new Error('connection refused');
     };
@@ -222,7 +222,7 @@ forEachDriver(driver => {
     ['true', true, 'It returned true.'],
     ['fewer than it got', [], 'It returned an array of length 0.'],
     ['promises', [Promise.resolve()], 'It returned an array containing [object Promise].'],
-  ])('a transport that answers %s is told what is wrong', async (_, answers, text) => {
+  ])('a transport that returns %s causes a descriptive error', async (_, answers, text) => {
     world.receiver.answer = () => answers as never;
     await world.add(ids(1));
     await world.relay().start();
@@ -231,7 +231,7 @@ forEachDriver(driver => {
     expect((await world.message('m-1')).lastError).toContain(text);
   });
 
-  test('a call that takes too long is given up, and its messages are sent again', async () => {
+  test('a call that times out is abandoned, and its messages are sent again', async () => {
     const signals: AbortSignal[] = [];
     await world.add(ids(1));
     const slow = {
@@ -247,7 +247,7 @@ forEachDriver(driver => {
     expect((await world.message('m-1')).lastError).toContain('did not respond within 20 ms');
   });
 
-  test('what was sent is deleted after the retention, and what waits never is', async () => {
+  test('sent messages are deleted after the retention, and unsent ones never are', async () => {
     await world.add(ids(2));
     await world.add([{ id: 'refused' }]);
     world.receiver.answer = messages =>
@@ -263,7 +263,7 @@ forEachDriver(driver => {
     expect((await world.message('refused')).state).toBe('review');
   });
 
-  test('a relay that finds messages from long ago sends them, and says so first', async () => {
+  test('a relay that finds very old messages logs that, and then sends them', async () => {
     await world.add(ids(2));
     world.clock.advance(86_400_001);
     await world.relay().start();

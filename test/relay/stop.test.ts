@@ -9,7 +9,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await world.refreshed()));
   afterAll(() => dropOrm(world.orm));
 
-  test('a stop lets the call end, writes what it did, and closes the transport', async () => {
+  test('a stop waits for the current call, writes its outcomes, and closes the transport', async () => {
     let end = () => {};
     const called = new Promise<void>(resolve => {
       const publish = () => {
@@ -30,7 +30,7 @@ forEachDriver(driver => {
     expect(world.receiver.closed).toBe(1);
   });
 
-  test('a stop ends although a transaction that waits for it has the only connection', async () => {
+  test('a stop completes even if a transaction that awaits it holds the only connection', async () => {
     const relay = world.relay({ timeout: 10 });
     await relay.start();
     await world.orm.em.fork().transactional(async em => {
@@ -45,7 +45,7 @@ forEachDriver(driver => {
     await relay.stop();
   });
 
-  test('where the ORM is closed first, the relay is stopped before, and says so', async () => {
+  test('closing the ORM first stops the relay, and logs that', async () => {
     const closing = await World.open(driver);
     await closing.add(ids(1));
     await closing.relay().start();

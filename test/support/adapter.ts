@@ -5,7 +5,7 @@ import { consoleLogger } from '../../src/core/basics/logger.ts';
 import { SettableClock } from '../../src/core/basics/settable-clock.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 
-/** What `Jobs` works with on an ORM, for tests of its parts. Listens to no other process. */
+/** The adapter that `Jobs` builds on an ORM, for testing its parts. It doesn't listen to other processes. */
 export function adapterOf<Em extends EntityManager>(
   em: Em,
   clock: Clock,

@@ -13,7 +13,7 @@ import { createOrm, dbNameOf, dropOrm, openOrm, type CreateOptions, type Driver,
 export const sendMail = defineJob<unknown>()({ name: 'mail.send' });
 export const buildReport = defineJob<unknown>()({ name: 'report.build', version: '2' });
 
-/** Stands still until it is told to go on. */
+/** A clock that moves only when the test moves it. */
 export class ManualClock implements Clock {
   readonly #start: Micros;
   #now: Micros;
@@ -46,7 +46,7 @@ export type SubmissionGiven = SubmissionOptions & {
   readonly notBefore?: Date;
 };
 
-/** One `mail.send` with an id of its own, unless something else is said. */
+/** A `mail.send` submission with a random id, unless overridden. */
 export function aSubmission(given: SubmissionGiven = {}): Submission {
   const { definition = sendMail, payload = {}, id = randomUUID(), ...options } = given;
 
@@ -57,10 +57,10 @@ export function someSubmissions(count: number, given: SubmissionGiven = {}): Sub
   return Array.from({ length: count }, () => aSubmission(given));
 }
 
-/** Active and without a lease in every test: `executor-0` to `executor-15`. */
+/** Executors that every test finds registered, active and without a lease: `executor-0` to `executor-15`. */
 export const knownExecutors: readonly string[] = Array.from({ length: 16 }, (_, index) => `executor-${index}`);
 
-/** For ten `mail.send` of every queue, unless something else is said. */
+/** A claim for ten `mail.send` jobs from any queue, unless overridden. */
 export function aClaim(request: Partial<ClaimRequest> = {}): ClaimRequest {
   return { executorId: 'executor-1', definitions: [sendMail], queues: null, limit: 10, ...request };
 }
@@ -69,7 +69,7 @@ export function anExecutor(registration: Partial<ExecutorRegistration> = {}): Ex
   return { id: randomUUID(), name: 'billing', host: 'alpha', leaseUntil: null, metadata: {}, ...registration };
 }
 
-/** `Jobs` on a database, with what tests reach it by. */
+/** A `Jobs` instance on a database, with its ORM, store and clock. */
 export interface TestJobs {
   readonly driver: Driver;
   readonly orm: TestOrm;
@@ -78,7 +78,7 @@ export interface TestJobs {
   readonly clock: ManualClock;
 }
 
-/** On a fresh database, with the known executors. Give its `orm` to `dropOrm` at the end. */
+/** Creates `Jobs` on a fresh database with the known executors. Pass its `orm` to `dropOrm` afterwards. */
 export async function createJobs(driver: Driver, options: CreateOptions = {}): Promise<TestJobs> {
   const on = jobsOn(driver, await createOrm(driver, jobEntities, options), new ManualClock());
   await registerExecutors(on.orm);
@@ -86,7 +86,7 @@ export async function createJobs(driver: Driver, options: CreateOptions = {}): P
   return on;
 }
 
-/** As another process has them: an ORM and connections of its own on the database of `first`, and the same clock. */
+/** Simulates another process: a separate ORM and connections on the same database, with the same clock. */
 export async function openJobs(
   { driver, orm, clock }: TestJobs,
   options: Omit<CreateOptions, 'file'> = {},
@@ -94,7 +94,7 @@ export async function openJobs(
   return jobsOn(driver, await openOrm(driver, jobEntities, { dbName: dbNameOf(orm), ...options }), clock);
 }
 
-/** `Jobs` on a database that the tests of a block share; each test finds no jobs, and the known executors. */
+/** `Jobs` on a database shared by a describe block. Each test starts with no jobs and the known executors. */
 export function useJobs(driver: Driver, options: CreateOptions = {}): TestJobs {
   let current: TestJobs;
   beforeAll(async () => void (current = await createJobs(driver, options)));
@@ -108,7 +108,7 @@ export function useJobs(driver: Driver, options: CreateOptions = {}): TestJobs {
   return whenMade(driver, () => current);
 }
 
-/** `Jobs` that hooks make: to be named where tests are defined, and used where they run. */
+/** A lazy view of `Jobs` created in a hook: it can be referenced when tests are defined, and used when they run. */
 export function whenMade(driver: Driver, made: () => TestJobs): TestJobs {
   return {
     driver,
@@ -133,7 +133,7 @@ async function deleteJobs(orm: TestOrm): Promise<void> {
   }
 }
 
-/** Only an executor that is known and active may start jobs. */
+/** Registers the known executors, since only a registered, active executor can start jobs. */
 async function registerExecutors(orm: TestOrm): Promise<void> {
   const rows = knownExecutors.map(id => `('${id}', 'billing', 'alpha', 'active', 1)`);
 

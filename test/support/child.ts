@@ -11,10 +11,10 @@ export interface ChildExit {
 export interface Child {
   readonly process: ChildProcess;
   readonly exited: Promise<ChildExit>;
-  /** What it has written so far. */
+  /** The child's output so far. */
   readonly stdout: () => string;
   readonly stderr: () => string;
-  /** The first line of stdout that holds `text`. Rejects, with what was written, if the child doesn't write one in time, or exits. */
+  /** The first stdout line that contains `text`. Rejects with the output so far on a timeout, or if the child exits. */
   line(text: string): Promise<string>;
   kill(signal?: NodeJS.Signals): Promise<ChildExit>;
 }

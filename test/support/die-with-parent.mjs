@@ -1,3 +1,3 @@
-// A test run that is killed would leave its child programs behind, contending for ever: they end when the pipe to it does.
+// Exits when the pipe to the parent closes, so that a killed test run leaves no child processes behind.
 process.stdin.on('end', () => process.exit(1)).resume();
 process.stdin.unref();

@@ -1,6 +1,7 @@
 import { registerHooks } from 'node:module';
 
-// Child processes know no moduleNameMapper: this sends @mikro-orm/* to the second install, as jest.v6.config.mjs does.
+// Child processes have no moduleNameMapper, so this redirects @mikro-orm/* to the second install, like
+// jest.v6.config.mjs.
 const parentURL = new URL('../../compat/mikro-orm-6/package.json', import.meta.url).href;
 
 registerHooks({

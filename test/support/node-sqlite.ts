@@ -1,4 +1,4 @@
-/** MikroORM 6 has no such package: without its name in the import, its types aren't looked for. */
+/** MikroORM 6 lacks this package. Importing it through a variable keeps TypeScript from resolving its types. */
 const packageName: string = '@mikro-orm/sql';
 
 /** For `driverOptions`: SQLite by `node:sqlite`. MikroORM 7 only. */

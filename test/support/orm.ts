@@ -32,7 +32,7 @@ export function forEachDriver(define: (driver: Driver) => void): void {
   describe.each(drivers)('on %s', define);
 }
 
-/** An ORM on a fresh database with the schema of `entities`. Give it to `dropOrm` at the end. */
+/** Creates an ORM on a fresh database with the schema of `entities`. Pass it to `dropOrm` afterwards. */
 export async function createOrm(
   driver: Driver,
   entities: Options['entities'],
@@ -44,7 +44,7 @@ export async function createOrm(
   return orm;
 }
 
-/** One more ORM, with its own connections, on a database that exists: `dbNameOf(orm)`. */
+/** Opens another ORM, with its own connections, on an existing database: `dbNameOf(orm)`. */
 export async function openOrm(
   driver: Driver,
   entities: Options['entities'],
@@ -54,7 +54,8 @@ export async function openOrm(
   const orm = await initialise(driver, { entities, dbName, ...server, ...options });
   if (driver === 'sqlite' && dbName !== ':memory:') {
     await orm.em.execute('pragma journal_mode = wal');
-    // As our PostgreSQL: a killed process loses nothing by it, and a slow disk would hold the lock for longer than others wait.
+    // No fsync, as on the test PostgreSQL: a killed process loses nothing, and a slow disk would hold the lock past the
+    // busy timeout.
     await orm.em.execute('pragma synchronous = off');
   }
 

@@ -1,4 +1,4 @@
-/** The same numbers for the same seed. */
+/** A seeded, deterministic random number generator. */
 export function randomNumbers(seed: number): () => number {
   let state = seed >>> 0;
 

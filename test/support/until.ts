@@ -1,7 +1,7 @@
-/** Shorter than a test's own time limit, which would not say what was waited for. */
+/** Shorter than the test timeout, whose error would not name the awaited condition. */
 export const patienceMs = 50_000;
 
-/** To be called with each look: throws once that has gone on for too long. */
+/** Returns a check to call on each poll; it throws once `ms` has elapsed. */
 export function patience(what: () => string, ms = patienceMs): () => void {
   const began = performance.now();
 
@@ -12,7 +12,7 @@ export function patience(what: () => string, ms = patienceMs): () => void {
   };
 }
 
-/** Resolves when the condition holds, looking again with every turn of the event loop. */
+/** Resolves when the condition holds, polling on every event loop turn. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   const goOn = patience(() => String(condition));
 

@@ -21,7 +21,7 @@ const uncalled = () => Promise.reject(new Error('called'));
 const onlyOne = { pool: { min: 0, max: 1 } };
 
 forEachDriver(driver => {
-  test('beside a bare begin on the only connection, an execute gives up and its work is never called', async () => {
+  test('while a bare begin() holds the only connection, execute() times out without calling its callback', async () => {
     world = await createWorld(driver, onlyOne);
     const host = world.orm.em.fork();
     await host.begin();
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     expect(await stored(world)).toEqual({ ...nothingStored, payments: ['2'] });
   });
 
-  test('a message whose unit got no connection is free again at once, and no failure is counted', async () => {
+  test('a message whose unit of work got no connection is released immediately, and no failure is counted', async () => {
     const { consume, host } = await consumeWithoutConnectionForItsUnit();
     await world.time.untilTimer(30_000);
 
@@ -73,7 +73,7 @@ forEachDriver(driver => {
   }
 
   if (driver === 'sqlite') {
-    test('beside a bare begin on the only connection, a consume gives up and takes the message for nobody', async () => {
+    test('while a bare begin() holds the only connection, consume() times out without claiming the message', async () => {
       world = await createWorld(driver);
       const host = world.orm.em.fork();
       await host.begin();
@@ -87,7 +87,7 @@ forEachDriver(driver => {
       expect((await world.unitOfWork.consume(aMessage(), 'billing', async () => {})).outcome).toBe('processed');
     });
 
-    test('what became of a message waits no longer for a connection than anything else', async () => {
+    test("recording a message's outcome is subject to the connection timeout too", async () => {
       const { consume, host } = await consumeWithoutConnectionForItsUnit();
 
       for (let waits = 0; waits < 2; waits++) {
@@ -104,7 +104,7 @@ forEachDriver(driver => {
 });
 
 if (drivers.includes('sqlite')) {
-  test('on a SQLite file, a consume waits for another process that writes without stopping this one', async () => {
+  test('on a SQLite file, consume() waits for another writer without blocking the event loop', async () => {
     world = await createWorld('sqlite', { file: true });
     // Who waited as long as the host would, would outlast this test.
     await world.orm.em.execute('pragma busy_timeout = 70000');

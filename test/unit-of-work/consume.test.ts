@@ -67,7 +67,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('that is delivered again is acknowledged without calling work', async () => {
+    test('that is redelivered is acknowledged without calling the callback', async () => {
       await consume();
 
       const consumed = await consume(uncalled);
@@ -88,7 +88,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('that comes twenty times at once is handled once', async () => {
+    test('that is delivered twenty times concurrently is handled once', async () => {
       let calls = 0;
 
       const consumed = await Promise.all(
@@ -110,7 +110,7 @@ forEachDriver(driver => {
       ['name', { name: 'order.refunded' }],
       ['version', { version: '2' }],
       ['content', { content: '{"order": 1}' }],
-    ])('with a known id and another %s is refused, and the receipt stays as it was', async (field, overrides) => {
+    ])('with a known id and a different %s is rejected, and the receipt is unchanged', async (field, overrides) => {
       await consume();
       const before = await receiptOf(world);
 
@@ -121,7 +121,7 @@ forEachDriver(driver => {
       expect(await receiptOf(world)).toEqual(before);
     });
 
-    test('with another content does not take over a failed one, even when that is due', async () => {
+    test('with different content does not take over a failed one, even when that is due', async () => {
       await fails();
       const before = await receiptOf(world);
       world.time.advance(3_600_000);
@@ -139,7 +139,7 @@ forEachDriver(driver => {
       ['version', { version: 'x'.repeat(65) }],
       ['content', { content: '\ud800' }],
       ['content', { content: { order: 1 } }],
-    ])('with an invalid %s is refused before any SQL', async (field, overrides) => {
+    ])('with an invalid %s is rejected before any SQL', async (field, overrides) => {
       world.queries.length = 0;
 
       const consumed = consume(uncalled, overrides);
@@ -149,7 +149,7 @@ forEachDriver(driver => {
       expect(world.queries).toEqual([]);
     });
 
-    test('with an invalid consumer is refused before any SQL', async () => {
+    test('with an invalid consumer is rejected before any SQL', async () => {
       world.queries.length = 0;
 
       await expect(consume(uncalled, {}, '')).rejects.toMatchObject({ code: 'INVALID_MESSAGE', field: 'consumer' });
@@ -157,7 +157,7 @@ forEachDriver(driver => {
       expect(world.queries).toEqual([]);
     });
 
-    test('is refused inside a transaction and inside a unit of work, before any SQL of its own', async () => {
+    test('is rejected inside a transaction or a unit of work, before any SQL of its own', async () => {
       await world.orm.em.fork().transactional(async () => {
         await expect(consume(uncalled)).rejects.toMatchObject({ code: 'AMBIENT_TRANSACTION' });
       });
@@ -168,13 +168,13 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('whose handler calls execute is handled in one transaction all the same', async () => {
+    test('whose handler calls execute() is still handled in one transaction', async () => {
       await consume(() => world.unitOfWork.execute(handleOrder));
 
       expect(await stored(world)).toEqual(handled);
     });
 
-    test('that the database skips without having it is refused by name', async () => {
+    test('whose receipt the database silently skips is rejected with its id', async () => {
       const skip = {
         postgresql: [
           'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
@@ -192,7 +192,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('whose receipt has no table is answered with what makes it, and the error of the database', async () => {
+    test("is rejected with the fix and the database's error when the inbox table is missing", async () => {
       await inOwnWorld(async own => {
         await own.orm.em.fork().execute('drop table durable_inbox_message');
 
@@ -204,7 +204,7 @@ forEachDriver(driver => {
     });
   });
 
-  describe('a delivery meets a receipt that is', () => {
+  describe('a delivery finds a receipt that is', () => {
     const at = (ms: number) => inMs(world.time, ms);
     const token = '3f0c7c0e-5a53-4a1c-8f0e-0a4d3f6f2f11';
     const processing = (ms: number) => ({ state: 'processing', token, lease_until: at(ms), finished_at: null });
@@ -233,7 +233,7 @@ forEachDriver(driver => {
       if (calls === 0) expect(await receiptOf(world)).toEqual(before);
     });
 
-    test('busy, and is told until when at most', async () => {
+    test('busy, and gets the latest time until which it is held', async () => {
       await leaveReceipt(world, processing(30_000));
       expect(await consume(uncalled)).toEqual({
         outcome: 'busy',
@@ -250,8 +250,8 @@ forEachDriver(driver => {
     });
   });
 
-  describe('work that fails', () => {
-    test('rolls everything back, and the failure is recorded with its time of the next try', async () => {
+  describe('a callback that fails', () => {
+    test('rolls everything back, and the failure is recorded with its retry time', async () => {
       const error = new Error('no', { cause: new Error('deeper') });
 
       const consumed = await consume(async unit => {
@@ -277,7 +277,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('is tried again when that is due, each time later, and what it writes then takes effect once', async () => {
+    test('is retried with backoff, and its writes then take effect once', async () => {
       for (const delay of [2000, 4000, 8000]) {
         expect(await fails()).toMatchObject({ outcome: 'failed', retryAt: new Date(inMs(world.time, delay) / 1000) });
         expect((await consume(uncalled)).outcome).toBe('busy');
@@ -289,7 +289,7 @@ forEachDriver(driver => {
       expect(await receiptOf(world)).toMatchObject({ failureCount: 3, lastError: expect.stringContaining('no') });
     });
 
-    test('once more than maxFailures says dead-letters the message', async () => {
+    test('more than maxFailures times dead-letters the message', async () => {
       world = await refresh(world, { maxFailures: 1 });
 
       expect((await fails()).outcome).toBe('failed');
@@ -308,14 +308,14 @@ forEachDriver(driver => {
       expect(await consume(uncalled)).toEqual({ outcome: 'dead_lettered', reply: 'reject' });
     });
 
-    test('with a PermanentError, also as a cause, dead-letters it at once', async () => {
+    test('with a PermanentError, even as a cause, dead-letters the message immediately', async () => {
       const error = new Error('outer', { cause: new PermanentError('never') });
 
       expect(await fails(error)).toEqual({ outcome: 'dead_lettered', reply: 'reject', error });
       expect(await receiptOf(world)).toMatchObject({ state: 'dead_lettered', failureCount: 1 });
     });
 
-    test('with a PermanentError in a nested execute dead-letters it though the error was caught', async () => {
+    test('with a PermanentError in a nested execute() dead-letters the message, even if the error was caught', async () => {
       const consumed = await consume(async () => {
         await world.unitOfWork.execute(() => Promise.reject(new PermanentError('never'))).catch(() => {});
       });
@@ -323,7 +323,7 @@ forEachDriver(driver => {
       expect(consumed).toMatchObject({ outcome: 'dead_lettered', error: { code: 'UNIT_ROLLED_BACK' } });
     });
 
-    test('with a RetryAfterError is tried again when that says, an hour later at most, and counts', async () => {
+    test('with a RetryAfterError is retried at that time, at most an hour later, and counts a failure', async () => {
       expect(await fails(new RetryAfterError('5m'))).toMatchObject({
         outcome: 'failed',
         retryAt: new Date(inMs(world.time, 300_000) / 1000),
@@ -335,7 +335,7 @@ forEachDriver(driver => {
       expect((await receiptOf(world)).failureCount).toBe(2);
     });
 
-    test('with a SnoozeError comes back then, and no failure is counted', async () => {
+    test('with a SnoozeError is retried at that time, and counts no failure', async () => {
       expect(await fails(new SnoozeError('1h'))).toEqual({
         outcome: 'snoozed',
         reply: 'requeue',
@@ -362,7 +362,7 @@ forEachDriver(driver => {
       ],
     ];
 
-    test.each(oddities)('with %s for an error is a failure like any other', async (_, error) => {
+    test.each(oddities)('by throwing %s counts as an ordinary failure', async (_, error) => {
       const consumed = await consume(() => Promise.reject(error));
 
       expect(consumed.outcome).toBe('failed');
@@ -370,7 +370,7 @@ forEachDriver(driver => {
       expect((await receiptOf(world)).lastError).toEqual(expect.any(String));
     });
 
-    test('by a conflict of its last flush is a failure like any other', async () => {
+    test('with a conflict in its last flush counts as an ordinary failure', async () => {
       await world.unitOfWork.execute(async ({ em }) => void em.persist(new Payment('p')));
 
       expect(await consume()).toMatchObject({
@@ -380,7 +380,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual({ ...nothingStored, payments: ['p'], inbox: ['m-1/billing: failed'] });
     });
 
-    test('and cannot be taken down makes consume throw, after logging what it was', async () => {
+    test('and whose failure cannot be recorded makes consume() throw, after logging the original error', async () => {
       const error = new Error('the reason');
 
       await inOwnWorld(async own => {
@@ -399,7 +399,7 @@ forEachDriver(driver => {
   });
 
   describe('the lease', () => {
-    test('is what a completion needs: work that took longer is rolled back and the message is left to the next', async () => {
+    test('is required to complete: a callback that outlasts it is rolled back, and the message is left for redelivery', async () => {
       const consumed = await consume(async unit => {
         await handleOrder(unit);
         world.time.advance(60_000); // equal counts as lapsed
@@ -412,7 +412,7 @@ forEachDriver(driver => {
       expect((await consume()).outcome).toBe('processed');
     });
 
-    test('that has lapsed lets no failure be recorded either', async () => {
+    test('that has expired prevents recording a failure too', async () => {
       const consumed = await consume(async () => {
         world.time.advance(60_000);
         throw new Error('late');
@@ -423,7 +423,7 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('that another delivery took over fences the first one, while the other works and after it', async () => {
+      test("that another delivery took over fences the first delivery, during and after the other's work", async () => {
         const [firstIsIn, secondIsIn, release] = [gate(), gate(), gate()];
         const first = consume(async unit => {
           await handleOrder(unit);
@@ -450,7 +450,7 @@ forEachDriver(driver => {
       test.each([
         ['record no failure', new Error('no')],
         ['postpone nothing', new SnoozeError('1m')],
-      ])('that another delivery took over lets the first one %s', async (_, error) => {
+      ])('that another delivery took over lets the first delivery %s', async (_, error) => {
         const consumed = await consume(async () => {
           const other = { token: '3f0c7c0e-5a53-4a1c-8f0e-0a4d3f6f2f11' };
           await world.orm.em
@@ -468,7 +468,7 @@ forEachDriver(driver => {
   describe('a signal', () => {
     const reason = new Error('stopping');
 
-    test('that is aborted before sends nothing and asks for a redelivery', async () => {
+    test('that is already aborted sends no SQL and requests a redelivery', async () => {
       world.queries.length = 0;
 
       const consumed = await world.unitOfWork.consume(aMessage(), 'billing', uncalled, { signal: AbortSignal.abort() });
@@ -487,7 +487,7 @@ forEachDriver(driver => {
         },
       ],
     ])(
-      'that is aborted while work runs, which then %s, rolls back without a failure; a redelivery begins at once',
+      'that aborts during a callback, which then %s, rolls back without a failure; a redelivery starts immediately',
       async (_, end) => {
         const controller = new AbortController();
 
@@ -538,7 +538,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('is looked at again for a while, and answered as busy then; no failure is counted', async () => {
+    test('is polled for a while and then reported as busy; no failure is counted', async () => {
       const consumed = consume(uncalled);
       for (let looks = 0; looks < 2; looks++) {
         await world.time.untilTimer(2000);
@@ -558,7 +558,7 @@ forEachDriver(driver => {
       expect((await consumed).outcome).toBe('processed');
     });
 
-    test('is given up when the signal is aborted', async () => {
+    test('is no longer awaited when the signal is aborted', async () => {
       const controller = new AbortController();
       const consumed = world.unitOfWork.consume(aMessage(), 'billing', uncalled, { signal: controller.signal });
       await world.time.untilTimer(2000);
@@ -569,7 +569,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a lost delivery is told so by an error that names its message', () => {
+  test('a lost delivery gets an error that names its message', () => {
     expect(new MessageLostError('m', 'c')).toMatchObject({ code: 'MESSAGE_LOST', messageId: 'm', consumer: 'c' });
   });
 });

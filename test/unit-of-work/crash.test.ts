@@ -64,7 +64,7 @@ forEachDriver(driver => {
     120_000,
   );
 
-  test('a process killed after the commit, before it acknowledged, has left everything, and the redelivery adds nothing', async () => {
+  test('a process killed between commit and acknowledgement has stored everything, and the redelivery adds nothing', async () => {
     child = spawnNode('test/unit-of-work/crash-child.ts', [driver, dbNameOf(orm), 'after the commit']);
     await child.line('at the barrier');
     await child.kill();

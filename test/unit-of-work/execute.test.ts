@@ -60,7 +60,7 @@ forEachDriver(driver => {
       .map(([step, table]) => table ?? step.toLowerCase().replace('start transaction', 'begin'));
 
   describe('one transaction', () => {
-    test('commits business rows, jobs and outgoing messages together, and answers what work returned', async () => {
+    test("commits business rows, jobs and outgoing messages together, and returns the callback's result", async () => {
       const answer = await world.unitOfWork.execute(async unit => {
         await writeAll(unit);
         return 'done';
@@ -70,7 +70,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(all('1'));
     });
 
-    test('stores nothing of any of them when work throws, and rejects with what it threw', async () => {
+    test('stores nothing when the callback throws, and rejects with its error', async () => {
       const error = new Error('no');
 
       const execute = world.unitOfWork.execute(async unit => {
@@ -83,7 +83,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('stores nothing of any of them when the last flush fails', async () => {
+    test('stores nothing when the last flush fails', async () => {
       await world.unitOfWork.execute(async unit => writeAll(unit));
 
       const execute = world.unitOfWork.execute(async ({ em, stage, outbox }) => {
@@ -115,7 +115,7 @@ forEachDriver(driver => {
       expect(flushes).toBe(1);
     });
 
-    test('takes jobs and messages from the hooks of that flush', async () => {
+    test('includes jobs and messages added by flush hooks', async () => {
       await world.unitOfWork.execute(async ({ em, stage, outbox }) => {
         em.getEventManager().registerSubscriber({
           afterCreate: async () => {
@@ -129,7 +129,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(all('1'));
     });
 
-    test('waits for what the hooks of that flush did not await, and fails with it', async () => {
+    test('waits for calls that flush hooks did not await, and fails if they fail', async () => {
       const execute = world.unitOfWork.execute(async ({ em, stage }) => {
         await stage(sendReceipt.create({ payment: '1' }, { id: '1' }));
         em.getEventManager().registerSubscriber({
@@ -142,7 +142,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('is what the global EntityManager works in, inside of work', async () => {
+    test('is used by the global EntityManager inside the callback', async () => {
       const execute = world.unitOfWork.execute(async ({ em }) => {
         world.orm.em.persist(new Payment('1'));
         await world.orm.em.flush();
@@ -154,7 +154,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('begins with an EntityManager that knows nothing of a failed one before it', async () => {
+    test('starts with an EntityManager that has no state from an earlier failed one', async () => {
       const failed = world.unitOfWork.execute(async unit => {
         await writeAll(unit, '1');
         throw new Error('no');
@@ -182,7 +182,7 @@ forEachDriver(driver => {
       expect([...em.getUnitOfWork().getIdentityMap()]).toEqual([]);
     });
 
-    test('waits for stages that work did not await', async () => {
+    test('waits for stages that the callback did not await', async () => {
       await world.unitOfWork.execute(async ({ stage }) => {
         void stage(sendReceipt.create({ payment: '1' }, { id: '1' }));
         void stage([
@@ -194,7 +194,7 @@ forEachDriver(driver => {
       expect((await stored(world)).jobs).toEqual(['1', '2', '3']);
     });
 
-    test('stages the same job ten times at once as one', async () => {
+    test('stores one job for ten concurrent stages of it', async () => {
       const results = await world.unitOfWork.execute(({ stage }) =>
         Promise.all(Array.from({ length: 10 }, () => stage(sendReceipt.create({ payment: '1' }, { id: '1' })))),
       );
@@ -222,7 +222,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual({ ...nothingStored, jobs: ['1'] });
     });
 
-    test('a stage that was neither awaited nor caught does, too', async () => {
+    test('a failed stage that was neither awaited nor caught rolls everything back', async () => {
       const execute = world.unitOfWork.execute(async ({ em, stage }) => {
         em.persist(new Payment('1'));
         void stage(sendReceipt.create({ payment: '1' }, { id: '1' }));
@@ -236,7 +236,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('a refused outgoing message does, too', async () => {
+    test('a rejected outgoing message rolls everything back', async () => {
       const execute = world.unitOfWork.execute(async ({ em, outbox }) => {
         em.persist(new Payment('1'));
         expect(() => outbox.add(aMessage({ id: '' }))).toThrow('`id`');
@@ -246,7 +246,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('a failed flush does, even after the EntityManager was cleared', async () => {
+    test('a failed flush rolls everything back, even after the EntityManager was cleared', async () => {
       await world.unitOfWork.execute(async ({ em }) => void em.persist(new Payment('1')));
 
       const execute = world.unitOfWork.execute(async ({ em }) => {
@@ -261,7 +261,7 @@ forEachDriver(driver => {
       expect((await stored(world)).payments).toEqual(['1']);
     });
 
-    test('a savepoint that was rolled back does not: that is what it is for', async () => {
+    test('a rolled-back savepoint does not roll back the rest', async () => {
       await world.unitOfWork.execute(async ({ em }) => void em.persist(new Payment('1')));
 
       await world.unitOfWork.execute(async ({ em }) => {
@@ -273,7 +273,7 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('a statement that PostgreSQL refused is found before the commit, which would be a silent rollback', async () => {
+      test('a failed PostgreSQL statement is detected before the commit, which would silently roll back', async () => {
         const execute = world.unitOfWork.execute(async ({ em }) => {
           await em.execute(`insert into payment (id, amount) values ('1', 1)`);
           await em.execute(`insert into payment (id, amount) values ('1', 1)`).catch(() => {});
@@ -283,7 +283,7 @@ forEachDriver(driver => {
         expect(await stored(world)).toEqual(nothingStored);
       });
 
-      test('a commit that the database refuses rejects and leaves nothing', async () => {
+      test('a failed commit rejects and stores nothing', async () => {
         await inOwnWorld(async own => {
           await own.orm.em
             .fork()
@@ -331,7 +331,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('that fail take the outer one along, though it caught the error', async () => {
+    test('that fail roll back the outer one, even if it caught the error', async () => {
       const error = new Error('inner');
 
       const execute = world.unitOfWork.execute(async outer => {
@@ -344,7 +344,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('are waited for when work did not await them', async () => {
+    test('are awaited even if the callback did not await them', async () => {
       const release = gate();
 
       const execute = world.unitOfWork.execute(async () => {
@@ -359,7 +359,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(all('1'));
     });
 
-    test('are refused while another one runs, and that rolls everything back', async () => {
+    test('are rejected while another one runs, which rolls everything back', async () => {
       const execute = world.unitOfWork.execute(async outer => {
         const release = gate();
         await writeAll(outer, '1');
@@ -389,7 +389,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(all('1', '2'));
     });
 
-    test('inside a savepoint `unit.stage()` is refused, and says what stages there', async () => {
+    test('`unit.stage()` is rejected inside a savepoint, and the error names the alternative', async () => {
       const execute = world.unitOfWork.execute(unit =>
         unit.em.transactional(() => unit.stage(sendReceipt.create({ payment: '1' }))),
       );
@@ -397,7 +397,7 @@ forEachDriver(driver => {
       await expect(execute).rejects.toThrow('`jobs.stage(em, …)`');
     });
 
-    test('and outgoing messages are refused inside a savepoint, which they could not follow', async () => {
+    test('and outgoing messages are rejected inside a savepoint, since they could not roll back with it', async () => {
       const execute = world.unitOfWork.execute(async ({ em, outbox }) => {
         await em.transactional(async () => {
           expect(() => outbox.add(aMessage())).toThrow('savepoint');
@@ -413,8 +413,8 @@ forEachDriver(driver => {
     });
   });
 
-  describe('several at once', () => {
-    test('are units of their own on one instance: each commits or fails by itself', async () => {
+  describe('concurrent executes', () => {
+    test('on one instance commit or fail independently', async () => {
       const results = await Promise.allSettled(
         Array.from({ length: 8 }, (_, index) =>
           world.unitOfWork.execute(async unit => {
@@ -433,7 +433,7 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('really run at once', async () => {
+      test('overlap in time', async () => {
         const [first, second] = [gate(), gate()];
 
         await Promise.all([
@@ -455,7 +455,7 @@ forEachDriver(driver => {
   });
 
   describe('a unit', () => {
-    test('is refused in every use after its end', async () => {
+    test('rejects every use after it has ended', async () => {
       const unit = await world.unitOfWork.execute(async unit => unit);
 
       expect(() => unit.em).toThrow(UnitEndedError);
@@ -464,7 +464,7 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('of a nested execute ends with that, and its later use rolls the outer one back', async () => {
+    test('of a nested execute() ends with that call, and using it later rolls back the outer one', async () => {
       const execute = world.unitOfWork.execute(async outer => {
         await writeAll(outer);
         const inner = await world.unitOfWork.execute(async unit => unit);
@@ -488,7 +488,7 @@ forEachDriver(driver => {
     };
 
     test.each(Object.keys(ends) as (keyof typeof ends)[])(
-      'is not for work to %s: that is refused and rolls back',
+      'is rolled back with an error when the callback tries to %s',
       async end => {
         const execute = world.unitOfWork.execute(async unit => {
           await writeAll(unit, '1');
@@ -502,7 +502,7 @@ forEachDriver(driver => {
       },
     );
 
-    test('that work takes from its EntityManager is missed before anything is flushed elsewhere', async () => {
+    test('that the callback detaches from its EntityManager fails before anything is flushed outside it', async () => {
       const execute = world.unitOfWork.execute(async unit => {
         await writeAll(unit, '1');
         unit.em.resetTransactionContext();
@@ -512,13 +512,13 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(nothingStored);
     });
 
-    test('that is ended beneath its EntityManager is not taken for committed', async () => {
+    test('that is ended directly on the connection is not treated as committed', async () => {
       const execute = world.unitOfWork.execute(({ em }) => em.getConnection().rollback(em.getTransactionContext()!));
 
       await expect(execute).rejects.toThrow();
     });
 
-    test('is refused inside a transaction that a host opened', async () => {
+    test('is rejected inside a transaction that the caller opened', async () => {
       const work = (unit: Unit<Em>) => writeAll(unit);
 
       await world.orm.em.fork().transactional(async () => {
@@ -546,7 +546,7 @@ forEachDriver(driver => {
         });
       });
     } else {
-      test('is given no level where there are none', async () => {
+      test('sets no isolation level on a database that has none', async () => {
         await world.unitOfWork.execute(unit => writeAll(unit));
 
         expect(world.queries.filter(query => /isolation/i.test(query))).toEqual([]);
@@ -557,7 +557,7 @@ forEachDriver(driver => {
   describe('a signal', () => {
     const reason = new Error('stopped');
 
-    test('that is aborted before keeps work from being called and anything from being sent', async () => {
+    test('that is already aborted prevents the callback and any SQL', async () => {
       world.queries.length = 0;
       let isCalled = false;
 
@@ -570,7 +570,7 @@ forEachDriver(driver => {
       expect(world.queries).toEqual([]);
     });
 
-    test('that is aborted inside of work rolls back though work returned', async () => {
+    test('that aborts during the callback rolls back, even if the callback returns', async () => {
       const controller = new AbortController();
 
       const execute = world.unitOfWork.execute(

@@ -38,7 +38,7 @@ describe('a lease', () => {
   /** Lets everything run that doesn't wait for the clock. */
   const settle = () => new Promise(resolve => setImmediate(resolve));
 
-  test('is renewed every third of its time for as long as it is kept', async () => {
+  test('is renewed every third of its duration while it is held', async () => {
     const { time, keeper, renewals } = setup(extended);
 
     for (let turn = 1; turn <= 5; turn++) {
@@ -55,7 +55,7 @@ describe('a lease', () => {
     await keeper.end();
   });
 
-  test('is lost when a renewal says so, and not renewed any more', async () => {
+  test('is lost when a renewal reports that, and is not renewed again', async () => {
     const { time, keeper, renewals } = setup(async () => null);
 
     time.advance(20_000);
@@ -67,7 +67,7 @@ describe('a lease', () => {
     await keeper.end();
   });
 
-  test('is not lost by a renewal that fails: that is logged and tried again', async () => {
+  test('survives a failed renewal, which is logged and retried', async () => {
     const { time, keeper, logged } = setup((now, count) =>
       count === 1 ? Promise.reject(new Error('down')) : extended(now),
     );
@@ -85,7 +85,7 @@ describe('a lease', () => {
     await keeper.end();
   });
 
-  test('is lost when its time is over while renewals fail', async () => {
+  test('is lost when it expires while renewals fail', async () => {
     const { time, keeper } = setup(() => Promise.reject(new Error('down')));
 
     for (let turn = 0; turn < 3; turn++) {
@@ -98,7 +98,7 @@ describe('a lease', () => {
     await keeper.end();
   });
 
-  test('is lost when its time is over while a renewal hangs', async () => {
+  test('is lost when it expires while a renewal hangs', async () => {
     let end!: (until: Micros | null) => void;
     const { time, keeper } = setup(() => new Promise(resolve => (end = resolve)));
 
@@ -115,7 +115,7 @@ describe('a lease', () => {
     await keeper.end();
   });
 
-  test('that is given up is renewed no more, loses nothing and leaves no timer', async () => {
+  test('that is released is not renewed, is not reported as lost and leaves no timer', async () => {
     const { time, keeper, renewals } = setup(async () => null);
 
     await keeper.end();
@@ -127,7 +127,7 @@ describe('a lease', () => {
     expect(keeper.signal.aborted).toBe(false);
   });
 
-  test('that was given up is not lost by the answer to a renewal from before', async () => {
+  test("that was released is not reported as lost by an earlier renewal's response", async () => {
     let end!: (until: Micros | null) => void;
     const { time, keeper } = setup(() => new Promise(resolve => (end = resolve)));
     time.advance(20_000);
@@ -156,7 +156,7 @@ forEachDriver(driver => {
   afterAll(() => dropOrm(world.orm));
 
   if (driver === 'sqlite') {
-    test('is not renewed beside the one connection: nothing waits for it, and nothing is left', async () => {
+    test('is not renewed on a single connection, and sets no timer', async () => {
       const consumed = await world.unitOfWork.consume(aMessage(), 'billing', async () => {
         expect(world.time.timers).toEqual([]);
         world.time.advance(59_999);
@@ -166,7 +166,7 @@ forEachDriver(driver => {
       expect(world.time.timers).toEqual([]);
     });
   } else {
-    test('holds the message while work runs, however long that is', async () => {
+    test('holds the message for as long as the callback runs', async () => {
       const consumed = await world.unitOfWork.consume(aMessage(), 'billing', async ({ em, signal }) => {
         em.persist(new Payment('p'));
         for (let turn = 0; turn < 6; turn++) {
@@ -200,7 +200,7 @@ forEachDriver(driver => {
       expect((await receiptOf(world)).failureCount).toBe(0);
     });
 
-    test('is renewed until the completion is sent, and not any more then', async () => {
+    test('is renewed until the completion is sent, and not afterwards', async () => {
       const timers: number[][] = [];
       const own: World = await createWorld('postgresql', {
         onQuery: sql => {

@@ -4,7 +4,7 @@ import { dropOrm, type TestOrm } from '../support/orm.ts';
 import { aMessage, createWorld, handled, handleOrder, nothingStored, stored } from './world.ts';
 
 describe('on PostgreSQL', () => {
-  test('a connection that is cut before the commit leaves nothing but a counted failure, and the next try handles the message', async () => {
+  test('a connection lost before the commit leaves only a counted failure, and the retry handles the message', async () => {
     const world = await createWorld('postgresql');
     await giveBackCutConnections(world.orm);
 

@@ -40,16 +40,16 @@ describe('a message', () => {
     }
   });
 
-  test.each([[{ orderId: 1 }], [Buffer.from('{}')]])('whose content is %j is refused with what to do', content => {
+  test.each([[{ orderId: 1 }], [Buffer.from('{}')]])('whose content is %j is rejected with the fix', content => {
     expect(() => freezeMessage({ ...message, content } as never)).toThrow('JSON.stringify');
   });
 
-  test('is not frozen with options that are no object', () => {
+  test('is rejected with options that are not an object', () => {
     expect(() => freezeMessage(message, null as never)).toThrow('`options`');
   });
 });
 
-describe('what belongs to a message', () => {
+describe('message fields', () => {
   const limits: [keyof OutboxOptions, string[], string[]][] = [
     ['destination', ['', chars(255)], [chars(256)]],
     ['correlationId', ['', chars(200), chars(85, '語')], [chars(201), chars(86, '語'), chars(64, '😀')]],
@@ -57,7 +57,7 @@ describe('what belongs to a message', () => {
     ['traceState', ['', chars(512)], [chars(513)]],
   ];
 
-  test.each(limits)('%s keeps its limits', (field, good, bad) => {
+  test.each(limits)('%s is checked against its limits', (field, good, bad) => {
     const freeze = (value: unknown) => freezeMessage(message, { [field]: value });
 
     for (const value of good) expect(freeze(value)).toMatchObject({ [field]: value });
@@ -67,7 +67,7 @@ describe('what belongs to a message', () => {
     }
   });
 
-  test('sendBefore is an instant that a column can hold', () => {
+  test('sendBefore must be a timestamp that fits its column', () => {
     expect(freezeMessage(message, { sendBefore: new Date(5) }).sendDeadline).toBe(5000);
     expect(freezeMessage(message, { sendBefore: null }).sendDeadline).toBeNull();
     for (const sendBefore of [new Date(NaN), new Date(-1), new Date('2256-01-01T00:00:00Z'), 7]) {

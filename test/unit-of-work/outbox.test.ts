@@ -21,7 +21,7 @@ forEachDriver(driver => {
     world.unitOfWork.execute(async ({ outbox }) => outbox.add(aMessage(overrides), options));
 
   describe('an outgoing message', () => {
-    test('is pending and due when it is committed, with everything that was said of it', async () => {
+    test('is pending and due when it is committed, with all of its fields', async () => {
       await add(
         {},
         {
@@ -62,7 +62,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('has null for what was not said', async () => {
+    test('has null for omitted fields', async () => {
       await add();
 
       expect(await outboxOf(world, 'm-1')).toMatchObject({
@@ -88,7 +88,7 @@ forEachDriver(driver => {
       expect(documentSha256).toBe(createHash('sha256').update(document, 'utf8').digest('hex'));
     });
 
-    test('is frozen when it is added: what happens to the object afterwards changes nothing', async () => {
+    test('is copied when it is added, so later mutations have no effect', async () => {
       await world.unitOfWork.execute(async ({ outbox }) => {
         const message = { ...aMessage(), content: 'before' };
         outbox.add(message);
@@ -100,7 +100,7 @@ forEachDriver(driver => {
       expect((await outboxOf(world, 'm-1')).document).toContain('before');
     });
 
-    test('is not sent to the database before the end of work', async () => {
+    test('is not written before the callback ends', async () => {
       await world.unitOfWork.execute(async ({ em, outbox }) => {
         outbox.add(aMessage());
         em.persist(new Payment('1'));
@@ -111,7 +111,7 @@ forEachDriver(driver => {
       expect(world.queries.filter(query => query.includes('durable_outbox_message'))).toHaveLength(1);
     });
 
-    test('comes after those that were added before it, whatever the ids', async () => {
+    test('is ordered after those added before it, whatever the ids', async () => {
       const ids = Array.from({ length: 250 }, (_, index) => `m-${(index * 7919) % 250}`);
 
       await world.unitOfWork.execute(async ({ outbox }) => ids.forEach(id => outbox.add(aMessage({ id }))));
@@ -131,7 +131,7 @@ forEachDriver(driver => {
       expect((await outboxOf(world, 'm-1')).correlationId).toBe('first');
     });
 
-    test('with the same message that is stored already is no second one, and everything else is committed', async () => {
+    test('with an identical stored message adds nothing, and everything else is committed', async () => {
       await add();
       const before = await outboxOf(world, 'm-1');
       world.time.advance(1000);
@@ -154,7 +154,7 @@ forEachDriver(driver => {
     ] as const;
 
     test.each(others)(
-      'with another %s in one unit is refused and rolls everything back',
+      'with a different %s in one unit is rejected and rolls everything back',
       async (field, overrides, options) => {
         const execute = world.unitOfWork.execute(async ({ em, outbox }) => {
           em.persist(new Payment('1'));
@@ -171,7 +171,7 @@ forEachDriver(driver => {
     );
 
     test.each(others)(
-      'with another %s that is stored already rolls everything back',
+      'with a different %s from the stored message rolls everything back',
       async (field, overrides, options) => {
         await add();
         const before = await outboxOf(world, 'm-1');
@@ -189,7 +189,7 @@ forEachDriver(driver => {
     );
 
     if (driver === 'postgresql') {
-      test('from two units at once waits for the first to commit and is one message', async () => {
+      test('from two concurrent units waits for the first to commit and is one message', async () => {
         const [isWritten, release] = [gate(), gate()];
         const first = world.unitOfWork.execute(async ({ em, outbox }) => {
           em.getEventManager().registerSubscriber({
@@ -236,7 +236,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('messages are written in the order of their ids, so that two units with the same ones do not deadlock', async () => {
+  test('messages are written in id order, so that two units with the same messages do not deadlock', async () => {
     const added = Array.from({ length: 250 }, (_, index) => `m-${String((index * 7919) % 250).padStart(3, '0')}`);
     const written: unknown[] = [];
     const own = await createWorld(driver, {
@@ -252,7 +252,7 @@ forEachDriver(driver => {
     await dropOrm(own.orm);
   });
 
-  test('a message that the database skips without having it rolls everything back', async () => {
+  test('a message that the database silently skips rolls everything back', async () => {
     const skip = {
       postgresql: [
         'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
@@ -273,7 +273,7 @@ forEachDriver(driver => {
     await dropOrm(own.orm);
   });
 
-  test('metadata beyond its limits is refused before any SQL', async () => {
+  test('metadata beyond its limits is rejected before any SQL', async () => {
     const execute = world.unitOfWork.execute(async ({ outbox }) => {
       const queries = world.queries.length;
       expect(() => outbox.add(aMessage(), { correlationId: '語'.repeat(86) })).toThrow('`correlationId`');

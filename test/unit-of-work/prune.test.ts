@@ -20,7 +20,7 @@ forEachDriver(driver => {
 
   afterAll(() => dropOrm(world.orm));
 
-  test('deletes what was processed long enough ago, and nothing else', async () => {
+  test('deletes only receipts that were processed long enough ago', async () => {
     const fails = () => Promise.reject(new Error('no'));
     await consume('old');
     await consume('old-and-dead', fails);
@@ -43,7 +43,7 @@ forEachDriver(driver => {
     expect(await consume('m')).toMatchObject({ outcome: 'processed' });
   });
 
-  test('goes through thousands of receipts, also beside others that delete them', async () => {
+  test('deletes thousands of receipts, even with concurrent pruners', async () => {
     await fill(2500);
     const other = createUnitOfWork(world.orm, {}, world.time);
 
@@ -55,7 +55,7 @@ forEachDriver(driver => {
     expect(await inboxIds()).toEqual([]);
   });
 
-  test('is refused inside a transaction and inside a unit of work', async () => {
+  test('is rejected inside a transaction or a unit of work', async () => {
     const prune = () => world.unitOfWork.prune({ olderThan: '1d' });
     const refused = { code: 'AMBIENT_TRANSACTION' };
 

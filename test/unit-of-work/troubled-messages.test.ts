@@ -167,7 +167,7 @@ forEachDriver(driver => {
       expect(world.logged).toEqual([]);
     });
 
-    test("tells an invalid message and a callback's database error from an outage", async () => {
+    test("distinguishes an invalid message and a callback's database error from an outage", async () => {
       const inbox = brokerInbox();
       const failed = await inbox.attempt(aMessage(), async ({ em }) => void (await em.execute('select * from absent')));
 
@@ -176,7 +176,7 @@ forEachDriver(driver => {
       expect(await inbox.attempt(aMessage({ id: '' }), uncalled)).toMatchObject({ outcome: 'invalid' });
     });
 
-    test('tells a refused receipt from an outage', async () => {
+    test('distinguishes a rejected receipt from an outage', async () => {
       const inbox = brokerInbox();
       await inbox.attempt(aMessage(), succeed);
       await execute('create unique index one_per_name on durable_inbox_message (name)');

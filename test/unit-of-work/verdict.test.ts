@@ -29,18 +29,18 @@ describe('a failure', () => {
     expect(verdict(new RetryAfterError('1s'), before, { maxFailures }).kind).toBe(kind);
   });
 
-  test('is spread by chance as the policy says', () => {
+  test("is retried with the policy's jitter", () => {
     const retry = { base: '10s', jitter: 0.5 } as const;
 
     expect(verdict(new Error('x'), 0, { retry }, 0)).toMatchObject({ nextAttemptAt: inMs(5000) });
     expect(verdict(new Error('x'), 0, { retry }, 0.999_999)).toMatchObject({ nextAttemptAt: inMs(15_000) });
   });
 
-  test('that is permanent is the last one, whatever is allowed', () => {
+  test('that is permanent is the last one, whatever maxFailures allows', () => {
     expect(verdict(new Error('x', { cause: new PermanentError('y') }), 0)).toEqual({ kind: 'dead_lettered' });
   });
 
-  test('that says when is tried again then, an hour or the cap later at most', () => {
+  test('with a retry time is retried then, at most an hour or the maximum delay later', () => {
     expect(verdict(new RetryAfterError('90s'), 5)).toEqual({ kind: 'failed', nextAttemptAt: inMs(90_000) });
     expect(verdict(new RetryAfterError('3h'), 0)).toMatchObject({ nextAttemptAt: inMs(3_600_000) });
     expect(verdict(new RetryAfterError('3h'), 0, { retry: { cap: '2h' } })).toMatchObject({
@@ -48,7 +48,7 @@ describe('a failure', () => {
     });
   });
 
-  test('that is a snooze is none, however many were before', () => {
+  test('that is a snooze is not counted, however many failures came before', () => {
     expect(verdict(new SnoozeError('1d'), 50)).toEqual({ kind: 'snoozed', nextAttemptAt: inMs(86_400_000) });
     expect(verdict(new SnoozeError(new Date('9999-01-01')), 0)).toEqual({
       kind: 'snoozed',

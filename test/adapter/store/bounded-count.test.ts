@@ -32,7 +32,7 @@ forEachDriver(driver => {
   const on = useJobs(driver);
   const count = (filter: JobFilter, upTo?: number) => on.jobs.admin.count(filter, upTo === undefined ? {} : { upTo });
 
-  test('a count has what a full count has, and ends where it is told to', async () => {
+  test('a bounded count matches a full count and stops at its limit', async () => {
     for (const state of jobStates) {
       await aJobIn(on, state);
       await aJobIn(on, state, { scope: 'acme', queue: 'slow' });
@@ -52,7 +52,7 @@ forEachDriver(driver => {
     expect(filters.length).toBeGreaterThan(10);
   });
 
-  test('a count of few among many says that there may be more, or finds all by their scope or lane', async () => {
+  test('a bounded count of rare jobs reports that there may be more, or finds all by scope or lane', async () => {
     await insertMany(on.orm, 'other', 10_010, { state: 'failed' });
     await insertMany(on.orm, 'waits', 10_010);
     const rare = { queue: 'rare', scope: 'acme' };
@@ -65,7 +65,7 @@ forEachDriver(driver => {
     expect(await count({ states: ['queued'], names: ['mail.send'] })).toEqual({ count: 10_000, isMore: true });
   });
 
-  test.each([0, 10_001, 1.5, Number.NaN, '5'])('a count up to %p is refused', async upTo => {
+  test.each([0, 10_001, 1.5, Number.NaN, '5'])('a count limit of %p is rejected', async upTo => {
     await expect(count({}, upTo as number)).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'upTo' });
   });
 });

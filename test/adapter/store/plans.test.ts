@@ -110,7 +110,7 @@ forEachDriver(driver => {
         },
       );
 
-      test('the look of a claim of many definitions, in all queues, is too cheap to be compiled', async () => {
+      test('the poll query for many definitions in all queues stays below the JIT cost threshold', async () => {
         const definitions = Array.from({ length: 20 }, (_, index) => ({ name: `work-${index}`, version: '1' }));
 
         const [look] = (await log.of(() => on.store.claim(aClaim({ definitions })))).filter(isQuery);
@@ -119,7 +119,7 @@ forEachDriver(driver => {
         expect((await postgresPlan(look!)).cost).toBeLessThan(Number(settings!.jit_above_cost));
       });
 
-      test('the statements that list lanes, or their jobs, are too cheap to be compiled', async () => {
+      test('the statements that list lanes or their jobs stay below the JIT cost threshold', async () => {
         const list = async () => [await on.store.lanes!(), await on.jobs.admin.list({}, { order: 'due', limit: 200 })];
         const statements = (await log.of(list)).filter(isQuery);
 
@@ -128,7 +128,7 @@ forEachDriver(driver => {
         expect(Math.max(...costs)).toBeLessThan(Number(settings!.jit_above_cost));
       });
 
-      test('a claim begins in the index where the last one ended, and reads nothing that is before that', async () => {
+      test("a claim resumes its index scan at the previous claim's cursor and reads nothing before it", async () => {
         const claimOne = aClaim({ queues: ['places'], limit: 1 });
         await dueJobs(on, someSubmissions(3, { queue: 'places' }));
         let [last] = (await on.store.claim(claimOne)).attempts;
@@ -145,7 +145,7 @@ forEachDriver(driver => {
     }
 
     test.each(['everything', 'job', 'nothing'] as const)(
-      'a full group of which %s remains is found at its places',
+      'a full batch that keeps %s is found by row id',
       async keep => {
         const attempts = await someRunningJobs(on, 500, { keep });
 
