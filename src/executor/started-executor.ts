@@ -131,7 +131,7 @@ export class StartedExecutor<Em> {
       ...host,
       lease: this.#lease,
       knows: token => this.#knows(token),
-      onFound: () => this.#poller.doubt(),
+      onFound: () => this.#poller.requestReconcile(),
       limit: 2 * options.concurrency + mostUnsettled(options.concurrency),
     });
     const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };

@@ -1,0 +1,196 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
+import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
+import { Backoff } from '../../core/loops/backoff.ts';
+import { sleep } from '../../core/loops/sleep.ts';
+import { WakeUp } from '../../core/loops/wake-up.ts';
+import { RoomWatch } from './room-watch.ts';
+import { ToldLanes } from './told-lanes.ts';
+
+export interface PollWaiterParts {
+  /** Called when claims repeatedly return nothing although a job is due: the store may be rejecting this executor. */
+  readonly onVain: () => void;
+  readonly pollIntervalMs: number;
+  readonly clock: Clock;
+}
+
+/** What the claim loop waits for before its next step. */
+export type Wait =
+  /** A free slot. */
+  | { readonly kind: 'slot' }
+  /** A notification, for at most `ms`. */
+  | { readonly kind: 'notification'; readonly ms: number }
+  /** The delay after an error. Notifications don't shorten it. */
+  | { readonly kind: 'backoff'; readonly ms: number };
+
+type State =
+  /** Jobs may be due in any lane, so the next claim runs the poll query. */
+  | { readonly kind: 'polling' }
+  /** A poll has left nothing to claim. Until `until`, jobs are due only where a notification says so. */
+  | { readonly kind: 'idle'; readonly until: Micros };
+
+const polling: State = { kind: 'polling' };
+const shortestBackoffMs = 50;
+/** This many consecutive empty polls are normal when other executors claim the jobs first. */
+const commonMisses = 2;
+
+/**
+ * Decides when the next claim is sent, and for which lanes (queue + name + version + priority).
+ *
+ * After a poll that leaves slots free, the executor is idle until the next job is due or the poll interval ends. If a
+ * notification names lanes meanwhile, the claim goes to them directly, skipping the poll query, and the idle time
+ * continues.
+ */
+export class PollWaiter {
+  readonly #parts: PollWaiterParts;
+  readonly #notified = new ToldLanes();
+  readonly #jobDue = new WakeUp();
+  readonly #slotFree = new WakeUp();
+  readonly #capacity = new RoomWatch(() => this.wake('anywhere'));
+  readonly #failures: Backoff;
+  /** Backoff for polls that claimed nothing although a job was due, because another transaction holds it. */
+  readonly #misses: Backoff;
+  #state = polling;
+
+  constructor(parts: PollWaiterParts) {
+    this.#parts = parts;
+    this.#failures = new Backoff(shortestBackoffMs, parts.pollIntervalMs);
+    this.#misses = new Backoff(shortestBackoffMs, parts.pollIntervalMs);
+  }
+
+  /** Signals that jobs may be due in these lanes. */
+  wake(lanes: DueLanes): void {
+    this.#notified.add(lanes);
+    this.#jobDue.notify();
+  }
+
+  /** Ends a wait for a slot. */
+  wakeForSlot(): void {
+    this.#slotFree.notify();
+  }
+
+  jobEndedHere(): void {
+    this.#slotFree.notify();
+    this.#capacity.endedHere();
+  }
+
+  jobEndedElsewhere(): void {
+    this.#capacity.endedElsewhere();
+  }
+
+  /** Consumes the notifications so far, and returns the lanes for a claim that is sent now. */
+  takeLanes(): DueLanes {
+    this.#jobDue.clear();
+    this.#capacity.claiming();
+    const notified = this.#notified.take();
+
+    return this.#idleLeftMs > 0 ? notified : 'anywhere';
+  }
+
+  /** The store has answered a claim. */
+  claimed(lanes: DueLanes, answer: ClaimAnswer): void {
+    if (lanes === 'anywhere') {
+      this.#capacity.claimed(answer);
+    }
+    this.#failures.reset();
+  }
+
+  /** The claim consumed notifications whose jobs may still be queued, so the next one must poll. */
+  claimFailed(): void {
+    this.#notified.add('anywhere');
+  }
+
+  /** A claim has reached its limit, so more jobs may be due. */
+  backlogFound(): void {
+    this.#state = polling;
+  }
+
+  /** Call it right after finding no free slot: slots that were freed earlier don't end this wait. */
+  afterNoSlot(): Wait {
+    this.#slotFree.clear();
+    return { kind: 'slot' };
+  }
+
+  afterError(): Wait {
+    return { kind: 'backoff', ms: this.#failures.next() };
+  }
+
+  /** @returns null if the next claim should follow at once */
+  afterPartialClaim(lanes: DueLanes, answer: ClaimAnswer): Wait | null {
+    const ms = lanes === 'anywhere' ? this.#startIdling(answer) : this.#resumeIdling(lanes, answer);
+    return ms > 0 ? { kind: 'notification', ms } : null;
+  }
+
+  wait(wait: Wait, stopping: AbortSignal): Promise<void> {
+    switch (wait.kind) {
+      case 'slot':
+        return this.#slotFree.wait(null, stopping);
+      case 'notification':
+        return this.#jobDue.wait(wait.ms, stopping);
+      case 'backoff':
+        return sleep(wait.ms, stopping);
+    }
+  }
+
+  close(): void {
+    this.#capacity.close();
+  }
+
+  #startIdling(answer: ClaimAnswer): number {
+    const ms = this.#untilNextPollMs(answer);
+    this.#state = { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) };
+
+    return ms;
+  }
+
+  /**
+   * Polls instead if the claim returned fewer jobs than were notified: another executor has them, or a concurrency
+   * limit or pause blocks them.
+   */
+  #resumeIdling(lanes: readonly DueLane[], { attempts }: ClaimAnswer): number {
+    if (attempts.length < lanes.reduce((sum, { count }) => sum + count, 0)) {
+      this.#state = polling;
+    }
+
+    return this.#idleLeftMs;
+  }
+
+  /** A clock that was set back must not prolong the idle time: only a poll finds jobs that become due. */
+  get #idleLeftMs(): number {
+    if (this.#state.kind === 'polling') {
+      return 0;
+    }
+
+    const { clock, pollIntervalMs } = this.#parts;
+    const leftMs = Math.ceil((this.#state.until - clock.now()) / 1000);
+
+    return leftMs <= pollIntervalMs ? leftMs : 0;
+  }
+
+  #untilNextPollMs({ attempts, nextDueAt }: ClaimAnswer): number {
+    const { clock, pollIntervalMs } = this.#parts;
+    if (attempts.length > 0) {
+      this.#misses.reset();
+    }
+    if (nextDueAt === null) {
+      return pollIntervalMs;
+    }
+
+    const untilDueMs = Math.ceil((nextDueAt - clock.now()) / 1000);
+    if (untilDueMs > 0) {
+      this.#misses.reset();
+      // Timers may fire a millisecond early, before the job is due.
+      return Math.min(untilDueMs + 1, pollIntervalMs);
+    }
+
+    if (attempts.length > 0) {
+      return 0;
+    }
+
+    if (this.#misses.failures >= commonMisses) {
+      this.#parts.onVain();
+    }
+    return this.#misses.next();
+  }
+}
