@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { InvalidOptionError } from '../index.ts';
-import { checkedAccess, type Access, type DashboardAccess } from './access.ts';
-import { answerTo } from './answer.ts';
-import { barePage } from './layout.ts';
-import { requestOf, send, type NodeRequest, type NodeResponse } from './node-adapter.ts';
+import { checkedAccess, type Access, type DashboardAccess } from './access/access.ts';
+import { handleRequest } from './http/handle-request.ts';
+import { minimalPage } from './components/layout.ts';
+import { requestOf, send, type NodeRequest, type NodeResponse } from './http/node-adapter.ts';
 import { checkedOptions, type DashboardOptions } from './options.ts';
-import { assetResponse, pageResponse } from './responses.ts';
-import { Turns } from './turns.ts';
+import { assetResponse, pageResponse } from './http/responses.ts';
+import { PageSemaphore } from './http/page-semaphore.ts';
 
 /** The web dashboard. Mount it on one route of your application, for GET and POST. */
 export interface Dashboard {
@@ -38,35 +38,35 @@ export interface Dashboard {
  */
 export function createDashboard(options: DashboardOptions): Dashboard {
   const checked = checkedOptions(options);
-  const turns = new Turns();
+  const semaphore = new PageSemaphore();
 
-  const answer = async (request: Request, access: DashboardAccess | null): Promise<Response> => {
+  const handle = async (request: Request, access: DashboardAccess | null): Promise<Response> => {
     const nonce = randomBytes(16).toString('base64');
-    const closed = (text: string) => pageResponse(barePage({ title: 'Access denied', text, nonce }), nonce, 403);
-    let known: Access | null;
+    const denied = (text: string) => pageResponse(minimalPage({ title: 'Access denied', text, nonce }), nonce, 403);
+    let validAccess: Access | null;
     try {
-      known = checkedAccess(access);
+      validAccess = checkedAccess(access);
     } catch (error) {
       // Omit the invalid value, which may contain arbitrary application data.
-      return closed(
+      return denied(
         error instanceof InvalidOptionError ? `\`${error.option}\` must ${error.rule}.` : 'Invalid `access` argument.',
       );
     }
-    if (known === null) {
-      return closed('You don’t have permission to view this page.');
+    if (validAccess === null) {
+      return denied('You don’t have permission to view this page.');
     }
 
     const asset = new URL(request.url).searchParams.get('asset');
     return asset !== null && request.method === 'GET'
       ? assetResponse(asset)
-      : answerTo({ request, access: known, options: checked, nonce, turns });
+      : handleRequest({ request, access: validAccess, options: checked, nonce, semaphore });
   };
 
   return Object.freeze({
-    fetch: answer,
+    fetch: handle,
     node: async (request: NodeRequest, response: NodeResponse, access: DashboardAccess | null) => {
       try {
-        await send(await answer(requestOf(request), access), response);
+        await send(await handle(requestOf(request), access), response);
       } catch (error) {
         // Respond here, because Express 4 leaves the request open when a handler rejects.
         await send(new Response(null, { status: 500 }), response);

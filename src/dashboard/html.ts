@@ -34,21 +34,21 @@ export function html(strings: TemplateStringsArray, ...values: readonly Content[
  * Renders untrusted text, from the database or a user. `<bdi>` isolates its text direction, and invisible and
  * bidirectional control characters are shown as code points.
  */
-export function shown(text: string): Html {
-  const parts = text.split(unseen);
-  return html`<bdi>${parts.map((part, index) => (index % 2 === 0 ? part : html`<span class="unseen">${codeOf(part)}</span>`))}</bdi>`; // prettier-ignore
+export function untrustedText(text: string): Html {
+  const parts = text.split(invisibleCharacters);
+  return html`<bdi>${parts.map((part, index) => (index % 2 === 0 ? part : html`<span class="unseen">${codePointLabel(part)}</span>`))}</bdi>`; // prettier-ignore
 }
 
-/** Like `shown()`, but returns plain text, for titles and `<option>` elements, which can't contain tags. */
-export function plain(text: string): string {
-  return text.replace(unseen, found => `[${codeOf(found)}]`);
+/** Like `untrustedText()`, but returns plain text, for titles and `<option>` elements, which can't contain tags. */
+export function untrustedPlainText(text: string): string {
+  return text.replace(invisibleCharacters, found => `[${codePointLabel(found)}]`);
 }
 
 /** Control characters (except tab and line breaks), bidirectional controls, and zero-width characters. */
-const unseen =
+const invisibleCharacters =
   /([\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff])/g;
 
-function codeOf(character: string): string {
+function codePointLabel(character: string): string {
   return `U+${character.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
 }
 

@@ -1,4 +1,4 @@
 export { createDashboard, type Dashboard } from './create-dashboard.ts';
-export type { DashboardAccess } from './access.ts';
+export type { DashboardAccess } from './access/access.ts';
 export type { DashboardLink, DashboardOptions, Redact } from './options.ts';
-export type { DashboardJobs } from './reach.ts';
+export type { DashboardJobs } from './access/authorized-jobs.ts';

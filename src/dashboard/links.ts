@@ -1,14 +1,14 @@
-import type { PageName } from './rules.ts';
+import type { PageName } from './access/rules.ts';
 
 /** The query parameters of a dashboard URL. Null and undefined values are omitted. */
 export type Query = { readonly page: PageName } & Readonly<Record<string, string | number | null | undefined>>;
 
 /** Builds a query-only relative URL, which works wherever the dashboard is mounted. */
 export function linkTo(query: Query): string {
-  const given = Object.entries(query).flatMap(([name, value]) => {
+  const entries = Object.entries(query).flatMap(([name, value]) => {
     return value == null ? [] : [[name, String(value)] as [string, string]];
   });
-  return `?${new URLSearchParams(given).toString()}`;
+  return `?${new URLSearchParams(entries).toString()}`;
 }
 
 /** Builds a URL from `query` with some parameters changed. Null removes a parameter. */

@@ -6,7 +6,7 @@ import {
   type JobDetails,
   type Logger,
 } from '../index.ts';
-import type { DashboardJobs } from './reach.ts';
+import type { DashboardJobs } from './access/authorized-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
@@ -76,8 +76,8 @@ export function checkedOptions(options: DashboardOptions): CheckedOptions {
   check('clock', 'have a `now()` method', clock, has('now'));
   check('logger', 'have the methods of a pino logger', logger, has('error'));
 
-  const given = { jobs, definitions, title, links, redact, origins, clock, logger };
-  return Object.freeze(maxLag === undefined ? given : { ...given, maxLag });
+  const resolved = { jobs, definitions, title, links, redact, origins, clock, logger };
+  return Object.freeze(maxLag === undefined ? resolved : { ...resolved, maxLag });
 }
 
 const known: readonly string[] = [
@@ -92,14 +92,14 @@ const consoleLogger: Logger = {
   error: (fields, message) => console.error(`[mikro-orm-jobs] ${message}`, fields),
 };
 
-function check(option: string, rule: string, value: unknown, isRight: (value: unknown) => boolean): void {
-  if (!isRight(value)) {
+function check(option: string, rule: string, value: unknown, isValid: (value: unknown) => boolean): void {
+  if (!isValid(value)) {
     throw new InvalidOptionError(option, rule, value);
   }
 }
 
-function isListOf(isRight: (value: unknown) => boolean): (value: unknown) => boolean {
-  return value => Array.isArray(value) && value.every(isRight);
+function isListOf(isValid: (value: unknown) => boolean): (value: unknown) => boolean {
+  return value => Array.isArray(value) && value.every(isValid);
 }
 
 function has(method: string): (value: unknown) => boolean {

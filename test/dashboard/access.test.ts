@@ -1,16 +1,16 @@
 import { describe, expect, test } from '@jest/globals';
-import { Access } from '../../src/dashboard/access.ts';
-import { Reach } from '../../src/dashboard/reach.ts';
+import { Access } from '../../src/dashboard/access/access.ts';
+import { AuthorizedJobs } from '../../src/dashboard/access/authorized-jobs.ts';
 import { pages } from '../../src/dashboard/pages/all-pages.ts';
 import type { DashboardAccess } from '../../src/dashboard/index.ts';
 import {
   actionRules,
   pageRules,
-  rights,
+  permissions,
   type ActionName,
   type PageName,
-  type Right,
-} from '../../src/dashboard/rules.ts';
+  type Permission,
+} from '../../src/dashboard/access/rules.ts';
 import { aClaim, aSubmission, useJobs } from '../support/builders.ts';
 import { failJob } from './support/failed-job.ts';
 import { everything, Visitor } from './support/visitor.ts';
@@ -36,25 +36,25 @@ const addresses: Readonly<Record<PageName, Fields>> = {
 };
 
 /** Which right each action needs: written down a second time, so that a change of the rules is seen here. */
-const needs: Readonly<Record<ActionName, { readonly right: Right; readonly form?: Fields }>> = {
-  retry: { right: 'retry' },
-  'run-now': { right: 'retry' },
-  cancel: { right: 'cancel' },
-  'mark-succeeded': { right: 'markSucceeded' },
-  purge: { right: 'purge', form: { confirmed: 'yes' } },
-  repair: { right: 'repair', form: { queue: 'other', priority: '1' } },
-  'bulk-retry': { right: 'retry', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
-  'bulk-cancel': { right: 'cancel', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
-  'bulk-purge': { right: 'purge', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
-  'pause-queue': { right: 'queues', form: { queue: 'exports' } },
-  'resume-queue': { right: 'queues', form: { queue: 'exports' } },
-  'limit-queue': { right: 'queues', form: { queue: 'exports', cap: '3' } },
-  'resend-message': { right: 'messages', form: { id: 'order-1:placed' } },
-  'discard-message': { right: 'messages', form: { id: 'order-1:placed' } },
-  'replay-message': { right: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
-  'run-recurring': { right: 'recurring', form: { scope: 'acme', id: 'nightly' } },
-  'pause-recurring': { right: 'recurring', form: { scope: 'acme', id: 'nightly' } },
-  'resume-recurring': { right: 'recurring', form: { scope: 'acme', id: 'nightly' } },
+const needs: Readonly<Record<ActionName, { readonly permission: Permission; readonly form?: Fields }>> = {
+  retry: { permission: 'retry' },
+  'run-now': { permission: 'retry' },
+  cancel: { permission: 'cancel' },
+  'mark-succeeded': { permission: 'markSucceeded' },
+  purge: { permission: 'purge', form: { confirmed: 'yes' } },
+  repair: { permission: 'repair', form: { queue: 'other', priority: '1' } },
+  'bulk-retry': { permission: 'retry', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
+  'bulk-cancel': { permission: 'cancel', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
+  'bulk-purge': { permission: 'purge', form: { job: '["acme","order-1"]', confirmed: 'yes' } },
+  'pause-queue': { permission: 'queues', form: { queue: 'exports' } },
+  'resume-queue': { permission: 'queues', form: { queue: 'exports' } },
+  'limit-queue': { permission: 'queues', form: { queue: 'exports', cap: '3' } },
+  'resend-message': { permission: 'messages', form: { id: 'order-1:placed' } },
+  'discard-message': { permission: 'messages', form: { id: 'order-1:placed' } },
+  'replay-message': { permission: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
+  'run-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
+  'pause-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
+  'resume-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
 };
 const actionNames = Object.keys(actionRules) as ActionName[];
 const address = { page: 'job', ...addresses.job };
@@ -83,8 +83,8 @@ describe.each(Object.keys(pages) as PageName[])('the page %s', page => {
 });
 
 describe.each(actionNames)('the action %s', action => {
-  const { right, form = {} } = needs[action];
-  const { reaches } = actionRules[action];
+  const { permission, form = {} } = needs[action];
+  const { scopeAccess } = actionRules[action];
   const statusFor = async (access: DashboardAccess) =>
     (await visitor.post(address, { action, ...form }, access)).status;
 
@@ -93,17 +93,21 @@ describe.each(actionNames)('the action %s', action => {
     const before = await rowsOf();
 
     expect(await statusFor({ actor: 'eve', may: 'read', scopes: 'all' })).toBe(403);
-    expect(await statusFor({ actor: 'eve', may: rights.filter(other => other !== right), scopes: 'all' })).toBe(403);
+    expect(
+      await statusFor({ actor: 'eve', may: permissions.filter(other => other !== permission), scopes: 'all' }),
+    ).toBe(403);
     expect(await rowsOf()).toEqual(before);
 
-    expect(await statusFor({ actor: 'ann', may: [right], scopes: reaches === 'all' ? 'all' : ['acme'] })).toBe(303);
+    expect(await statusFor({ actor: 'ann', may: [permission], scopes: scopeAccess === 'all' ? 'all' : ['acme'] })).toBe(
+      303,
+    );
   });
 
   test('changes nothing in other scopes', async () => {
     await failJob(on, aSubmission({ scope: 'acme', id: 'order-1' }));
     const before = await rowsOf();
 
-    expect(await statusFor({ actor: 'eve', may: 'act', scopes: ['globex'] })).toBe(reaches === 'all' ? 403 : 404);
+    expect(await statusFor({ actor: 'eve', may: 'act', scopes: ['globex'] })).toBe(scopeAccess === 'all' ? 403 : 404);
     expect(await rowsOf()).toEqual(before);
   });
 });
@@ -148,10 +152,10 @@ test('the page of a job shows no audit entry of a job with the same id in anothe
 });
 
 test('who sees some scopes only has no way to what belongs to none', () => {
-  const reach = new Reach(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
+  const authorized = new AuthorizedJobs(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
 
-  expect(() => reach.everywhere()).toThrow('You don’t have permission for this page or action.');
-  expect(() => reach.list(null, {}, {})).toThrow('You don’t have permission for this page or action.');
+  expect(() => authorized.allScopes()).toThrow('You don’t have permission for this page or action.');
+  expect(() => authorized.list(null, {}, {})).toThrow('You don’t have permission for this page or action.');
 });
 
 test('an attempt that runs keeps the job from being changed', async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { html, plain, shown } from '../../src/dashboard/html.ts';
+import { html, untrustedPlainText, untrustedText } from '../../src/dashboard/html.ts';
 
 describe('a template', () => {
   test('escapes values between tags and in attributes', () => {
@@ -29,13 +29,13 @@ describe('a template', () => {
 
 describe('stored text', () => {
   test('keeps its direction to itself, and shows what can turn it around', () => {
-    expect(shown('a\u202eb').toString()).toBe('<bdi>a<span class="unseen">U+202E</span>b</bdi>');
-    expect(plain('a\u202eb\u0000')).toBe('a[U+202E]b[U+0000]');
+    expect(untrustedText('a\u202eb').toString()).toBe('<bdi>a<span class="unseen">U+202E</span>b</bdi>');
+    expect(untrustedPlainText('a\u202eb\u0000')).toBe('a[U+202E]b[U+0000]');
   });
 
   test('keeps lines, tabs, accents and joined emoji', () => {
     const text = 'é\tline\nשלום 👩‍💻';
 
-    expect(shown(text).toString()).toBe(`<bdi>${text}</bdi>`);
+    expect(untrustedText(text).toString()).toBe(`<bdi>${text}</bdi>`);
   });
 });

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { JobEdge, JobSnapshot } from '../../src/index.ts';
-import { jobGraph } from '../../src/dashboard/job-graph.ts';
+import { jobGraph } from '../../src/dashboard/components/job/job-graph.ts';
 
 const aJob = (id: string) => ({ scope: '', id, name: 'step', state: 'queued' }) as JobSnapshot;
 

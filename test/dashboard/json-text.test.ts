@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { compacted, indented, valuesIn } from '../../src/dashboard/json-text.ts';
+import { compacted, indented, valuesIn } from '../../src/dashboard/redaction/json-text.ts';
 
 /** What a parser may take and give back changed. */
 const texts = [

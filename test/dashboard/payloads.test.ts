@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { compacted, indented } from '../../src/dashboard/json-text.ts';
-import { redacted, restored } from '../../src/dashboard/secrets.ts';
+import { compacted, indented } from '../../src/dashboard/redaction/json-text.ts';
+import { redacted, restored } from '../../src/dashboard/redaction/secrets.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { JobDetails } from '../../src/index.ts';
-import { isSecretKey, redacted, restored, withoutSecrets } from '../../src/dashboard/secrets.ts';
+import { isSecretKey, redacted, restored, withoutSecrets } from '../../src/dashboard/redaction/secrets.ts';
 
 const job = { id: 'order-1' } as JobDetails;
 const text =

@@ -1,5 +1,5 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Turns } from '../../src/dashboard/turns.ts';
+import { PageSemaphore } from '../../src/dashboard/http/page-semaphore.ts';
 
 afterEach(() => void jest.useRealTimers());
 
@@ -7,10 +7,10 @@ const never = () => new Promise<never>(() => {});
 
 test('reads that fail give their turns to the next ones', async () => {
   jest.useFakeTimers();
-  const turns = new Turns();
+  const semaphore = new PageSemaphore();
   const fail = () => Promise.reject(new Error('gone'));
 
-  const answers = await Promise.allSettled([fail, fail, async () => 'read'].map(read => turns.take(read)));
+  const answers = await Promise.allSettled([fail, fail, async () => 'read'].map(read => semaphore.run(read)));
 
   expect(answers).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }, { value: 'read' }]);
   expect(jest.getTimerCount()).toBe(0);
@@ -18,9 +18,9 @@ test('reads that fail give their turns to the next ones', async () => {
 
 test('reads that never end hold the others back for 15 seconds', async () => {
   jest.useFakeTimers();
-  const turns = new Turns();
+  const semaphore = new PageSemaphore();
   let hasRead = false;
-  [never, never, async () => (hasRead = true)].forEach(read => void turns.take(read));
+  [never, never, async () => (hasRead = true)].forEach(read => void semaphore.run(read));
 
   await jest.advanceTimersByTimeAsync(14_999);
   expect(hasRead).toBe(false);
@@ -31,8 +31,8 @@ test('reads that never end hold the others back for 15 seconds', async () => {
 
 test('more than 200 don’t wait', async () => {
   jest.useFakeTimers();
-  const turns = new Turns();
-  Array.from({ length: 202 }, () => void turns.take(never));
+  const semaphore = new PageSemaphore();
+  Array.from({ length: 202 }, () => void semaphore.run(never));
 
-  await expect(turns.take(never)).rejects.toMatchObject({ status: 503 });
+  await expect(semaphore.run(never)).rejects.toMatchObject({ status: 503 });
 });

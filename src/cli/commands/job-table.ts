@@ -1,5 +1,5 @@
 import type { JobSnapshot, JobState } from '../../index.ts';
-import { withoutSecrets } from '../../dashboard/secrets.ts';
+import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { Cell, Column } from '../screen/screen.ts';
 import { styled, type Span } from '../screen/span.ts';
 import { timeOf } from '../screen/times.ts';

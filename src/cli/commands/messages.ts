@@ -5,7 +5,7 @@ import {
   type OutboxFilter,
   type OutboxMessageSnapshot,
 } from '../../index.ts';
-import { withoutSecrets } from '../../dashboard/secrets.ts';
+import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { instantOf } from '../options/instant.ts';
 import { limitOf, oneOf } from '../options/job-filter.ts';

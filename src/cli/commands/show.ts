@@ -1,6 +1,6 @@
 import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily, JobSnapshot, WhyWaiting } from '../../index.ts';
-import { indentedWithin } from '../../dashboard/json-text.ts';
-import { redacted, withoutSecrets } from '../../dashboard/secrets.ts';
+import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
+import { redacted, withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { nameOf as databaseName } from '../screen/header.ts';

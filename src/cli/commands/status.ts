@@ -1,5 +1,5 @@
 import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
-import { withoutSecrets } from '../../dashboard/secrets.ts';
+import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { instantOf } from '../options/instant.ts';
 import { countOf } from '../screen/counts.ts';

@@ -1,11 +1,11 @@
-import type { ActionName } from '../rules.ts';
+import type { ActionName } from '../access/rules.ts';
 import type { Action } from './action.ts';
 import { bulkCancel, bulkPurge, bulkRetry } from './bulk.ts';
 import { discardMessage, replayMessage, resendMessage } from './messages.ts';
 import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
 import { pauseRecurring, resumeRecurring, runRecurring } from './recurring.ts';
 import { repair } from './repair.ts';
-import { cancel, markSucceeded, purge, retry, runNow } from './single.ts';
+import { cancel, markSucceeded, purge, retry, runNow } from './job.ts';
 
 export const actions: Readonly<Record<ActionName, Action>> = {
   retry,

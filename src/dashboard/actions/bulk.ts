@@ -1,11 +1,11 @@
-import { change, countsOf } from '../bulk-changes.ts';
-import { plannedForList, plannedForTicked, type Planned } from '../bulk-selection.ts';
-import { instantIn, listFields } from '../job-list.ts';
+import { applyBulkAction, countsOf } from '../bulk/bulk-changes.ts';
+import { planForList, planForSelection, type BulkPlan } from '../bulk/bulk-plan.ts';
+import { parseTimestamp, listFields } from '../queries/job-list.ts';
 import { previewOf } from '../pages/bulk.ts';
 import type { Context } from '../pages/page.ts';
-import type { BulkName } from '../parts/bulk-buttons.ts';
-import { BadRequestError } from '../refusals.ts';
-import { good, warn, type Action, type Done } from './action.ts';
+import type { BulkName } from '../components/job/bulk-buttons.ts';
+import { BadRequestError } from '../http/http-errors.ts';
+import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 export const bulkRetry = bulkAction('bulk-retry', {
   one: 'The job was requeued.',
@@ -27,56 +27,56 @@ export const bulkPurge = bulkAction('bulk-purge', {
 });
 
 /** Shows a preview first, and applies the change when the preview's confirmation form is submitted. */
-function bulkAction(name: BulkName, answers: Readonly<Record<'one' | 'done' | 'part' | 'none', string>>): Action {
+function bulkAction(name: BulkName, notices: Readonly<Record<'one' | 'done' | 'part' | 'none', string>>): Action {
   return {
-    answers: {
-      done: { ...good(answers.done), ofOne: answers.one },
-      part: warn(answers.part),
-      none: warn(answers.none),
+    notices: {
+      done: { ...successNotice(notices.done), singular: notices.one },
+      part: warningNotice(notices.part),
+      none: warningNotice(notices.none),
     },
     run: async (context, form) => {
-      const planned = await plannedIn(context, name, form);
+      const plan = await planFromForm(context, name, form);
       if (form.get('confirmed') !== 'yes') {
-        return previewOf(context, planned);
+        return previewOf(context, plan);
       }
       if (form.has('count') && form.get('typed')?.trim() !== form.get('count')) {
-        return previewOf(context, planned, 'The number you typed doesn’t match. Nothing was changed.');
+        return previewOf(context, plan, 'The number you typed doesn’t match. Nothing was changed.');
       }
-      if (form.has('most') && (await countsOf(context, planned)).count > Number(form.get('most'))) {
-        return previewOf(context, planned, 'More jobs match now than in the preview. Nothing was changed.');
+      if (form.has('most') && (await countsOf(context, plan)).count > Number(form.get('most'))) {
+        return previewOf(context, plan, 'More jobs match now than in the preview. Nothing was changed.');
       }
 
-      return carryOut(context, planned);
+      return applyPlan(context, plan);
     },
   };
 }
 
-async function plannedIn(context: Context, name: BulkName, form: URLSearchParams): Promise<Planned> {
-  const until = instantIn(form.get('until') ?? undefined);
-  const ticked = form.getAll('job');
-  if (ticked.length > 0) {
+async function planFromForm(context: Context, name: BulkName, form: URLSearchParams): Promise<BulkPlan> {
+  const until = parseTimestamp(form.get('until') ?? undefined);
+  const selected = form.getAll('job');
+  if (selected.length > 0) {
     // Add 1 ms: job timestamps have microseconds, and a selected job may have finished in this millisecond.
     const instant = until ?? new Date(context.now.getTime() + 1);
-    return { ...plannedForTicked(context, name, instant, ticked), next: form.get('next') };
+    return { ...planForSelection(context, name, instant, selected), next: form.get('next') };
   }
   if (until === undefined) {
     throw new BadRequestError('No jobs were selected.');
   }
 
-  return plannedForList(context, name, until);
+  return planForList(context, name, until);
 }
 
-async function carryOut(context: Context, planned: Planned): Promise<Done> {
-  const { name, parts, until, ticked, next } = planned;
+async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult> {
+  const { name, targets, until, selected, next } = plan;
   let n = 0;
-  for (const part of parts) {
-    n += (await change(context, name, part)).affected;
+  for (const target of targets) {
+    n += (await applyBulkAction(context, name, target)).affected;
   }
-  const left = ticked === undefined ? await countsOf(context, planned) : { count: 0, isMore: false };
+  const left = selected === undefined ? await countsOf(context, plan) : { count: 0, isMore: false };
 
   const list = Object.fromEntries(listFields.map(field => [field, context.query.get(field)]));
   const nextStep = { page: 'bulk', do: name, ...list, until: until.toISOString(), further: next } as const;
   return n > 0 && left.count > 0
-    ? { to: nextStep, answer: `${name}.part`, n, left }
-    : { to: next ? nextStep : { page: 'jobs', ...list }, answer: `${name}.${n > 0 ? 'done' : 'none'}`, n };
+    ? { to: nextStep, code: `${name}.part`, n, left }
+    : { to: next ? nextStep : { page: 'jobs', ...list }, code: `${name}.${n > 0 ? 'done' : 'none'}`, n };
 }

@@ -1,58 +1,62 @@
 import type { QueueControl } from '../../index.ts';
-import { BadRequestError, invalidValue } from '../refusals.ts';
-import type { ActionName } from '../rules.ts';
-import { good, warn, type Action } from './action.ts';
+import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+import type { ActionName } from '../access/rules.ts';
+import { successNotice, warningNotice, type Action } from './action.ts';
 
 export const pauseQueue: Action = {
-  answers: {
-    done: good('The queue is paused. Running jobs continue, but no new ones are claimed.'),
-    empty: warn('The queue is paused. It has no jobs, so check the spelling of its name.'),
+  notices: {
+    done: successNotice('The queue is paused. Running jobs continue, but no new ones are claimed.'),
+    empty: warningNotice('The queue is paused. It has no jobs, so check the spelling of its name.'),
   },
-  run: async ({ reach, access, query }, form) => {
-    const typed = form.get('typed')?.trim();
-    const { awaiting, queued, running } = await reach
-      .everywhere()
-      .queues.pause(typed ?? queueIn(form), { actor: access.actor });
+  run: async ({ authorized, access, query }, form) => {
+    const enteredName = form.get('typed')?.trim();
+    const { awaiting, queued, running } = await authorized
+      .allScopes()
+      .queues.pause(enteredName ?? queueIn(form), { actor: access.actor });
     const isEmpty = awaiting + queued + running === 0;
 
     return {
       to: { page: 'queues', from: query.get('from') },
-      answer: typed !== undefined && isEmpty ? 'pause-queue.empty' : 'pause-queue.done',
+      code: enteredName !== undefined && isEmpty ? 'pause-queue.empty' : 'pause-queue.done',
     };
   },
 };
 
-export const resumeQueue = onQueue('resume-queue', 'The queue was resumed.', (queues, name, how) =>
-  queues.resume(name, how),
+export const resumeQueue = queueAction('resume-queue', 'The queue was resumed.', (queues, name, options) =>
+  queues.resume(name, options),
 );
 
-export const limitQueue = onQueue('limit-queue', 'The concurrency limit was updated.', (queues, name, how, form) => {
-  const cap = form.get('cap')?.trim() ?? '';
-  if (cap !== '' && !(Number.isInteger(Number(cap)) && Number(cap) >= 1)) {
-    throw invalidValue(
-      'concurrency limit',
-      cap,
-      'Use a positive integer, or leave it empty for no limit. To run no jobs, pause the queue.',
-    );
-  }
+export const limitQueue = queueAction(
+  'limit-queue',
+  'The concurrency limit was updated.',
+  (queues, name, options, form) => {
+    const limit = form.get('cap')?.trim() ?? '';
+    if (limit !== '' && !(Number.isInteger(Number(limit)) && Number(limit) >= 1)) {
+      throw invalidValue(
+        'concurrency limit',
+        limit,
+        'Use a positive integer, or leave it empty for no limit. To run no jobs, pause the queue.',
+      );
+    }
 
-  return queues.limit(name, cap === '' ? null : Number(cap), how);
-});
+    return queues.limit(name, limit === '' ? null : Number(limit), options);
+  },
+);
 
 type Change = (
   queues: QueueControl,
   name: string,
-  how: { readonly actor: string },
+  options: { readonly actor: string },
   form: URLSearchParams,
 ) => Promise<unknown>;
 
-function onQueue(name: ActionName, done: string, change: Change): Action {
+function queueAction(name: ActionName, done: string, change: Change): Action {
   return {
-    answers: { done: good(done) },
-    run: async ({ reach, access, query }, form) => {
-      await change(reach.everywhere().queues, queueIn(form), { actor: access.actor }, form);
+    notices: { done: successNotice(done) },
+    run: async ({ authorized, access, query }, form) => {
+      await change(authorized.allScopes().queues, queueIn(form), { actor: access.actor }, form);
 
-      return { to: { page: 'queues', from: query.get('from') }, answer: `${name}.done` };
+      return { to: { page: 'queues', from: query.get('from') }, code: `${name}.done` };
     },
   };
 }

@@ -6,35 +6,35 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
-import { keyOf } from '../job-in-address.ts';
-import { compacted } from '../json-text.ts';
-import { definitionOf, editView, type Mistake } from '../pages/edit.ts';
+import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { compacted } from '../redaction/json-text.ts';
+import { definitionOf, editView, type FieldError } from '../pages/edit.ts';
 import type { Context } from '../pages/page.ts';
-import { BadRequestError, NotFoundError } from '../refusals.ts';
-import { redacted, restored, withoutSecrets } from '../secrets.ts';
-import { good, warn, type Action } from './action.ts';
+import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
+import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';
+import { successNotice, warningNotice, type Action } from './action.ts';
 
 /** Edits the payload, queue or priority of a waiting job, or retries a finished job with those changes. */
 export const repair: Action = {
-  answers: {
-    queued: good('Changes saved. The job was requeued.'),
-    repaired: good('Changes saved. They apply when the job runs.'),
-    awaiting: good('Changes saved. The job will run when its parent jobs have succeeded.'),
-    succeeded: warn('The job has already succeeded. Nothing was changed.'),
-    parents_not_succeeded: warn('A parent job failed or was cancelled. Retry the parent first.'),
-    not_waiting: warn('The job has just started or finished. Nothing was changed.'),
-    not_finished: warn('The job is running. Cancel it first, and wait until it has stopped.'),
-    not_found: warn('The job no longer exists.'),
+  notices: {
+    queued: successNotice('Changes saved. The job was requeued.'),
+    repaired: successNotice('Changes saved. They apply when the job runs.'),
+    awaiting: successNotice('Changes saved. The job will run when its parent jobs have succeeded.'),
+    succeeded: warningNotice('The job has already succeeded. Nothing was changed.'),
+    parents_not_succeeded: warningNotice('A parent job failed or was cancelled. Retry the parent first.'),
+    not_waiting: warningNotice('The job has just started or finished. Nothing was changed.'),
+    not_finished: warningNotice('The job is running. Cancel it first, and wait until it has stopped.'),
+    not_found: warningNotice('The job no longer exists.'),
   },
   run: async (context, form) => {
-    const { scope, id } = keyOf(context);
-    const jobs = context.reach.in(scope);
+    const { scope, id } = jobKeyFromUrl(context);
+    const jobs = context.authorized.in(scope);
     const job = await jobs.get(id, { payload: true });
     if (job === null) {
       throw new NotFoundError();
     }
     if (job.state === 'running') {
-      return { to: { page: 'job', scope, id }, answer: 'repair.not_finished' };
+      return { to: { page: 'job', scope, id }, code: 'repair.not_finished' };
     }
 
     if (form.has('revision') && form.get('revision') !== String(job.revision)) {
@@ -45,25 +45,25 @@ export const repair: Action = {
     try {
       changes = changesIn(context, form, job);
     } catch (error) {
-      return editView(context, job, { form, mistake: mistakeOf(error, context, job) });
+      return editView(context, job, { form, fieldError: toFieldError(error, context, job) });
     }
 
     const { actor } = context.access;
-    const told =
+    const result =
       job.finishedAt === null
         ? await jobs.repair(id, { ...changes, actor })
         : await jobs.resurrect(id, { ...changes, actor, children: true });
 
-    return { to: { page: 'job', scope, id }, answer: `repair.${told}` };
+    return { to: { page: 'job', scope, id }, code: `repair.${result}` };
   },
 };
 
 function changesIn(context: Context, form: URLSearchParams, job: JobDetails): RepairOptions {
-  const typed = form.get('queue')?.trim();
-  const queue = !typed || typed === job.queue.trim() ? job.queue : typed;
+  const enteredQueue = form.get('queue')?.trim();
+  const queue = !enteredQueue || enteredQueue === job.queue.trim() ? job.queue : enteredQueue;
   const priority = Number(form.get('priority') ?? job.priority);
   const payload = form.get('payload');
-  const repaired = payload === null ? undefined : repairedBy(context, payload, job);
+  const repaired = payload === null ? undefined : editedSubmission(context, payload, job);
   // Validate the queue and priority here, where an error can still be shown next to its form field.
   defineJob<unknown>()({ name: job.name, queue, priority });
 
@@ -75,14 +75,14 @@ function changesIn(context: Context, form: URLSearchParams, job: JobDetails): Re
 }
 
 /** Builds a submission from the edited payload. Returns undefined if the payload is unchanged. */
-function repairedBy({ options }: Context, text: string, job: JobDetails): Submission | undefined {
+function editedSubmission({ options }: Context, text: string, job: JobDetails): Submission | undefined {
   const stored = job.repairedPayload ?? job.payload;
-  const edited = withPlainLineEnds(text);
+  const edited = normalizeLineEndings(text);
   checkJson(edited);
-  const whole = restored(edited, redacted(stored, options.redact, job).hidden);
+  const unredacted = restored(edited, redacted(stored, options.redact, job).hidden);
   // The edit page indents a compact payload, so compact it again.
-  const payload = stored === compacted(stored) ? compacted(whole) : whole;
-  if (withPlainLineEnds(payload) === withPlainLineEnds(stored)) {
+  const payload = stored === compacted(stored) ? compacted(unredacted) : unredacted;
+  if (normalizeLineEndings(payload) === normalizeLineEndings(stored)) {
     return undefined;
   }
 
@@ -94,7 +94,7 @@ function repairedBy({ options }: Context, text: string, job: JobDetails): Submis
 }
 
 /** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */
-function withPlainLineEnds(text: string): string {
+function normalizeLineEndings(text: string): string {
   return text.replace(/\r\n?/g, '\n');
 }
 
@@ -107,17 +107,17 @@ function checkJson(text: string): void {
 }
 
 /** Converts a validation error to a field error. Redacts it, because a schema error may quote a hidden value. */
-function mistakeOf(error: unknown, { options }: Context, job: JobDetails): Mistake {
+function toFieldError(error: unknown, { options }: Context, job: JobDetails): FieldError {
   const { hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
-  const clean = (text: string) => withoutSecrets(text, options, hidden.values());
+  const redactText = (text: string) => withoutSecrets(text, options, hidden.values());
 
   if (error instanceof BadRequestError) {
-    return { field: 'payload', error: clean(error.message) };
+    return { field: 'payload', error: redactText(error.message) };
   }
   if (error instanceof InvalidSubmissionError || error instanceof InvalidOptionError) {
     const name = error instanceof InvalidOptionError ? error.option : error.field;
     const field = name === 'queue' || name === 'priority' ? name : 'payload';
-    return { field, error: clean(`The ${name} must ${error.rule}.`) };
+    return { field, error: redactText(`The ${name} must ${error.rule}.`) };
   }
 
   throw error;

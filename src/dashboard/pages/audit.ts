@@ -1,27 +1,27 @@
 import { auditActions, type AuditAction, type AuditEntry, type AuditFilter } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { auditLabels } from '../parts/audit-words.ts';
-import { empty } from '../parts/empty.ts';
-import { field } from '../parts/form.ts';
-import { table } from '../parts/table.ts';
-import { time } from '../parts/time.ts';
-import { actionsOnJobs } from '../reach.ts';
+import { auditLabels } from '../components/audit-labels.ts';
+import { empty } from '../components/empty-state.ts';
+import { field } from '../components/form.ts';
+import { table } from '../components/table.ts';
+import { time } from '../components/time.ts';
+import { jobAuditActions } from '../access/authorized-jobs.ts';
 import type { Page } from './page.ts';
 
 export const auditPage: Page = {
   menu: 'Audit log',
-  question: 'Operator actions, newest first',
-  show: async ({ query, reach }) => {
+  description: 'Operator actions, newest first',
+  show: async ({ query, authorized }) => {
     const cursor = query.get('cursor');
-    const { entries, next, searchedTo } = await reach
-      .everywhere()
+    const { entries, next, searchedTo } = await authorized
+      .allScopes()
       .admin.audit(filterIn(query), cursor === null ? {} : { cursor });
 
     return {
       title: 'Audit log',
       body: html`${filterForm(query)}
-        <div data-live="entries">${entries.length === 0 ? nothing : tableOf(entries)}</div>
+        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries)}</div>
         <nav class="pager row" aria-label="Earlier entries">
           ${searchedTo !== null && html`<span>Searched back to ${time(searchedTo)}</span>`}
           ${next !== null && html`<a class="button" href="${linkWith(query, { cursor: next })}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
@@ -65,7 +65,7 @@ function tableOf(entries: readonly AuditEntry[]): Html {
     rows: entries,
     columns: [
       { label: 'Time', kind: 'small', cell: ({ at }) => time(at) },
-      { label: 'Actor', kind: 'main', cell: ({ actor }) => shown(actor) },
+      { label: 'Actor', kind: 'main', cell: ({ actor }) => untrustedText(actor) },
       { label: 'Action', kind: 'small', cell: ({ action }) => auditLabels[action] },
       { label: 'Target', kind: 'wide', cell: targetOf },
       { label: 'Result', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
@@ -75,16 +75,16 @@ function tableOf(entries: readonly AuditEntry[]): Html {
 
 function targetOf({ id, scope, target, action, details }: AuditEntry): Content {
   const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`); // prettier-ignore
-  const more = about.length > 0 && html`<span class="sub cut">${shown(about.join(', '))}</span>`;
+  const more = about.length > 0 && html`<span class="sub cut">${untrustedText(about.join(', '))}</span>`;
   if (target === null) {
     return html`<a href="${linkTo({ page: 'audit', call: id })}">bulk action</a>${more}`;
   }
 
-  const isJob = scope !== null && actionsOnJobs.includes(action);
-  return html`${isJob ? html`<a class="id" href="${linkTo({ page: 'job', scope, id: target })}">${shown(target)}</a>` : html`<span class="id">${shown(target)}</span>`}${more}`; // prettier-ignore
+  const isJob = scope !== null && jobAuditActions.includes(action);
+  return html`${isJob ? html`<a class="id" href="${linkTo({ page: 'job', scope, id: target })}">${untrustedText(target)}</a>` : html`<span class="id">${untrustedText(target)}</span>`}${more}`; // prettier-ignore
 }
 
-const nothing = empty({
+const emptyState = empty({
   title: 'No audit entries',
   text: 'Changes made in the dashboard appear here, as do API calls that pass an `actor`.',
   code: `await jobs.scope('acme').cancel('order-1', { actor: 'ann', reason: 'wrong order' });`,

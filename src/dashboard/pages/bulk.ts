@@ -1,17 +1,17 @@
-import { countsOf, type Counted } from '../bulk-changes.ts';
-import { maxAtOnce, plannedForList, type Part, type Planned } from '../bulk-selection.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
-import { instantIn } from '../job-list.ts';
+import { countsOf, type BulkCounts } from '../bulk/bulk-changes.ts';
+import { maxBatchSize, planForList, type BulkTarget, type BulkPlan } from '../bulk/bulk-plan.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { parseTimestamp } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { stateBadge } from '../parts/badge.ts';
-import { bulkLabels, type BulkName } from '../parts/bulk-buttons.ts';
-import { actionForm, field } from '../parts/form.ts';
-import { filterText } from '../parts/job-filter.ts';
-import { jobNote } from '../parts/job-note.ts';
-import { notice } from '../parts/notice.ts';
-import { jobsText } from '../parts/number.ts';
-import { table } from '../parts/table.ts';
-import { BadRequestError, ForbiddenError } from '../refusals.ts';
+import { stateBadge } from '../components/badge.ts';
+import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
+import { actionForm, field } from '../components/form.ts';
+import { filterText } from '../components/job/job-filter.ts';
+import { jobSummary } from '../components/job/job-summary.ts';
+import { notice } from '../components/notice.ts';
+import { jobsText } from '../components/number.ts';
+import { table } from '../components/table.ts';
+import { BadRequestError, ForbiddenError } from '../http/http-errors.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a bulk action before anything is changed. */
@@ -26,19 +26,19 @@ export const bulkPage: Page = {
       throw new ForbiddenError();
     }
 
-    const until = instantIn(context.query.get('until') ?? undefined) ?? context.now;
-    return previewOf(context, await plannedForList(context, name as BulkName, until));
+    const until = parseTimestamp(context.query.get('until') ?? undefined) ?? context.now;
+    return previewOf(context, await planForList(context, name as BulkName, until));
   },
 };
 
-const examples = 5;
+const sampleSize = 5;
 /** Above this many jobs, the user must type the count to confirm. */
-const manyJobs = 100;
+const typedConfirmationThreshold = 100;
 
 /** @param error why the submitted form was rejected */
-export async function previewOf(context: Context, planned: Planned, error?: string): Promise<View> {
-  const { name, list, until, next } = planned;
-  const counts = await countsOf(context, planned);
+export async function previewOf(context: Context, plan: BulkPlan, error?: string): Promise<View> {
+  const { name, list, until, next } = plan;
+  const counts = await countsOf(context, plan);
   const { count, isMore } = counts;
   const title = bulkLabels[name](jobsText(count, isMore));
   if (count === 0) {
@@ -48,9 +48,10 @@ export async function previewOf(context: Context, planned: Planned, error?: stri
       refresh: 0,
       body: next
         ? html`<p>
-            No matches so far, but there are more jobs to search. ${further(context, until, next)} ${back(context)}
+            No matches so far, but there are more jobs to search. ${searchFurtherLink(context, until, next)}
+            ${backLink(context)}
           </p>`
-        : html`<p>This action doesn’t apply to any of these jobs in their current state. ${back(context)}</p>`,
+        : html`<p>This action doesn’t apply to any of these jobs in their current state. ${backLink(context)}</p>`,
     };
   }
 
@@ -66,12 +67,12 @@ export async function previewOf(context: Context, planned: Planned, error?: stri
       <ul class="bare">
         ${consequences(name, counts).map(text => html`<li>${text}</li>`)}
       </ul>
-      ${await examplesOf(context, planned.parts)} ${confirmation(context, planned, counts, title)}
+      ${await sampleTable(context, plan.targets)} ${confirmation(context, plan, counts, title)}
     </div>`,
   };
 }
 
-function consequences(name: BulkName, { count, byState }: Counted): Content[] {
+function consequences(name: BulkName, { count, byState }: BulkCounts): Content[] {
   const { cancelled = 0, interrupted = 0, running = 0 } = byState;
 
   switch (name) {
@@ -92,37 +93,37 @@ function consequences(name: BulkName, { count, byState }: Counted): Content[] {
     case 'bulk-purge':
       return [
         'The jobs are permanently deleted, with their payloads, attempts and errors. Jobs that others depend on are skipped.',
-        count > maxAtOnce &&
-          `Jobs are deleted in batches of ${maxAtOnce.toLocaleString('en')}, each with its own confirmation.`,
+        count > maxBatchSize &&
+          `Jobs are deleted in batches of ${maxBatchSize.toLocaleString('en')}, each with its own confirmation.`,
       ].filter(Boolean);
   }
 }
 
-async function examplesOf(context: Context, parts: readonly Part[]): Promise<Html> {
+async function sampleTable(context: Context, targets: readonly BulkTarget[]): Promise<Html> {
   const pages = [];
-  for (const { scope, filter } of parts.slice(0, examples)) {
-    pages.push(await context.reach.list(scope, filter, { limit: examples }));
+  for (const { scope, filter } of targets.slice(0, sampleSize)) {
+    pages.push(await context.authorized.list(scope, filter, { limit: sampleSize }));
   }
 
   return table({
     caption: 'Sample of the affected jobs',
-    rows: pages.flatMap(({ jobs }) => jobs).slice(0, examples),
+    rows: pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize),
     columns: [
-      { label: 'Sample jobs', kind: 'main', cell: ({ scope, id, name, queue }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
-        <span class="sub">${scope !== '' && html`${shown(scope)} · `}${shown(name)} · ${shown(queue)}</span>` },
+      { label: 'Sample jobs', kind: 'main', cell: ({ scope, id, name, queue }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
+        <span class="sub">${scope !== '' && html`${untrustedText(scope)} · `}${untrustedText(name)} · ${untrustedText(queue)}</span>` },
       { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
-      { label: 'Details', kind: 'wide', cell: job => jobNote(job, context) },
+      { label: 'Details', kind: 'wide', cell: job => jobSummary(job, context) },
     ],
   }); // prettier-ignore
 }
 
 function confirmation(
   context: Context,
-  { name, until, next, ticked = [] }: Planned,
-  { count, isMore }: Counted,
+  { name, until, next, selected = [] }: BulkPlan,
+  { count, isMore }: BulkCounts,
   label: string,
 ): Html {
-  const isTyped = name === 'bulk-purge' || count > manyJobs;
+  const requiresTypedCount = name === 'bulk-purge' || count > typedConfirmationThreshold;
 
   return actionForm({
     access: context.access,
@@ -132,23 +133,23 @@ function confirmation(
       until: until.toISOString(),
       next,
       most: isMore ? null : count,
-      count: isTyped ? count : null,
+      count: requiresTypedCount ? count : null,
       confirmed: 'yes',
     },
-    content: html` ${ticked.map(job => html`<input type="hidden" name="job" value="${job}" />`)}
-      ${isTyped && field({ label: `To confirm, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
+    content: html` ${selected.map(job => html`<input type="hidden" name="job" value="${job}" />`)}
+      ${requiresTypedCount && field({ label: `To confirm, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
       <div class="row">
-        <button class="button ${name === 'bulk-retry' ? 'primary' : 'danger'}">${label}</button> ${back(context)}
+        <button class="button ${name === 'bulk-retry' ? 'primary' : 'danger'}">${label}</button> ${backLink(context)}
       </div>`,
   });
 }
 
-function further({ query }: Context, until: Date, next: string): Html {
+function searchFurtherLink({ query }: Context, until: Date, next: string): Html {
   const href = linkWith(query, { until: until.toISOString(), further: next, told: null, n: null });
   return html`<a class="button" href="${href}">Search further</a>`;
 }
 
-function back({ query }: Context): Html {
+function backLink({ query }: Context): Html {
   const href = linkWith(query, { page: 'jobs', do: null, until: null, further: null, told: null, n: null, left: null });
   return html`<a class="button quiet" href="${href}">Back to jobs</a>`;
 }

@@ -1,15 +1,15 @@
 import type { AnyDefinition, JobDetails } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
-import { keyOf } from '../job-in-address.ts';
-import { compacted, indentedWithin } from '../json-text.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { compacted, indentedWithin } from '../redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
-import { actionForm, field } from '../parts/form.ts';
-import { notice } from '../parts/notice.ts';
-import { age } from '../parts/time.ts';
-import { maxFormBytes } from '../read-form.ts';
-import { ForbiddenError, NotFoundError } from '../refusals.ts';
-import { redacted } from '../secrets.ts';
+import { actionForm, field } from '../components/form.ts';
+import { notice } from '../components/notice.ts';
+import { age } from '../components/time.ts';
+import { maxFormBytes } from '../http/read-form.ts';
+import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
+import { redacted } from '../redaction/secrets.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** The form that edits a job's payload, queue and priority. */
@@ -19,8 +19,8 @@ export const editPage: Page = {
     if (!context.access.mayDo('repair')) {
       throw new ForbiddenError();
     }
-    const { scope, id } = keyOf(context);
-    const job = await context.reach.in(scope).get(id, { payload: true });
+    const { scope, id } = jobKeyFromUrl(context);
+    const job = await context.authorized.in(scope).get(id, { payload: true });
     if (job === null) {
       throw new NotFoundError();
     }
@@ -29,40 +29,40 @@ export const editPage: Page = {
   },
 };
 
-export interface Mistake {
+export interface FieldError {
   readonly field: 'payload' | 'queue' | 'priority';
   readonly error: string;
 }
 
-interface Refused {
+interface RejectedForm {
   readonly form: URLSearchParams;
   /** Absent if the form was rejected because the job has changed since it was opened. */
-  readonly mistake?: Mistake;
+  readonly fieldError?: FieldError;
 }
 
-/** @param refused the rejected form and its error */
-export function editView(context: Context, job: JobDetails, refused?: Refused): View {
+/** @param rejected the rejected form and its error */
+export function editView(context: Context, job: JobDetails, rejected?: RejectedForm): View {
   const { scope, id } = job;
-  const given = (name: string, stored: string | number) => refused?.form.get(name) ?? String(stored);
+  const fieldValue = (name: string, stored: string | number) => rejected?.form.get(name) ?? String(stored);
 
   return {
     title: `Edit ${id}`,
     within: 'jobs',
     refresh: 0,
-    status: refused === undefined ? 200 : 422,
+    status: rejected === undefined ? 200 : 422,
     body: html`
-      ${refused !== undefined && notice({ kind: 'bad', text: whyRefused(job, refused) })}
+      ${rejected !== undefined && notice({ kind: 'bad', text: rejectionText(job, rejected) })}
       ${actionForm({
         access: context.access,
         action: 'repair',
         className: 'card stack',
         fields: { revision: job.revision },
-        content: html` ${payloadField(context, job, refused)}
+        content: html` ${payloadField(context, job, rejected)}
           <div class="fields">
-            ${field({ label: 'Queue', error: errorAt('queue', refused), input: html`<input name="queue" value="${given('queue', job.queue)}" required maxlength="255" ${marked('queue', refused)} />` })}
-            ${field({ label: 'Priority', error: errorAt('priority', refused), hint: 'Higher priorities run first', input: html`<input name="priority" type="number" value="${given('priority', job.priority)}" required ${marked('priority', refused)} />` })}
+            ${field({ label: 'Queue', error: errorAt('queue', rejected), input: html`<input name="queue" value="${fieldValue('queue', job.queue)}" required maxlength="255" ${invalidAttributes('queue', rejected)} />` })}
+            ${field({ label: 'Priority', error: errorAt('priority', rejected), hint: 'Higher priorities run first', input: html`<input name="priority" type="number" value="${fieldValue('priority', job.priority)}" required ${invalidAttributes('priority', rejected)} />` })}
           </div>
-          <p class="quiet">${whatFollows(job, context.now)}</p>
+          <p class="quiet">${outcomeText(job, context.now)}</p>
           <div class="row">
             <button class="button primary">${job.finishedAt === null ? 'Save' : 'Save and retry'}</button>
             <a class="button quiet" href="${linkTo({ page: 'job', scope, id })}">Back to job</a>
@@ -76,13 +76,13 @@ export function definitionOf({ definitions }: CheckedOptions, job: JobDetails): 
   return definitions.find(({ name, version }) => name === job.name && version === job.version);
 }
 
-function whyRefused({ state }: JobDetails, { mistake }: Refused): string {
-  return mistake === undefined
+function rejectionText({ state }: JobDetails, { fieldError }: RejectedForm): string {
+  return fieldError === undefined
     ? `Nothing was saved: the job has changed since you opened this form, and is now ${state}. Save again to apply your changes anyway.`
-    : `Nothing was saved: the ${mistake.field} is invalid.`;
+    : `Nothing was saved: the ${fieldError.field} is invalid.`;
 }
 
-function whatFollows({ finishedAt, nextRunAt }: JobDetails, now: Date): Content {
+function outcomeText({ finishedAt, nextRunAt }: JobDetails, now: Date): Content {
   if (finishedAt !== null) {
     return 'The job will be retried with new attempts.';
   }
@@ -90,25 +90,25 @@ function whatFollows({ finishedAt, nextRunAt }: JobDetails, now: Date): Content 
   return nextRunAt > now ? html`The job remains due ${age(nextRunAt, now)}.` : 'The job keeps waiting to run.';
 }
 
-function errorAt(name: Mistake['field'], refused?: Refused): Content {
-  return refused?.mistake?.field === name ? shown(refused.mistake.error) : undefined;
+function errorAt(name: FieldError['field'], rejected?: RejectedForm): Content {
+  return rejected?.fieldError?.field === name ? untrustedText(rejected.fieldError.error) : undefined;
 }
 
-function marked(name: Mistake['field'], refused?: Refused): Content {
-  return refused?.mistake?.field === name && html`aria-invalid="true" autofocus`;
+function invalidAttributes(name: FieldError['field'], rejected?: RejectedForm): Content {
+  return rejected?.fieldError?.field === name && html`aria-invalid="true" autofocus`;
 }
 
-function payloadField({ options, query }: Context, job: JobDetails, refused?: Refused): Html {
+function payloadField({ options, query }: Context, job: JobDetails, rejected?: RejectedForm): Html {
   if (definitionOf(options, job) === undefined) {
-    const text = html`${errorAt('payload', refused)} To edit the payload, add the definition of
-      <code>${shown(job.name)}</code> (version ${shown(job.version)}) to the <code>definitions</code> option of
-      <code>createDashboard()</code>. Its schema validates your changes.`;
+    const text = html`${errorAt('payload', rejected)} To edit the payload, add the definition of
+      <code>${untrustedText(job.name)}</code> (version ${untrustedText(job.version)}) to the
+      <code>definitions</code> option of <code>createDashboard()</code>. Its schema validates your changes.`;
     return notice({ kind: 'plain', text });
   }
 
   const { text, hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
-  const value = refused?.form.get('payload') ?? editable(text);
-  if (formBytesOf(value) > usualFormBytes && query.get('payload') !== 'edit' && !refused?.form.has('payload')) {
+  const value = rejected?.form.get('payload') ?? editable(text);
+  if (formBytesOf(value) > defaultBodyLimitBytes && query.get('payload') !== 'edit' && !rejected?.form.has('payload')) {
     return largePayloadNotice(job);
   }
 
@@ -116,10 +116,10 @@ function payloadField({ options, query }: Context, job: JobDetails, refused?: Re
 
   return field({
     label: 'Payload',
-    error: errorAt('payload', refused),
+    error: errorAt('payload', rejected),
     hint: hidden.size > 0 && 'Leave a ‹hidden› placeholder in place to keep the stored value, or replace it with a new value.',
     // Browsers drop the first newline in a `<textarea>`.
-    input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${marked('payload', refused)}>${'\n'}${value}</textarea>`,
+    input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${invalidAttributes('payload', rejected)}>${'\n'}${value}</textarea>`,
   }); // prettier-ignore
 }
 
@@ -139,7 +139,7 @@ function formBytesOf(value: string): number {
 
 const otherFieldsBytes = 10_000;
 /** The Express body parser, which Nest also uses, accepts 100 kB by default. */
-const usualFormBytes = 100_000 - otherFieldsBytes;
+const defaultBodyLimitBytes = 100_000 - otherFieldsBytes;
 
 /** Replaces the payload field, so that the queue and priority can be saved whatever the body parser's limit. */
 function largePayloadNotice({ scope, id }: JobDetails): Html {

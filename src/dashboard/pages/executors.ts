@@ -1,22 +1,22 @@
 import type { ExecutorSnapshot, UnknownJobs } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { badge } from '../parts/badge.ts';
-import { empty } from '../parts/empty.ts';
-import { jobsText, numberText } from '../parts/number.ts';
-import { table } from '../parts/table.ts';
-import { age } from '../parts/time.ts';
-import { sharedRead } from '../shared-read.ts';
+import { badge } from '../components/badge.ts';
+import { empty } from '../components/empty-state.ts';
+import { jobsText, numberText } from '../components/number.ts';
+import { table } from '../components/table.ts';
+import { age } from '../components/time.ts';
+import { sharedQuery } from '../queries/shared-query.ts';
 import type { Page } from './page.ts';
 
-const read = sharedRead(async ({ admin }) => ({
+const read = sharedQuery(async ({ admin }) => ({
   executors: await admin.executors(),
   unserved: await admin.unknown(),
 }));
 
 export const executorsPage: Page = {
   menu: 'Executors',
-  question: 'Active executors (workers) and jobs that no executor handles',
+  description: 'Active executors (workers) and jobs that no executor handles',
   show: async context => {
     const { executors, unserved } = await read(context);
 
@@ -26,7 +26,7 @@ export const executorsPage: Page = {
         ${unserved.length > 0 && unservedTable(unserved, executors)}
         <section>
           ${unserved.length > 0 && executors.length > 0 && html`<h2 class="over">Active</h2>`}
-          ${executors.length === 0 ? nothing : executorTable(executors, context.now)}
+          ${executors.length === 0 ? emptyState : executorTable(executors, context.now)}
         </section>
       </div>`,
     };
@@ -40,17 +40,17 @@ function unservedTable(unserved: readonly UnknownJobs[], executors: readonly Exe
       caption: 'Jobs that no executor handles',
       rows: unserved,
       columns: [
-        { label: 'Definition', kind: 'main', cell: ({ name, version }) => shown(`${name}@${version}`) },
-        { label: 'Queue', cell: ({ queue }) => shown(queue) },
+        { label: 'Definition', kind: 'main', cell: ({ name, version }) => untrustedText(`${name}@${version}`) },
+        { label: 'Queue', cell: ({ queue }) => untrustedText(queue) },
         { label: 'Waiting', kind: 'small', cell: ({ queue, name, queued, isMore }) =>
           html`<a href="${linkTo({ page: 'jobs', view: 'waiting', queue, name })}">${jobsText(queued, isMore)}</a>` },
-        { label: 'How to fix', kind: 'wide', cell: jobs => wayOut(jobs, executors) },
+        { label: 'How to fix', kind: 'wide', cell: jobs => fixText(jobs, executors) },
       ],
     })}
   </section>`; // prettier-ignore
 }
 
-function wayOut({ name, version, queue }: UnknownJobs, executors: readonly ExecutorSnapshot[]): Content {
+function fixText({ name, version, queue }: UnknownJobs, executors: readonly ExecutorSnapshot[]): Content {
   if (executors.length === 0) {
     return 'No executor is active. Start one.';
   }
@@ -60,12 +60,12 @@ function wayOut({ name, version, queue }: UnknownJobs, executors: readonly Execu
     .map(definition => definition.version);
 
   if (others.includes(version)) {
-    return html`The executors with this handler don’t process queue ${shown(queue)}: add it to their
+    return html`The executors with this handler don’t process queue ${untrustedText(queue)}: add it to their
       <code>queues</code> option.`;
   }
   return others.length > 0
-    ? html`Handlers exist for version ${shown([...new Set(others)].join(', '))} only: add one for version
-      ${shown(version)}.`
+    ? html`Handlers exist for version ${untrustedText([...new Set(others)].join(', '))} only: add one for version
+      ${untrustedText(version)}.`
     : html`Add a handler for this job to an executor.`;
 }
 
@@ -77,16 +77,16 @@ function executorTable(executors: readonly ExecutorSnapshot[], now: Date): Html 
       { label: 'Executor', kind: 'main', cell: nameOf },
       { label: 'State', kind: 'small', cell: executor => stateOf(executor, now) },
       { label: 'Running', kind: 'small', cell: loadOf },
-      { label: 'Handles', kind: 'wide', cell: servedBy },
+      { label: 'Handles', kind: 'wide', cell: handlersCell },
       { label: 'Started', kind: 'small', cell: ({ startedAt }) => age(startedAt, now) },
     ],
   }); // prettier-ignore
 }
 
 function nameOf({ name, host, problems = [] }: ExecutorSnapshot): Html {
-  return html`${shown(name)}
-    <span class="sub">${shown(host)}</span>
-    ${problems.map(({ code, message }) => html`<span class="sub">${shown(code)}: ${shown(message)}</span>`)}`;
+  return html`${untrustedText(name)}
+    <span class="sub">${untrustedText(host)}</span>
+    ${problems.map(({ code, message }) => html`<span class="sub">${untrustedText(code)}: ${untrustedText(message)}</span>`)}`;
 }
 
 function stateOf({ leaseUntil, problems = [] }: ExecutorSnapshot, now: Date): Content {
@@ -111,18 +111,18 @@ function loadOf({ running, concurrency }: ExecutorSnapshot): Content {
   >`;
 }
 
-const shownAtOnce = 6;
+const maxDefinitionsShown = 6;
 
-function servedBy({ queues, definitions }: ExecutorSnapshot): Content {
+function handlersCell({ queues, definitions }: ExecutorSnapshot): Content {
   const names = definitions?.map(({ name, version }) => `${name}@${version}`).sort() ?? [];
-  const [first, others] = [names.slice(0, shownAtOnce), names.slice(shownAtOnce)];
+  const [first, others] = [names.slice(0, maxDefinitionsShown), names.slice(maxDefinitionsShown)];
 
-  return html`${definitions === null ? 'Not reported' : shown(first.join(', '))}
-    ${others.length > 0 && html`<details><summary>and ${others.length} more</summary>${shown(others.join(', '))}</details>`}
-    <span class="sub">${queues === null ? 'from all queues' : html`from ${queues.length === 1 ? 'queue' : 'queues'} ${shown(queues.join(', '))}`}</span>`; // prettier-ignore
+  return html`${definitions === null ? 'Not reported' : untrustedText(first.join(', '))}
+    ${others.length > 0 && html`<details><summary>and ${others.length} more</summary>${untrustedText(others.join(', '))}</details>`}
+    <span class="sub">${queues === null ? 'from all queues' : html`from ${queues.length === 1 ? 'queue' : 'queues'} ${untrustedText(queues.join(', '))}`}</span>`; // prettier-ignore
 }
 
-const nothing = empty({
+const emptyState = empty({
   title: 'No executor is active',
   text: 'Jobs stay queued until your application starts an executor.',
   code: `const executor = jobs.executor({ handlers: [jobs.handler(sendMail, async job => { … })] });\n\nawait executor.start();`,

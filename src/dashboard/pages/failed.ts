@@ -1,43 +1,43 @@
 import type { DeadLetterGroup } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
-import { beginOf, instantIn, periods, scopeFields, scopeIn } from '../job-list.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { periodStart, parseTimestamp, periods, scopeFields, scopeIn } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { bulkLabels, type BulkName } from '../parts/bulk-buttons.ts';
-import { empty } from '../parts/empty.ts';
-import { groupText, linkToGroup } from '../parts/group-text.ts';
-import { reasonText } from '../parts/job-note.ts';
-import { numberText } from '../parts/number.ts';
-import { scopeChoice } from '../parts/scope-choice.ts';
-import { table } from '../parts/table.ts';
-import { age, time } from '../parts/time.ts';
+import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
+import { empty } from '../components/empty-state.ts';
+import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
+import { reasonText } from '../components/job/job-summary.ts';
+import { numberText } from '../components/number.ts';
+import { scopeTabs } from '../components/scope-tabs.ts';
+import { table } from '../components/table.ts';
+import { age, time } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 
 /** Lists dead letters, with one row per kind of error. */
 export const failedPage: Page = {
   menu: 'Failed jobs',
-  question: 'Dead letters, grouped by error',
+  description: 'Dead letters, grouped by error',
   show: async context => {
     const scope = scopeIn(context);
-    const from = scope === null ? context.reach.everywhere() : context.reach.in(scope);
+    const api = scope === null ? context.authorized.allScopes() : context.authorized.in(scope);
     const within = context.query.get('within');
-    const finishedFrom = beginOf(within ?? undefined, context.now);
-    const finishedBefore = instantIn(context.query.get('before') ?? undefined);
-    const { groups, searchedTo } = await from.deadLetters.groups({
+    const finishedFrom = periodStart(within ?? undefined, context.now);
+    const finishedBefore = parseTimestamp(context.query.get('before') ?? undefined);
+    const { groups, searchedTo } = await api.deadLetters.groups({
       includeInterrupted: true,
       ...(finishedFrom && { finishedFrom }),
       ...(finishedBefore && { finishedBefore }),
     });
-    const isPart = searchedTo !== null || finishedBefore !== undefined;
+    const isPartial = searchedTo !== null || finishedBefore !== undefined;
 
     return {
       title: 'Failed jobs',
       tools: html`<a class="button" href="${linkTo({ page: 'jobs', view: 'failed', ...scopeFields(scope), within })}"
         >View as list</a
       >`,
-      body: html`${scopeChoice(context, scope)} ${periodChoice(context)}
+      body: html`${scopeTabs(context, scope)} ${periodTabs(context)}
         <div data-live="groups">
-          ${groups.length > 0 ? tableOf(context, scope, groups, searchedTo !== null) : !isPart && nothing}
-          ${isPart && pager(context, groups.length, searchedTo, finishedBefore)}
+          ${groups.length > 0 ? tableOf(context, scope, groups, searchedTo !== null) : !isPartial && emptyState}
+          ${isPartial && pager(context, groups.length, searchedTo, finishedBefore)}
         </div>`, // prettier-ignore
     };
   },
@@ -54,7 +54,7 @@ function pager({ query }: Context, found: number, searchedTo: Date | null, befor
   </nav>`; // prettier-ignore
 }
 
-function periodChoice({ query }: Context): Html {
+function periodTabs({ query }: Context): Html {
   const choices = [
     [null, 'All time'] as const,
     ...Object.entries(periods).map(([name, { label }]) => [name, label] as const),
@@ -71,7 +71,7 @@ function tableOf(context: Context, scope: string | null, groups: readonly DeadLe
     rows: groups,
     columns: [
       { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'))}">${groupText(group, context.options)}</a>
-        <span class="sub">${shown(`${group.name}@${group.version}`)}${group.pattern !== null && html` · ${reasonText(group.reason)}`}</span>` },
+        <span class="sub">${untrustedText(`${group.name}@${group.version}`)}${group.pattern !== null && html` · ${reasonText(group.reason)}`}</span>` },
       { label: 'Jobs', kind: 'number', cell: ({ count }) => numberText(count, isMore) },
       { label: 'Last failure', kind: 'small', cell: ({ last }) => age(last, context.now) },
       { label: 'Actions', kind: 'actions', cell: group => html`<div class="row">${buttonsFor(context, scope, group)}</div>` },
@@ -98,7 +98,7 @@ function buttonsFor({ access, query }: Context, scope: string | null, { id, stat
     });
 }
 
-const nothing = empty({
+const emptyState = empty({
   title: 'No failed jobs',
   text: 'Jobs whose last attempt failed or was interrupted appear here, grouped by error.',
 });

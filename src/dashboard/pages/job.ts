@@ -1,19 +1,20 @@
 import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
-import { html, shown, type Content } from '../html.ts';
-import { keyOf } from '../job-in-address.ts';
+import type { Access } from '../access/access.ts';
+import { html, untrustedText, type Content } from '../html.ts';
+import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
 import { linkTo } from '../links.ts';
-import { stateBadge } from '../parts/badge.ts';
-import { jobButtons } from '../parts/job-buttons.ts';
-import { attemptsCard, doneCard, errorCard, familyCard, payloadCard } from '../parts/job-cards.ts';
-import { factsOf } from '../parts/job-facts.ts';
-import { progressOf } from '../parts/job-note.ts';
-import { age } from '../parts/time.ts';
-import { unfitActions } from '../parts/unfit-actions.ts';
-import { wasItDone } from '../parts/was-it-done.ts';
-import { whyText } from '../parts/why.ts';
-import type { Reach } from '../reach.ts';
-import { NotFoundError } from '../refusals.ts';
-import { hiderOf, redacted } from '../secrets.ts';
+import { stateBadge } from '../components/badge.ts';
+import { actionButton } from '../components/form.ts';
+import { jobButtons } from '../components/job/job-buttons.ts';
+import { attemptsCard, auditCard, errorCard, dependenciesCard, payloadCard } from '../components/job/job-cards.ts';
+import { jobProperties } from '../components/job/job-properties.ts';
+import { progressOf } from '../components/job/job-summary.ts';
+import { age } from '../components/time.ts';
+import { unavailableActions } from '../components/job/unavailable-actions.ts';
+import { stateExplanation } from '../components/job/state-explanation.ts';
+import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
+import { NotFoundError } from '../http/http-errors.ts';
+import { createRedactor, redacted } from '../redaction/secrets.ts';
 import type { Context, Page } from './page.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */
@@ -21,45 +22,45 @@ export const jobPage: Page = {
   menu: null,
   show: async context => {
     const { access, options, now } = context;
-    const { job, why, executor, attempts, family, done } = await read(context);
+    const { job, why, executor, attempts, family, audit } = await read(context);
     const { scope, id, state } = job;
     const payload = redacted(job.repairedPayload ?? job.payload, options.redact, job);
-    const hide = hiderOf(options, payload.hidden.values());
-    const clean = (text: string) => shown(hide(text));
+    const redactText = createRedactor(options, payload.hidden.values());
+    const renderRedacted = (text: string) => untrustedText(redactText(text));
 
     return {
       title: id,
       isId: true,
       within: 'jobs',
-      above: crumbs(scope),
+      above: breadcrumbs(scope),
       refresh: state === 'running' ? 2 : 5,
       tools: html`<div class="row" data-live="buttons">${jobButtons(context, job, family)}</div>`,
       body: html`<div class="sides">
         <div class="stack">
           <section class="card" data-live="state" aria-label="State">
-            <p class="now">${stateBadge(state)} <span class="quiet">${momentOf(job, now)}</span></p>
-            <p>${whyText(why, job, family, context)}</p>
-            ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && wasItDone(access)}
+            <p class="now">${stateBadge(state)} <span class="quiet">${timestampText(job, now)}</span></p>
+            <p>${stateExplanation(why, job, family, context)}</p>
+            ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
           <div data-live="error">
-            ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, clean)}
+            ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, renderRedacted)}
           </div>
-          <div data-live="attempts">${attempts.length > 0 && attemptsCard(attempts, now, clean)}</div>
+          <div data-live="attempts">${attempts.length > 0 && attemptsCard(attempts, now, renderRedacted)}</div>
           ${payloadCard(job, payload, options)}
-          <div data-live="family">${family.jobs.length > 1 && familyCard(job, family)}</div>
-          <div data-live="done">${done.length > 0 && doneCard(done, clean)}</div>
+          <div data-live="family">${family.jobs.length > 1 && dependenciesCard(job, family)}</div>
+          <div data-live="done">${audit.length > 0 && auditCard(audit, renderRedacted)}</div>
         </div>
         <aside class="card" data-live="facts" aria-label="Details">
-          ${factsOf(job, executor, options, clean)} ${unfitActions(access, job, family)}
+          ${jobProperties(job, executor, options, renderRedacted)} ${unavailableActions(access, job, family)}
         </aside>
       </div>`,
     };
   },
 };
 
-async function read({ query, reach, access }: Context) {
-  const { scope, id } = keyOf({ query });
-  const jobs = reach.in(scope);
+async function read({ query, authorized, access }: Context) {
+  const { scope, id } = jobKeyFromUrl({ query });
+  const jobs = authorized.in(scope);
   const job = await jobs.get(id, { payload: true });
   if (job === null) {
     throw new NotFoundError(
@@ -71,24 +72,35 @@ async function read({ query, reach, access }: Context) {
   return {
     job,
     why: isWaiting ? await jobs.whyWaiting(id) : null,
-    executor: access.scopes === 'all' && job.state === 'running' ? await executorOf(job, reach) : undefined,
+    executor: access.scopes === 'all' && job.state === 'running' ? await executorOf(job, authorized) : undefined,
     attempts: job.attemptCount === 0 ? [] : await jobs.attempts(id),
     family: await jobs.family(id),
-    done: await reach.doneTo(job),
+    audit: await authorized.auditOf(job),
   };
 }
 
-async function executorOf({ executorId }: JobDetails, reach: Reach): Promise<ExecutorSnapshot | undefined> {
-  return (await reach.everywhere().admin.executors()).find(({ id }) => id === executorId);
+async function executorOf(
+  { executorId }: JobDetails,
+  authorized: AuthorizedJobs,
+): Promise<ExecutorSnapshot | undefined> {
+  return (await authorized.allScopes().admin.executors()).find(({ id }) => id === executorId);
 }
 
-function crumbs(scope: string): Content {
-  const inScope = scope !== '' && html` › <a href="${linkTo({ page: 'jobs', scope })}">${shown(scope)}</a>`;
+function breadcrumbs(scope: string): Content {
+  const inScope = scope !== '' && html` › <a href="${linkTo({ page: 'jobs', scope })}">${untrustedText(scope)}</a>`;
   return html`<a href="${linkTo({ page: 'jobs' })}">Jobs</a>${inScope}`;
 }
 
-function momentOf({ state, finishedAt, createdAt }: JobDetails, now: Date): Content {
+function timestampText({ state, finishedAt, createdAt }: JobDetails, now: Date): Content {
   return finishedAt === null
     ? html`created ${age(createdAt, now)}`
     : html`${state === 'succeeded' ? '' : 'finished '}${age(finishedAt, now)}`;
+}
+
+/** Asks whether an interrupted job's work was completed, which only an operator can determine. */
+function completionPrompt(access: Access): Content {
+  const yes = actionButton({ access, action: 'mark-succeeded', label: 'Yes, mark as succeeded' });
+  const no = actionButton({ access, action: 'retry', label: 'No, retry' });
+
+  return (yes ?? no) && html`<div class="question row"><strong>Was the work completed?</strong> ${yes} ${no}</div>`;
 }

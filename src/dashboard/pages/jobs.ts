@@ -1,51 +1,50 @@
 import { QueryTooSlowError, type JobPage, type JobSnapshot } from '../../index.ts';
-import { tickOf } from '../bulk-selection.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
-import { jobListOf, jobViews, type JobList, type JobViewName } from '../job-list.ts';
+import { encodeJobKey } from '../bulk/bulk-plan.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { jobListOf, jobViews, type JobList, type JobViewName } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { stateBadge } from '../parts/badge.ts';
-import { empty } from '../parts/empty.ts';
-import { jobNote } from '../parts/job-note.ts';
-import { filterForm } from '../parts/job-filter.ts';
-import { notice, type Notice } from '../parts/notice.ts';
-import { otherSearches } from '../parts/other-searches.ts';
-import { scopeChoice } from '../parts/scope-choice.ts';
-import { table, type Column } from '../parts/table.ts';
-import { age, time } from '../parts/time.ts';
-import { readableMatches } from '../readable-matches.ts';
-import { selectionButtons, wholeListLinks } from '../parts/bulk-buttons.ts';
-import type { Context, Go, Page, View } from './page.ts';
+import { stateBadge } from '../components/badge.ts';
+import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
+import { empty } from '../components/empty-state.ts';
+import { filterForm } from '../components/job/job-filter.ts';
+import { jobSummary } from '../components/job/job-summary.ts';
+import { notice, type Notice } from '../components/notice.ts';
+import { scopeTabs } from '../components/scope-tabs.ts';
+import { table, type Column } from '../components/table.ts';
+import { age, time } from '../components/time.ts';
+import { visibleMatches } from '../redaction/visible-matches.ts';
+import type { Context, Redirect, Page, View } from './page.ts';
 
 /** The job list. The view and all its filters are encoded in the URL. */
 export const jobsPage: Page = {
   menu: 'Jobs',
-  question: 'Browse and filter jobs',
+  description: 'Browse and filter jobs',
   show: async context => {
     const find = context.query.get('find')?.trim();
-    return find ? found(context, find) : listed(context);
+    return find ? searchRedirect(context, find) : listView(context);
   },
 };
 
 /** Handles the search box: an id that identifies one job opens it, and anything else becomes a text search. */
-async function found({ reach }: Context, text: string): Promise<Go> {
+async function searchRedirect({ authorized }: Context, text: string): Promise<Redirect> {
   const isId = /^[\x21-\x7e]{1,128}$/.test(text);
-  const [job, ...others] = isId ? await reach.find(text) : [];
+  const [job, ...others] = isId ? await authorized.find(text) : [];
 
   return job !== undefined && others.length === 0
     ? { to: { page: 'job', scope: job.scope, id: job.id } }
     : { to: { page: 'jobs', text } };
 }
 
-async function listed(context: Context): Promise<View> {
+async function listView(context: Context): Promise<View> {
   const { query } = context;
   const list = jobListOf(context);
   const page = await pageOf(context, list);
-  const jobs = await readableMatches(context, page?.jobs ?? [], list.filter.text);
-  const filters = html`${scopeChoice(context, list.scope)} ${tabs(query, list.name)}
+  const jobs = await visibleMatches(context, page?.jobs ?? [], list.filter.text);
+  const filters = html`${scopeTabs(context, list.scope)} ${tabs(query, list.name)}
   ${list.view.about !== undefined && html`<p class="about quiet">${list.view.about}</p>`}
   ${filterForm(context, list, jobs)}`;
   if (page === null) {
-    return { title: 'Jobs', status: 503, refresh: 0, body: html`${filters} ${notice(tooSlow)}` };
+    return { title: 'Jobs', status: 503, refresh: 0, body: html`${filters} ${notice(timeoutNotice)}` };
   }
 
   return {
@@ -53,23 +52,23 @@ async function listed(context: Context): Promise<View> {
     tools: wholeListLinks(context, list),
     body: html`
       ${filters}
-      <p class="news" data-live="news">${!query.has('cursor') && news(context, jobs)}</p>
-      ${jobs.length === 0 ? nothing(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
-      ${jobs.length === 0 && otherSearches(query)} ${pager(query, list, page, jobs.length)}
+      <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
+      ${jobs.length === 0 ? emptyState(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
+      ${jobs.length === 0 && searchSuggestions(query)} ${pager(query, list, page, jobs.length)}
     `,
   };
 }
 
-const tooSlow: Notice = {
+const timeoutNotice: Notice = {
   kind: 'warn',
   text: 'The search timed out. Filter by queue, definition or a shorter time range, or try again later.',
 };
 
 /** Returns null if the query timed out. */
-async function pageOf({ query, reach }: Context, { scope, filter, view }: JobList): Promise<JobPage | null> {
+async function pageOf({ query, authorized }: Context, { scope, filter, view }: JobList): Promise<JobPage | null> {
   const cursor = query.get('cursor');
   try {
-    return await reach.list(scope, filter, { order: view.order, ...(cursor !== null && { cursor }) });
+    return await authorized.list(scope, filter, { order: view.order, ...(cursor !== null && { cursor }) });
   } catch (error) {
     if (error instanceof QueryTooSlowError) {
       return null;
@@ -80,24 +79,24 @@ async function pageOf({ query, reach }: Context, { scope, filter, view }: JobLis
 
 function tabs(query: URLSearchParams, current: JobViewName): Html {
   const entries = Object.entries(jobViews).map(([name, { label }]) => {
-    const href = linkWith(query, { page: 'jobs', view: name, reason: null, group: null, ...noPlace });
+    const href = linkWith(query, { page: 'jobs', view: name, reason: null, group: null, ...firstPageParams });
     return html`<a href="${href}" ${name === current && html`aria-current="page"`}>${label}</a>`;
   });
 
   return html`<nav class="tabs" aria-label="States">${entries}</nav>`;
 }
 
-const noPlace = { cursor: null, since: null, told: null, n: null, left: null } as const;
+const firstPageParams = { cursor: null, since: null, told: null, n: null, left: null } as const;
 
 function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobSnapshot[]): Html {
   const { now } = context;
-  const instants = {
+  const timeColumn = {
     created: { label: 'Created', at: (job: JobSnapshot) => job.createdAt },
     ended: { label: 'Finished', at: (job: JobSnapshot) => job.finishedAt ?? job.createdAt },
     due: { label: 'Due', at: (job: JobSnapshot) => job.nextRunAt },
   }[view.order];
   const columns: ReadonlyArray<Column<JobSnapshot>> = [
-    { label: 'Select', kind: 'pick', cell: pick },
+    { label: 'Select', kind: 'pick', cell: checkbox },
     { label: 'Job', kind: 'main', cell: job => nameOf(job, scope) },
     { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
     {
@@ -108,29 +107,29 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
     {
       label: 'Details',
       kind: 'wide',
-      cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobNote(job, context)),
+      cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobSummary(job, context)),
     },
-    { label: instants.label, kind: 'small', cell: job => age(instants.at(job), now) },
+    { label: timeColumn.label, kind: 'small', cell: job => age(timeColumn.at(job), now) },
   ];
 
-  return table({ caption: 'Jobs', columns, rows: jobs, liveName: ({ scope, id }) => `job ${scope} ${id}` });
+  return table({ caption: 'Jobs', columns, rows: jobs, rowKey: ({ scope, id }) => `job ${scope} ${id}` });
 }
 
 /** @param within the scope of the list, which the row doesn't repeat */
 function nameOf({ scope, id, name, version, queue }: JobSnapshot, within: string | null): Html {
-  return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${shown(id)}</a>
+  return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
     <span class="sub"
-      >${scope !== '' && scope !== within && html`${shown(scope)} · `}${shown(`${name}@${version}`)} ·
-      ${shown(queue)}</span
+      >${scope !== '' && scope !== within && html`${untrustedText(scope)} · `}${untrustedText(`${name}@${version}`)} ·
+      ${untrustedText(queue)}</span
     >`;
 }
 
-function pick(job: JobSnapshot): Content {
-  return html`<input type="checkbox" name="job" value="${tickOf(job)}" aria-label="Select ${job.id}" />`;
+function checkbox(job: JobSnapshot): Content {
+  return html`<input type="checkbox" name="job" value="${encodeJobKey(job)}" aria-label="Select ${job.id}" />`;
 }
 
 /** A link with the number of jobs since the page was opened. Inserting them would shift the rows being read. */
-function news({ query }: Context, jobs: readonly JobSnapshot[]): Content {
+function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content {
   const since = new Date(query.get('since') ?? '');
   const count = jobs.filter(({ createdAt, finishedAt }) => (finishedAt ?? createdAt) > since).length;
   if (count === 0) {
@@ -138,23 +137,23 @@ function news({ query }: Context, jobs: readonly JobSnapshot[]): Content {
   }
 
   const shownCount = count === jobs.length ? `${count} or more` : count;
-  return html`<a class="button" href="${linkWith(query, noPlace)}"
+  return html`<a class="button" href="${linkWith(query, firstPageParams)}"
     >${shownCount} new ${count === 1 ? 'job' : 'jobs'} · Refresh</a
   >`;
 }
 
 function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: JobPage, count: number): Html {
   const verb = { created: 'were created', ended: 'finished', due: 'are due' }[view.order];
-  const further = next !== null && linkWith(query, { ...noPlace, cursor: next });
+  const nextHref = next !== null && linkWith(query, { ...firstPageParams, cursor: next });
 
   return html`<nav class="pager row" aria-label="More jobs">
     ${searchedTo !== null && html`<span>${count} found among the jobs that ${verb} ${view.order === 'due' ? 'until' : 'since'} ${time(searchedTo)}</span>`}
-    ${further !== false && html`<a class="button" href="${further}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
-    ${query.has('cursor') && html`<a class="button quiet" href="${linkWith(query, noPlace)}">First page</a>`}
+    ${nextHref !== false && html`<a class="button" href="${nextHref}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
+    ${query.has('cursor') && html`<a class="button quiet" href="${linkWith(query, firstPageParams)}">First page</a>`}
   </nav>`;
 }
 
-function nothing(query: URLSearchParams, { searchedTo }: JobPage): Html {
+function emptyState(query: URLSearchParams, { searchedTo }: JobPage): Html {
   if (searchedTo !== null) {
     return html``;
   }
@@ -167,4 +166,21 @@ function nothing(query: URLSearchParams, { searchedTo }: JobPage): Html {
     text: 'Jobs appear here from the moment they are enqueued until their retention period ends.',
     code: `const sendMail = defineJob<{ to: string }>()({ name: 'mail.send' });\n\nawait jobs.submit(sendMail.create({ to: 'ada@example.org' }));`,
   });
+}
+
+/** Suggests other searches when nothing matched: `77` for `Order #77`, or a definition name without its version. */
+function searchSuggestions(query: URLSearchParams): Content {
+  const text = query.get('text')?.trim() ?? '';
+  const name = query.get('name')?.trim() ?? '';
+  const texts = new Set([/\d+/.exec(text)?.[0] ?? text, text.toLowerCase(), text.toUpperCase()]);
+  const link = (field: string, value: string) =>
+    html` <a class="chip" href="${linkWith(query, { [field]: value, cursor: null, told: null })}"
+      >${untrustedText(value)}</a
+    >`;
+  const links = [
+    ...[...texts].filter(other => other !== text).map(other => link('text', other)),
+    ...(name.lastIndexOf('@') > 0 ? [link('name', name.slice(0, name.lastIndexOf('@')))] : []),
+  ];
+
+  return links.length > 0 && html`<p class="row pager">The search matches exactly what you typed. Try ${links}</p>`;
 }

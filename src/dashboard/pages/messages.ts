@@ -1,13 +1,13 @@
 import type { DeadLetteredMessage, OutboxFilter, OutboxMessageSnapshot, StopCode } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { badge } from '../parts/badge.ts';
-import { drop } from '../parts/drop.ts';
-import { empty } from '../parts/empty.ts';
-import { actionButton, actionForm } from '../parts/form.ts';
-import { table } from '../parts/table.ts';
-import { age } from '../parts/time.ts';
-import { withoutSecrets } from '../secrets.ts';
+import { badge } from '../components/badge.ts';
+import { dropdown } from '../components/dropdown.ts';
+import { empty } from '../components/empty-state.ts';
+import { actionButton, actionForm } from '../components/form.ts';
+import { table } from '../components/table.ts';
+import { age } from '../components/time.ts';
+import { withoutSecrets } from '../redaction/secrets.ts';
 import type { Context, Page } from './page.ts';
 
 /** The filter of each outbox tab. */
@@ -22,17 +22,17 @@ const received = 'received';
 
 export const messagesPage: Page = {
   menu: 'Messages',
-  question: 'Outbox messages and inbox dead letters',
+  description: 'Outbox messages and inbox dead letters',
   show: async context => {
-    const { query, reach } = context;
-    const { inbox, outbox } = reach.everywhere();
-    const given = query.get('view') ?? '';
-    const view = Object.hasOwn(outgoing, given) ? (given as keyof typeof outgoing) : 'stopped';
+    const { query, authorized } = context;
+    const { inbox, outbox } = authorized.allScopes();
+    const requestedView = query.get('view') ?? '';
+    const view = Object.hasOwn(outgoing, requestedView) ? (requestedView as keyof typeof outgoing) : 'stopped';
     const cursor = query.get('cursor');
     const from = cursor === null ? {} : { cursor };
 
     const [rows, next] = await (async () => {
-      if (given === received) {
+      if (requestedView === received) {
         const { messages, next } = await inbox.list({}, from);
         return [messages.length === 0 ? noneReceived : receivedTable(context, messages), next] as const;
       }
@@ -42,7 +42,7 @@ export const messagesPage: Page = {
 
     return {
       title: 'Messages',
-      body: html`${tabs(given === received ? received : view)}
+      body: html`${tabs(requestedView === received ? received : view)}
         <div data-live="messages">${rows}</div>
         ${next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`}`, // prettier-ignore
     };
@@ -61,8 +61,8 @@ function outgoingTable(context: Context, messages: readonly OutboxMessageSnapsho
     caption: 'Outgoing messages, newest first',
     rows: messages,
     columns: [
-      { label: 'Message', kind: 'main', cell: ({ id, name, version, destination }) => html`<span class="id">${shown(id)}</span>
-        <span class="sub">${shown(`${name}@${version}`)}${destination !== null && html` · to ${shown(destination)}`}</span>` },
+      { label: 'Message', kind: 'main', cell: ({ id, name, version, destination }) => html`<span class="id">${untrustedText(id)}</span>
+        <span class="sub">${untrustedText(`${name}@${version}`)}${destination !== null && html` · to ${untrustedText(destination)}`}</span>` },
       { label: 'State', kind: 'wide', cell: message => stateOf(message, context) },
       { label: 'Created', kind: 'small', cell: ({ createdAt }) => age(createdAt, context.now) },
       { label: 'Actions', kind: 'actions', cell: message => buttonsFor(context, message) },
@@ -70,7 +70,7 @@ function outgoingTable(context: Context, messages: readonly OutboxMessageSnapsho
   }); // prettier-ignore
 }
 
-const stopped: Readonly<Record<StopCode, string>> = {
+const stopLabels: Readonly<Record<StopCode, string>> = {
   refused: 'Rejected by the receiver',
   failures_exhausted: 'Retries exhausted',
   too_late: 'Send deadline passed',
@@ -80,8 +80,8 @@ const stopped: Readonly<Record<StopCode, string>> = {
 
 function stateOf(message: OutboxMessageSnapshot, { now, options }: Context): Content {
   const { state, stopCode, mayHaveArrived, lastError, nextSendAt, finishedAt, changedBy } = message;
-  const error = lastError !== null && state !== 'sent' && html`<span class="sub cut">${shown(withoutSecrets(firstLineOf(lastError), options))}</span>`; // prettier-ignore
-  const by = changedBy !== null && html` by ${shown(changedBy)}`;
+  const error = lastError !== null && state !== 'sent' && html`<span class="sub cut">${untrustedText(withoutSecrets(firstLineOf(lastError), options))}</span>`; // prettier-ignore
+  const by = changedBy !== null && html` by ${untrustedText(changedBy)}`;
 
   switch (state) {
     case 'sent':
@@ -91,7 +91,7 @@ function stateOf(message: OutboxMessageSnapshot, { now, options }: Context): Con
     case 'pending':
       return html`${nextSendAt === null || nextSendAt <= now ? 'Due' : html`Next attempt ${age(nextSendAt, now)}`}${error}`;
     case 'review':
-      return html`${stopCode === null ? 'Needs review' : stopped[stopCode]}${stopCode === 'discarded' && by}
+      return html`${stopCode === null ? 'Needs review' : stopLabels[stopCode]}${stopCode === 'discarded' && by}
       ${mayHaveArrived && badge(stopCode === 'refused' ? 'may have been delivered anyway' : 'may have been delivered', 'warn')}${error}`;
   }
 }
@@ -101,17 +101,17 @@ function firstLineOf(error: string): string {
 }
 
 /** Resending can't help a message that missed its deadline or is damaged. */
-const worthSending: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
+const resendable: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
 
 function buttonsFor({ access }: Context, { id, state, stopCode }: OutboxMessageSnapshot): Content {
-  const isOpen = state === 'pending' || (state === 'review' && stopCode !== 'discarded');
-  if (!isOpen || !access.mayDo('discard-message')) {
+  const isActionable = state === 'pending' || (state === 'review' && stopCode !== 'discarded');
+  if (!isActionable || !access.mayDo('discard-message')) {
     return null;
   }
 
   return html`<div class="row">
-    ${worthSending.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Resend', fields: { id } })}
-    ${drop(
+    ${resendable.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Resend', fields: { id } })}
+    ${dropdown(
       'Discard…',
       'plain',
       actionForm({
@@ -131,9 +131,9 @@ function receivedTable({ access, now, options }: Context, messages: readonly Dea
     caption: 'Received messages that failed permanently, newest first',
     rows: messages,
     columns: [
-      { label: 'Message', kind: 'main', cell: ({ id, name, version, consumer }) => html`<span class="id">${shown(id)}</span>
-        <span class="sub">${shown(`${name}@${version}`)} · for ${shown(consumer)}</span>` },
-      { label: 'Error', kind: 'wide', cell: ({ lastError }) => lastError !== null && html`<span class="cut">${shown(withoutSecrets(firstLineOf(lastError), options))}</span>` },
+      { label: 'Message', kind: 'main', cell: ({ id, name, version, consumer }) => html`<span class="id">${untrustedText(id)}</span>
+        <span class="sub">${untrustedText(`${name}@${version}`)} · for ${untrustedText(consumer)}</span>` },
+      { label: 'Error', kind: 'wide', cell: ({ lastError }) => lastError !== null && html`<span class="cut">${untrustedText(withoutSecrets(firstLineOf(lastError), options))}</span>` },
       { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
       { label: 'Failed', kind: 'small', cell: ({ deadLetteredAt }) => age(deadLetteredAt, now) },
       { label: 'Actions', kind: 'actions', cell: ({ id, consumer }) => actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } }) },

@@ -1,16 +1,16 @@
-import { attentionOf, type Concern } from '../attention.ts';
+import { alertsFor, type Alert } from './overview-alerts.ts';
 import { html, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { empty } from '../parts/empty.ts';
-import { numberText } from '../parts/number.ts';
-import { queueTable } from '../parts/queue-table.ts';
-import { throughput } from '../parts/throughput.ts';
-import { queueRows, runningIn, type QueueRow } from '../queue-rows.ts';
-import { sharedRead } from '../shared-read.ts';
-import { statisticsIn } from '../statistics.ts';
+import { empty } from '../components/empty-state.ts';
+import { numberText } from '../components/number.ts';
+import { queueTable } from '../components/queue-table.ts';
+import { throughput } from '../components/throughput.ts';
+import { queueRows, runningIn, type QueueRow } from '../queries/queue-rows.ts';
+import { sharedQuery } from '../queries/shared-query.ts';
+import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
-const read = sharedRead(async (jobs, { options: { maxLag }, now }) => {
+const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
   const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
   if (overview.problems.some(({ code }) => code === 'schema_missing')) {
     return { overview, rows: null, statistics: null };
@@ -23,15 +23,15 @@ const read = sharedRead(async (jobs, { options: { maxLag }, now }) => {
 /** The page's heading states how many problems there are. */
 export const overviewPage: Page = {
   menu: 'Overview',
-  question: 'Overview',
+  description: 'Overview',
   show: async context => {
     const { overview, rows, statistics } = await read(context);
-    const concerns = attentionOf(overview, context.options, context.now);
+    const alerts = alertsFor(overview, context.options, context.now);
 
     return {
-      title: answerOf(concerns),
+      title: headingFor(alerts),
       body: html`<div class="stack">
-        <div data-live="concerns">${concerns.length === 0 ? fine : listOf(concerns)}</div>
+        <div data-live="concerns">${alerts.length === 0 ? noProblems : listOf(alerts)}</div>
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
         <section data-live="queues">
           ${
@@ -45,7 +45,7 @@ export const overviewPage: Page = {
   },
 };
 
-function answerOf({ length }: readonly Concern[]): string {
+function headingFor({ length }: readonly Alert[]): string {
   if (length === 0) {
     return 'No problems found';
   }
@@ -53,30 +53,30 @@ function answerOf({ length }: readonly Concern[]): string {
   return length === 1 ? '1 problem needs attention' : `${length} problems need attention`;
 }
 
-const shownQueues = 25;
+const maxQueuesShown = 25;
 
 function queuesOf(context: Context, rows: readonly QueueRow[]): Html {
   if (rows.length === 0) {
     return idle;
   }
-  if (rows.length <= shownQueues) {
+  if (rows.length <= maxQueuesShown) {
     return queueTable(context, rows);
   }
 
-  return html`${queueTable(context, [...rows].sort((a, b) => b.due - a.due).slice(0, shownQueues))}
+  return html`${queueTable(context, [...rows].sort((a, b) => b.due - a.due).slice(0, maxQueuesShown))}
     <p class="pager">
       Showing the queues with the most due jobs.
       <a href="${linkTo({ page: 'queues' })}">All ${numberText(rows.length)} queues</a>
     </p>`;
 }
 
-function listOf(concerns: readonly Concern[]): Html {
+function listOf(alerts: readonly Alert[]): Html {
   return html`<ul class="concerns card">
-    ${concerns.map(({ kind, text, href, label }) => html`<li class="concern-${kind}"><span>${text}</span> <a class="button" href="${href}">${label}</a></li>`)}
+    ${alerts.map(({ kind, text, href, label }) => html`<li class="concern-${kind}"><span>${text}</span> <a class="button" href="${href}">${label}</a></li>`)}
   </ul>`; // prettier-ignore
 }
 
-const fine = html`<p class="quiet">
+const noProblems = html`<p class="quiet">
   No job has failed in the last 24 hours, and every queued job has an executor that handles it.
 </p>`;
 

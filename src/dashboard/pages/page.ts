@@ -1,8 +1,8 @@
-import type { Access } from '../access.ts';
+import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
 import type { Query } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
-import type { Reach } from '../reach.ts';
+import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 
 /** The request context of a page or an action. */
 export interface Context {
@@ -11,29 +11,29 @@ export interface Context {
   /** The user's permissions. They decide which buttons to show, and are checked again when a form is submitted. */
   readonly access: Access;
   /** The jobs API, restricted to the scopes that the user may see. */
-  readonly reach: Reach;
+  readonly authorized: AuthorizedJobs;
   readonly options: CheckedOptions;
   /** One timestamp for the whole page. */
   readonly now: Date;
   /** When the request arrived, as `performance.now()`. */
-  readonly askedAt: number;
+  readonly receivedAt: number;
 }
 
 export interface Page {
   /** The page's menu label, or null if it isn't in the menu. */
   readonly menu: string | null;
   /** A short description of the page, shown above its heading. */
-  readonly question?: string;
+  readonly description?: string;
   /**
    * Renders the page. It never writes, and runs its queries sequentially to use only one connection.
    *
    * @throws Refusal
    */
-  show(context: Context): Promise<View | Go>;
+  show(context: Context): Promise<View | Redirect>;
 }
 
 /** A redirect to another page. */
-export interface Go {
+export interface Redirect {
   readonly to: Query;
 }
 

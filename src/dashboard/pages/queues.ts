@@ -1,16 +1,16 @@
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { drop } from '../parts/drop.ts';
-import { empty } from '../parts/empty.ts';
-import { actionButton, actionForm, field } from '../parts/form.ts';
-import { queueTable } from '../parts/queue-table.ts';
-import { lanesIn, queueLoads, queueRows, type QueueRow } from '../queue-rows.ts';
-import { sharedRead } from '../shared-read.ts';
-import { statisticsIn } from '../statistics.ts';
+import { dropdown } from '../components/dropdown.ts';
+import { empty } from '../components/empty-state.ts';
+import { actionButton, actionForm, field } from '../components/form.ts';
+import { queueTable } from '../components/queue-table.ts';
+import { lanesIn, queueLoads, queueRows, type QueueRow } from '../queries/queue-rows.ts';
+import { sharedQuery } from '../queries/shared-query.ts';
+import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
 /** Includes idle queues, so that an operator can pause one before it gets jobs. */
-const read = sharedRead(async (jobs, { now }) => {
+const read = sharedQuery(async (jobs, { now }) => {
   const loads = await queueLoads(jobs);
   const served = loads.executors.flatMap(({ queues }) => queues ?? []);
   const ran = (await statisticsIn(jobs, now))?.definitions.flatMap(({ queue }) => queue ?? []) ?? [];
@@ -22,7 +22,7 @@ const pageSize = 200;
 
 export const queuesPage: Page = {
   menu: 'Queues',
-  question: 'Backlog, pause state and concurrency limit of each queue',
+  description: 'Backlog, pause state and concurrency limit of each queue',
   show: async context => {
     const from = context.query.get('from') ?? '';
     const following = (await read(context)).filter(({ name }) => name >= from);
@@ -33,7 +33,7 @@ export const queuesPage: Page = {
       title: 'Queues',
       tools: context.access.mayDo('pause-queue') && pauseByName(context),
       body: html`<div data-live="queues">
-        ${rows.length === 0 ? nothing : queueTable(context, rows, context.access.mayDo('pause-queue') ? [buttons] : [])}
+        ${rows.length === 0 ? emptyState : queueTable(context, rows, context.access.mayDo('pause-queue') ? [buttons] : [])}
         ${next && html`<nav class="pager" aria-label="More queues"><a class="button" href="${linkTo({ page: 'queues', from: next.name })}">Next page</a></nav>`}
       </div>`,
     };
@@ -42,7 +42,7 @@ export const queuesPage: Page = {
 
 function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
   const isPaused = settings?.isPaused === true;
-  const cap = field({
+  const limitField = field({
     label: 'Concurrency limit',
     hint: 'Maximum running jobs across all processes. Leave empty for no limit',
     input: html`<input name="cap" type="number" min="1" max="2147483647" value="${settings?.maxRunning}" />`,
@@ -54,7 +54,7 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
         ? actionButton({ access, action: 'resume-queue', label: 'Resume', fields: { queue: name } })
         : actionButton({ access, action: 'pause-queue', label: 'Pause', fields: { queue: name } })
     }
-    ${drop(
+    ${dropdown(
       'Set limit…',
       'plain',
       actionForm({
@@ -62,7 +62,7 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
         action: 'limit-queue',
         className: 'stack',
         fields: { queue: name },
-        content: html`${cap} <button class="button primary">Save limit</button>`,
+        content: html`${limitField} <button class="button primary">Save limit</button>`,
       }),
     )}
   </div>`;
@@ -76,7 +76,7 @@ function pauseByName({ access }: Context) {
     input: html`<input name="typed" required maxlength="255" autocomplete="off" spellcheck="false" />`,
   });
 
-  return drop(
+  return dropdown(
     'Pause another queue…',
     'plain',
     actionForm({
@@ -88,7 +88,7 @@ function pauseByName({ access }: Context) {
   );
 }
 
-const nothing = empty({
+const emptyState = empty({
   title: 'No queued or running jobs',
   text: 'A queue appears here if it has queued or running jobs, an executor lists it, or it was ever paused or given a concurrency limit.',
   code: `await jobs.queues.limit('billing', 20);\nawait jobs.queues.pause('reports', { actor: 'ann' });`,

@@ -1,24 +1,23 @@
 import type { RecurringSnapshot } from '../../index.ts';
-import { html, shown, type Content, type Html } from '../html.ts';
-import { scopeFields } from '../job-list.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { scopeFields } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { badge, stateBadge } from '../parts/badge.ts';
-import { empty } from '../parts/empty.ts';
-import { actionButton } from '../parts/form.ts';
-import { table } from '../parts/table.ts';
-import { age, time } from '../parts/time.ts';
-import { zonedTime } from '../parts/zoned-time.ts';
+import { badge, stateBadge } from '../components/badge.ts';
+import { empty } from '../components/empty-state.ts';
+import { actionButton } from '../components/form.ts';
+import { table } from '../components/table.ts';
+import { age, time } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 
 export const recurringPage: Page = {
   menu: 'Recurring',
-  question: 'Cron schedules with their next and last run',
+  description: 'Cron schedules with their next and last run',
   show: async context => {
     const { recurring, next } = await recurringIn(context);
 
     return {
       title: 'Recurring jobs',
-      body: html`<div data-live="recurring">${recurring.length === 0 ? nothing : tableOf(context, recurring)}</div>
+      body: html`<div data-live="recurring">${recurring.length === 0 ? emptyState : tableOf(context, recurring)}</div>
         <p class="pager quiet">“Run now” doesn’t change the next run. Edit schedules in the application’s code: its next startup would overwrite a change made here.</p>
         ${next !== null && html`<nav class="pager" aria-label="More recurring jobs"><a class="button" href="${linkWith(context.query, { cursor: next, told: null })}">Next page</a></nav>`}`, // prettier-ignore
     };
@@ -32,15 +31,15 @@ interface Listed {
   readonly next: string | null;
 }
 
-async function recurringIn({ access, reach, query }: Context): Promise<Listed> {
+async function recurringIn({ access, authorized, query }: Context): Promise<Listed> {
   if (access.scopes === 'all') {
     const cursor = query.get('cursor');
-    return reach.everywhere().admin.recurring({ occurrences, ...(cursor !== null && { cursor }) });
+    return authorized.allScopes().admin.recurring({ occurrences, ...(cursor !== null && { cursor }) });
   }
 
   const recurring = [];
   for (const scope of access.scopes) {
-    recurring.push(...(await reach.in(scope).recurring.list({ occurrences })));
+    recurring.push(...(await authorized.in(scope).recurring.list({ occurrences })));
   }
   return { recurring, next: null };
 }
@@ -51,7 +50,7 @@ function tableOf(context: Context, rows: readonly RecurringSnapshot[]): Html {
     rows,
     columns: [
       { label: 'Recurring job', kind: 'main', cell: nameOf },
-      { label: 'Schedule', kind: 'small', cell: ({ cron, timeZone }) => html`<code>${shown(cron)}</code> <span class="sub">${shown(timeZone)}</span>` },
+      { label: 'Schedule', kind: 'small', cell: ({ cron, timeZone }) => html`<code>${untrustedText(cron)}</code> <span class="sub">${untrustedText(timeZone)}</span>` },
       { label: 'Next run', kind: 'wide', cell: job => nextOf(job, context.now) },
       { label: 'Last run', kind: 'small', cell: job => lastOf(job, context.now) },
       { label: 'Actions', kind: 'actions', cell: job => buttonsFor(context, job) },
@@ -61,8 +60,8 @@ function tableOf(context: Context, rows: readonly RecurringSnapshot[]): Html {
 
 function nameOf({ scope, id, name, version, queue }: RecurringSnapshot): Html {
   const href = linkTo({ page: 'jobs', ...scopeFields(scope), recurring: id });
-  return html`<a class="id" href="${href}">${shown(id)}</a>
-    <span class="sub">${scope !== '' && html`${shown(scope)} · `}${shown(`${name}@${version}`)} · ${shown(queue)}</span>`; // prettier-ignore
+  return html`<a class="id" href="${href}">${untrustedText(id)}</a>
+    <span class="sub">${scope !== '' && html`${untrustedText(scope)} · `}${untrustedText(`${name}@${version}`)} · ${untrustedText(queue)}</span>`; // prettier-ignore
 }
 
 function nextOf({ isPaused, occurrences: [first, ...others], timeZone }: RecurringSnapshot, now: Date): Content {
@@ -77,7 +76,7 @@ function nextOf({ isPaused, occurrences: [first, ...others], timeZone }: Recurri
   return html`<details class="fires">
     <summary>${age(first, now, { takesFocus: false })} <span class="quiet">· ${zonedTime(first, timeZone)}</span></summary>
     <ol>
-      ${[first, ...others].map(at => html`<li>${zonedTime(at, timeZone)} <span class="quiet">${shown(timeZone)} · ${time(at)}</span></li>`)}
+      ${[first, ...others].map(at => html`<li>${zonedTime(at, timeZone)} <span class="quiet">${untrustedText(timeZone)} · ${time(at)}</span></li>`)}
     </ol>
   </details>`; // prettier-ignore
 }
@@ -104,8 +103,27 @@ function buttonsFor({ access }: Context, { scope, id, isPaused }: RecurringSnaps
   </div>`;
 }
 
-const nothing = empty({
+const emptyState = empty({
   title: 'No recurring jobs',
   text: 'Jobs that run on a cron schedule appear here.',
   code: `await jobs.recurring.upsert('nightly-report', {\n  cron: '0 3 * * *',\n  timeZone: 'Europe/Berlin',\n  job: buildReport.create({}, { id: 'nightly-report' }),\n});`,
 });
+
+/** Formats a time in a time zone: `Fri 25 Dec, 03:00`. Returns null if this process doesn't know the zone. */
+function zonedTime(at: Date, timeZone: string): Html | null {
+  const hasSeconds = at.getUTCSeconds() !== 0;
+  try {
+    const text = new Intl.DateTimeFormat('en-GB', {
+      timeZone,
+      weekday: 'short',
+      day: 'numeric',
+      month: 'short',
+      hour: '2-digit',
+      minute: '2-digit',
+      ...(hasSeconds && { second: '2-digit' }),
+    }).format(at);
+    return html`${text.replace(', ', ' ')}`;
+  } catch {
+    return null;
+  }
+}

@@ -1,7 +1,7 @@
 import { All, Inject, Req, Res, type OnModuleInit } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { createDashboard, type Dashboard, type DashboardAccess, type DashboardOptions } from '../../dashboard/index.ts';
-import type { NodeRequest, NodeResponse } from '../../dashboard/node-adapter.ts';
+import type { NodeRequest, NodeResponse } from '../../dashboard/http/node-adapter.ts';
 import { runnerIn } from '../jobs-runner.ts';
 
 /** The options of `createDashboard()`. The application supplies `jobs`, the definitions, the clock and the logger. */

@@ -1,0 +1,111 @@
+import { InvalidOptionError } from '../../index.ts';
+import {
+  actionRules,
+  pageRules,
+  permissions,
+  type ActionName,
+  type PageName,
+  type ScopeAccess,
+  type Permission,
+} from './rules.ts';
+
+/** The permissions of a dashboard user. Your application supplies them with each request. */
+export interface DashboardAccess {
+  /** The user's name, up to 255 characters. It is recorded in the audit log with every change. */
+  readonly actor: string;
+  /**
+   * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair` covers
+   * editing a job's payload, queue and priority; `retry` also covers "Run now".
+   */
+  readonly may: 'read' | 'act' | readonly Permission[];
+  /** The scopes whose jobs the user can access. Queues, executors and messages have no scope, so they require `'all'`. */
+  readonly scopes: 'all' | readonly string[];
+  /** Hidden fields added to every form, such as your application's CSRF token. @default none */
+  readonly formFields?: Readonly<Record<string, string>>;
+}
+
+/** The validated permissions of one request. Every authorization check goes through this class. */
+export class Access {
+  readonly actor: string;
+  readonly scopes: 'all' | readonly string[];
+  readonly formFields: ReadonlyArray<readonly [string, string]>;
+  readonly #permissions: readonly Permission[];
+
+  constructor({ actor, may, scopes, formFields = {} }: DashboardAccess) {
+    this.actor = actor;
+    this.scopes = scopes;
+    this.formFields = Object.entries(formFields);
+    this.#permissions = may === 'act' ? permissions : may === 'read' ? [] : may;
+  }
+
+  mayOpen(page: PageName): boolean {
+    return this.#hasScopeAccess(pageRules[page]);
+  }
+
+  mayDo(action: ActionName): boolean {
+    const { permission, scopeAccess } = actionRules[action];
+    return this.#permissions.includes(permission) && this.#hasScopeAccess(scopeAccess);
+  }
+
+  maySee(scope: string): boolean {
+    return this.scopes === 'all' || this.scopes.includes(scope);
+  }
+
+  #hasScopeAccess(scopeAccess: ScopeAccess): boolean {
+    return scopeAccess === 'scopes' || this.scopes === 'all';
+  }
+}
+
+/**
+ * Validates the `access` argument. Returns null if the user may open nothing.
+ *
+ * @throws InvalidOptionError if it is malformed, so that a mistake never grants more than intended
+ */
+export function checkedAccess(access: DashboardAccess | null | undefined): Access | null {
+  if (access === null || access === undefined) {
+    return null;
+  }
+  if (typeof access !== 'object') {
+    throw new InvalidOptionError('access', 'be an object with `actor`, `may` and `scopes`, or null', access);
+  }
+
+  const unknown = Object.keys(access).find(field => !fields.includes(field));
+  if (unknown !== undefined) {
+    throw new InvalidOptionError(`access.${unknown}`, `be one of ${fields.join(', ')}`, undefined);
+  }
+  checkActor(access.actor);
+  checkMay(access.may);
+  checkScopes(access.scopes);
+  checkFormFields(access.formFields);
+
+  return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access);
+}
+
+const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields'] satisfies Array<keyof DashboardAccess>;
+
+function checkActor(actor: unknown): void {
+  if (typeof actor !== 'string' || actor.trim() === '' || actor.length > 255) {
+    throw new InvalidOptionError('access.actor', 'be a non-blank string of up to 255 characters', actor);
+  }
+}
+
+function checkMay(may: unknown): void {
+  const isPermissionList =
+    Array.isArray(may) && may.every(permission => permissions.includes(permission as Permission));
+  if (may !== 'read' && may !== 'act' && !isPermissionList) {
+    throw new InvalidOptionError('access.may', `be 'read', 'act' or an array of ${permissions.join(', ')}`, may);
+  }
+}
+
+function checkScopes(scopes: unknown): void {
+  if (scopes !== 'all' && !(Array.isArray(scopes) && scopes.every(scope => typeof scope === 'string'))) {
+    throw new InvalidOptionError('access.scopes', `be 'all' or an array of scopes`, scopes);
+  }
+}
+
+function checkFormFields(formFields: unknown): void {
+  const isRecord = typeof formFields === 'object' && formFields !== null && !Array.isArray(formFields);
+  if (formFields !== undefined && !(isRecord && Object.values(formFields).every(value => typeof value === 'string'))) {
+    throw new InvalidOptionError('access.formFields', 'be an object with string values', formFields);
+  }
+}

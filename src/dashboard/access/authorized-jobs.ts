@@ -1,0 +1,125 @@
+import type {
+  Admin,
+  AuditAction,
+  AuditEntry,
+  BoundedCount,
+  Control,
+  DeadLetters,
+  Health,
+  HealthOptions,
+  InboxControl,
+  JobKey,
+  JobPage,
+  JobSnapshot,
+  OutboxControl,
+  PageOptions,
+  QueueControl,
+} from '../../index.ts';
+import type { Access } from './access.ts';
+import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
+import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
+
+/** The subset of `Jobs` that the dashboard uses. */
+export interface DashboardJobs {
+  readonly admin: Admin;
+  readonly deadLetters: DeadLetters;
+  readonly inbox: InboxControl;
+  readonly outbox: OutboxControl;
+  readonly queues: QueueControl;
+  health(options?: HealthOptions): Promise<Health>;
+  scope(scope: string): Control;
+}
+
+/**
+ * The jobs API, restricted to the scopes that a user may see. Pages and actions access jobs only through this class, so
+ * none can forget the scope check.
+ */
+export class AuthorizedJobs {
+  readonly #jobs: DashboardJobs;
+  readonly #access: Access;
+
+  constructor(jobs: DashboardJobs, access: Access) {
+    this.#jobs = jobs;
+    this.#access = access;
+  }
+
+  /**
+   * The API for the jobs of one scope.
+   *
+   * @throws NotFoundError if the user may not see the scope, so that the response doesn't reveal whether it exists
+   */
+  in(scope: string): Control {
+    if (!this.#access.maySee(scope)) {
+      throw new NotFoundError();
+    }
+
+    return this.#jobs.scope(scope);
+  }
+
+  /**
+   * The unrestricted API: the jobs of all scopes, and resources that have no scope.
+   *
+   * @throws ForbiddenError if the user may see only some scopes
+   */
+  allScopes(): DashboardJobs {
+    if (this.#access.scopes !== 'all') {
+      throw new ForbiddenError();
+    }
+
+    return this.#jobs;
+  }
+
+  /** @param scope null: all scopes */
+  list(scope: string | null, filter: ListFilter, page: PageOptions): Promise<JobPage> {
+    if (filter.group !== undefined) {
+      return this.#from(scope).deadLetters.list(deadLetterFilter(filter), page);
+    }
+
+    return scope === null ? this.allScopes().admin.list(filter, page) : this.in(scope).list(filter, page);
+  }
+
+  /** Counts up to 10,000. @param scope null: all scopes */
+  async count(scope: string | null, filter: ListFilter): Promise<BoundedCount> {
+    if (filter.group !== undefined) {
+      const options = { limit: maxGroupCount, preview: true };
+      const { affected } = await this.#from(scope).deadLetters.resurrect(deadLetterFilter(filter), options);
+      return { count: affected, isMore: affected === maxGroupCount };
+    }
+    if (scope === null) {
+      return this.allScopes().admin.count(filter);
+    }
+    this.in(scope);
+
+    return this.#jobs.admin.count({ ...filter, scope });
+  }
+
+  /** The audit entries of a job, newest first. */
+  async auditOf({ scope, id }: JobKey): Promise<readonly AuditEntry[]> {
+    this.in(scope);
+    const { entries } = await this.#jobs.admin.audit({ scope, targets: [id], actions: jobAuditActions }, { limit: 20 });
+    return entries;
+  }
+
+  /** Finds the jobs with this id in all scopes that the user may see, newest first. */
+  async find(id: string): Promise<JobSnapshot[]> {
+    const found = await this.#jobs.admin.find(id);
+    return found.filter(({ scope }) => this.#access.maySee(scope));
+  }
+
+  #from(scope: string | null): Pick<Control | DashboardJobs, 'deadLetters'> {
+    return scope === null ? this.allScopes() : this.in(scope);
+  }
+}
+
+/** The audit actions that target a job. Needed as a filter, because recurring jobs and messages may share its id. */
+export const jobAuditActions: readonly AuditAction[] = [
+  'cancel',
+  'retry',
+  'resurrect',
+  'mark_succeeded',
+  'run_now',
+  'repair',
+];
+
+/** The limit for counting the jobs of a dead-letter group. */
+const maxGroupCount = 1000;

@@ -1,0 +1,99 @@
+import type { Control } from '../../index.ts';
+import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import type { ActionName } from '../access/rules.ts';
+import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
+
+const notFound = warningNotice('The job no longer exists.');
+const unfinished = warningNotice('The job hasn’t finished yet. Nothing was changed.');
+
+const requeueNotices = {
+  queued: successNotice('The job was requeued.'),
+  awaiting: successNotice('The job will run again when its parent jobs have succeeded.'),
+  succeeded: warningNotice('The job has already succeeded. Nothing was changed.'),
+  parents_not_succeeded: warningNotice(
+    'A parent job failed or was cancelled. Retry the parent, including its dependent jobs.',
+  ),
+  not_finished: unfinished,
+  not_found: notFound,
+} as const;
+
+/** Retries a job with new attempts, or with its remaining attempts. */
+export const retry = jobAction('retry', {
+  notices: {
+    ...requeueNotices,
+    no_starts_left: warningNotice('The job has no attempts left. Retry it with new attempts.'),
+  },
+  act: (jobs, id, form, actor) => {
+    const options = { actor, children: form.get('children') === 'yes' };
+    return form.get('budget') === 'rest' ? jobs.retry(id, options) : jobs.resurrect(id, options);
+  },
+});
+
+export const runNow = jobAction('run-now', {
+  notices: {
+    due: successNotice('The job is due now and will start in queue order.'),
+    not_queued: warningNotice('The job is no longer queued.'),
+    not_found: notFound,
+  },
+  act: (jobs, id, _, actor) => jobs.runNow(id, { actor }),
+});
+
+export const cancel = jobAction('cancel', {
+  notices: {
+    cancelled: successNotice('The job was cancelled and won’t start.'),
+    requested: successNotice('Cancellation requested. The job stops when its handler reacts to the abort signal.'),
+    finished: warningNotice('The job has already finished.'),
+    not_found: notFound,
+  },
+  act: (jobs, id, form, actor) => {
+    const reason = form.get('reason')?.trim();
+    return jobs.cancel(id, { actor, ...(reason && { reason }) });
+  },
+});
+
+export const markSucceeded = jobAction('mark-succeeded', {
+  notices: {
+    succeeded: successNotice(
+      'The job was marked as succeeded. Dependent jobs that are still awaiting it can start; cancelled ones stay cancelled until you retry them.',
+    ),
+    cancelled: warningNotice('The job was cancelled and can’t be marked as succeeded.'),
+    not_finished: unfinished,
+    not_found: notFound,
+  },
+  act: (jobs, id, _, actor) => jobs.markSucceeded(id, { actor }),
+});
+
+export const purge: Action = {
+  notices: {
+    purged: successNotice('The job was deleted, with its payload, attempts and errors.'),
+    kept: warningNotice('The job wasn’t deleted: it hasn’t finished, or another job depends on it.'),
+  },
+  run: async (context, form) => {
+    const { scope, id } = jobKeyFromUrl(context);
+    const isConfirmed = form.get('confirmed') === 'yes';
+    const { affected } = isConfirmed
+      ? await context.authorized.in(scope).purge({ ids: [id] }, { limit: 1, actor: context.access.actor })
+      : { affected: 0 };
+
+    return affected === 1
+      ? { to: { page: 'jobs' }, code: 'purge.purged' }
+      : { to: { page: 'job', scope, id }, code: 'purge.kept' };
+  },
+};
+
+interface JobActionOptions<Code extends string> {
+  readonly notices: Readonly<Record<Code, ResultNotice>>;
+  readonly act: (jobs: Control, id: string, form: URLSearchParams, actor: string) => Promise<Code>;
+}
+
+/** Creates an action on the job that the page's URL identifies. */
+function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
+  return {
+    notices,
+    run: async (context, form): Promise<ActionResult> => {
+      const { scope, id } = jobKeyFromUrl(context);
+      const result = await act(context.authorized.in(scope), id, form, context.access.actor);
+      return { to: { page: 'job', scope, id }, code: `${name}.${result}` };
+    },
+  };
+}

@@ -1,0 +1,140 @@
+import { activeStates, finishedStates, type JobKey, type JobPage, type JobState } from '../../index.ts';
+import { jobListOf, type JobList } from '../queries/job-list.ts';
+import type { ListFilter } from '../queries/list-filter.ts';
+import type { Context } from '../pages/page.ts';
+import type { BulkName } from '../components/job/bulk-buttons.ts';
+import { visibleMatches } from '../redaction/visible-matches.ts';
+import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+
+/** The target of a bulk action: the jobs that match a filter, in one scope or in all. */
+export interface BulkTarget {
+  /** Null: all scopes. */
+  readonly scope: string | null;
+  readonly filter: ListFilter;
+}
+
+/** The maximum number of jobs that one request changes. */
+export const maxBatchSize = 1000;
+
+/** The states that an action can change. */
+const eligibleStates: Readonly<Record<BulkName, readonly JobState[]>> = {
+  'bulk-retry': ['failed', 'interrupted', 'cancelled'],
+  'bulk-cancel': activeStates,
+  'bulk-purge': finishedStates,
+};
+
+/** The jobs that a bulk action is about to change. */
+export interface BulkPlan {
+  readonly name: BulkName;
+  readonly targets: readonly BulkTarget[];
+  /** The filtered list that the jobs come from. Absent if the user selected them with checkboxes. */
+  readonly list?: JobList;
+  /** The time of the preview. Jobs that are created or finish later are excluded. */
+  readonly until: Date;
+  /** The individual jobs, encoded by `encodeJobKey()`. Absent if the action applies to the whole list. */
+  readonly selected?: readonly string[];
+  /** The cursor from which the list may contain further jobs, beyond `selected`. */
+  readonly next?: string | null;
+}
+
+/**
+ * Plans an action on the job list in the URL, limited to jobs created or finished before `until`.
+ *
+ * @throws BadRequestError
+ */
+export async function planForList(context: Context, name: BulkName, until: Date): Promise<BulkPlan> {
+  const list = jobListOf(context);
+  const target = eligibleTarget(name, list, until);
+  if (target.scope === null && target.filter.group === undefined && target.filter.states?.includes('succeeded')) {
+    throw new BadRequestError(
+      'Succeeded jobs can only be deleted one scope at a time. Filter by a scope, or by jobs without a scope.',
+    );
+  }
+  const wholeList = { name, list, targets: [target], until };
+  // The database's text search also matches redacted values, and the list doesn't show those jobs.
+  const mayMatchRedacted = target.filter.text !== undefined && context.options.redact !== 'none';
+  // No timestamp records when a job was requeued or started, so a cancel lists its jobs individually if they fit.
+  const listsJobs =
+    mayMatchRedacted ||
+    (name === 'bulk-cancel' &&
+      (await context.authorized.count(target.scope, target.filter)).count <= maxPages * pageSize);
+  if (!listsJobs) {
+    return wholeList;
+  }
+
+  const { selected, next } = await listJobKeys(context, list, target);
+  return mayMatchRedacted || next === null
+    ? { ...planForSelection(context, name, until, selected), list, next }
+    : wholeList;
+}
+
+const pageSize = 100;
+/** Each job is one form field, and the Express body parser accepts at most 1,000 fields and 100 KB. */
+const maxPages = 5;
+
+async function listJobKeys(context: Context, { view: { order } }: JobList, { scope, filter }: BulkTarget) {
+  const selected: string[] = [];
+  let cursor = context.query.get('further');
+  for (let pages = 0; pages === 0 || (cursor !== null && pages < maxPages); pages++) {
+    const page: JobPage = await context.authorized.list(scope, filter, {
+      order,
+      limit: pageSize,
+      ...(cursor !== null && { cursor }),
+    });
+    selected.push(...(await visibleMatches(context, page.jobs, filter.text)).map(encodeJobKey));
+    cursor = page.next;
+  }
+
+  return { selected, next: cursor };
+}
+
+/** Encodes a job key as the value of a form field. */
+export function encodeJobKey({ scope, id }: JobKey): string {
+  return JSON.stringify([scope, id]);
+}
+
+function eligibleTarget(name: BulkName, { scope, filter }: BulkTarget, until: Date): BulkTarget {
+  const before = name === 'bulk-cancel' ? 'createdBefore' : 'finishedBefore';
+  const earlier = filter[before];
+  const states = eligibleStates[name].filter(state => filter.states?.includes(state) ?? true);
+
+  return {
+    scope,
+    filter: { ...filter, states, [before]: earlier !== undefined && earlier < until ? earlier : until },
+  };
+}
+
+/**
+ * Plans an action on the selected jobs, grouped by scope because ids are unique only within a scope. Jobs that no
+ * longer match the list's filter are skipped.
+ *
+ * @throws BadRequestError
+ */
+export function planForSelection(context: Context, name: BulkName, until: Date, selected: readonly string[]): BulkPlan {
+  if (selected.length > maxBatchSize) {
+    throw new BadRequestError(`Too many jobs selected. Select at most ${maxBatchSize.toLocaleString('en')}.`);
+  }
+
+  // Drop the text filter: the count would reveal whether a redacted value contains the text.
+  const { text: _, textIn: __, group: ___, ...filter } = jobListOf(context).filter;
+  const keys = selected.map(decodeJobKey);
+  const targets = [...new Set(keys.map(({ scope }) => scope))].map(scope => {
+    const ids = keys.filter(key => key.scope === scope).map(({ id }) => id);
+    return eligibleTarget(name, { scope, filter: { ...filter, ids } }, until);
+  });
+
+  return { name, targets, until, selected };
+}
+
+function decodeJobKey(text: string): JobKey {
+  try {
+    const [scope, id] = JSON.parse(text) as unknown[];
+    if (typeof scope === 'string' && typeof id === 'string') {
+      return { scope, id };
+    }
+  } catch {
+    // Malformed input gets the same error as a key of the wrong shape.
+  }
+
+  throw invalidValue('job', text, 'Select the jobs from the list again.');
+}

@@ -1,0 +1,59 @@
+import type { Access } from '../access/access.ts';
+import { html, type Content, type Html } from '../html.ts';
+import type { ActionName } from '../access/rules.ts';
+
+export interface ActionForm {
+  readonly access: Access;
+  /** Omit it if the form's submit buttons supply the action. */
+  readonly action?: ActionName;
+  /** Hidden fields. */
+  readonly fields?: Readonly<Record<string, string | number | null | undefined>>;
+  readonly content: Content;
+  readonly className?: string;
+}
+
+/** A form that posts an action to the current URL. */
+export function actionForm({ access, action, fields = {}, content, className }: ActionForm): Html {
+  const hidden = [['action', action] as const, ...access.formFields, ...Object.entries(fields)];
+  return html` <form method="post" class="${className}">
+    ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}
+    ${content}
+  </form>`;
+}
+
+export interface ButtonForm extends Omit<ActionForm, 'content' | 'action'> {
+  readonly action: ActionName;
+  readonly label: string;
+  readonly kind?: 'primary' | 'danger' | 'plain';
+}
+
+/** A form with a single button, or null if the user lacks permission for its action. */
+export function actionButton({ label, kind = 'plain', ...form }: ButtonForm): Html | null {
+  if (!form.access.mayDo(form.action)) {
+    return null;
+  }
+
+  return actionForm({
+    ...form,
+    content: html`<button class="button ${kind}">${label}</button>`,
+  });
+}
+
+/** A labelled form field. Screen readers announce `hint` and `error` with it. */
+export function field({
+  label,
+  hint,
+  error,
+  input,
+}: {
+  label: string;
+  hint?: Content;
+  error?: Content;
+  input: Content;
+}): Html {
+  return html` <label class="field${error !== undefined && ' wrong'}">
+    <span class="label">${label}</span>
+    ${input} ${error !== undefined && html`<span class="error">${error}</span>`}
+    ${hint !== undefined && html`<span class="hint">${hint}</span>`}
+  </label>`;
+}

@@ -1,0 +1,24 @@
+import type { DeadLetterGroup } from '../../../index.ts';
+import { html, untrustedText, type Html } from '../../html.ts';
+import { scopeFields } from '../../queries/job-list.ts';
+import { linkTo } from '../../links.ts';
+import type { CheckedOptions } from '../../options.ts';
+import { withoutSecrets } from '../../redaction/secrets.ts';
+import { reasonText } from './job-summary.ts';
+
+/** Describes a dead-letter group by its error pattern, or else by its failure reason. */
+export function groupText({ pattern, reason }: DeadLetterGroup, options: CheckedOptions): Html {
+  return pattern === null
+    ? html`${reasonText(reason) ?? 'No error recorded'}`
+    : html`<span class="cut">${untrustedText(withoutSecrets(pattern, options))}</span>`;
+}
+
+/**
+ * Links to the jobs of a dead-letter group.
+ *
+ * @param scope null: all scopes
+ * @param within the time range in which the jobs were counted; null: all time
+ */
+export function linkToGroup({ id, state }: DeadLetterGroup, scope: string | null, within: string | null): string {
+  return linkTo({ page: 'jobs', view: state, ...scopeFields(scope), group: id, within });
+}

@@ -1,0 +1,136 @@
+import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily } from '../../../index.ts';
+import { html, untrustedText, type Content, type Html } from '../../html.ts';
+import { jobGraph } from './job-graph.ts';
+import { compacted, indented } from '../../redaction/json-text.ts';
+import { linkTo } from '../../links.ts';
+import type { CheckedOptions } from '../../options.ts';
+import { redacted, type Redacted } from '../../redaction/secrets.ts';
+import { auditPhrases } from '../audit-labels.ts';
+import { stateBadge } from '../badge.ts';
+import { reasonText } from './job-summary.ts';
+import { numberText } from '../number.ts';
+import { table } from '../table.ts';
+import { duration, time } from '../time.ts';
+
+/** Renders a string from a job with its secrets redacted. */
+export type RenderRedacted = (text: string) => Html;
+
+export function errorCard(error: string, renderRedacted: RenderRedacted): Html {
+  const [first = '', ...rest] = error.split('\n');
+
+  return html`<section class="card" data-copy>
+    <h2>Last error</h2>
+    <p class="error" data-text>${renderRedacted(first)}</p>
+    ${
+      rest.length > 0 &&
+      html`<details>
+        <summary>Stack trace and causes</summary>
+        <pre class="trace" tabindex="0" data-text>${renderRedacted(rest.join('\n'))}</pre>
+      </details>`
+    }
+  </section>`;
+}
+
+export function attemptsCard(attempts: readonly AttemptSnapshot[], now: Date, renderRedacted: RenderRedacted): Html {
+  return html`<section>
+    <h2 class="over">Attempts</h2>
+    ${table({
+      caption: 'Attempts, newest first',
+      rows: attempts.slice(-maxAttempts).reverse(),
+      columns: [
+        { label: 'Attempt', kind: 'main', cell: ({ attempt }) => `#${attempt}` },
+        { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
+        { label: 'Started', kind: 'small', cell: ({ startedAt }) => time(startedAt) },
+        { label: 'Duration', kind: 'small', cell: ({ startedAt, endedAt }) => duration((endedAt ?? now).getTime() - startedAt.getTime()) },
+        { label: 'Outcome', kind: 'wide', cell: attempt => outcomeOf(attempt, renderRedacted) },
+      ],
+    })}
+    ${attempts.length > maxAttempts && html`<p class="quiet">The first ${attempts.length - maxAttempts} attempts aren’t shown.</p>`}
+  </section>`; // prettier-ignore
+}
+
+const maxAttempts = 50;
+
+function outcomeOf({ error, errorMessage, failureReason }: AttemptSnapshot, renderRedacted: RenderRedacted): Content {
+  if (error === null) {
+    return reasonText(failureReason);
+  }
+
+  const first = errorMessage ?? error.split('\n')[0]!;
+  return error === first
+    ? renderRedacted(first)
+    : html`<details>
+        <summary>${renderRedacted(first)}</summary>
+        <pre class="trace" tabindex="0">${renderRedacted(error)}</pre>
+      </details>`;
+}
+
+export function payloadCard(job: JobDetails, { text }: Redacted, { redact }: CheckedOptions): Html {
+  const submitted = job.repairedPayload !== null && redacted(job.payload, redact, job).text;
+
+  return html`<section class="card" data-copy>
+    <h2>Payload${submitted !== false && html` <span class="badge">edited</span>`}</h2>
+    ${jsonOf(text)}
+    ${
+      submitted !== false &&
+      html`<details>
+        <summary>Original payload</summary>
+        ${jsonOf(submitted)}
+      </details>`
+    }
+  </section>`;
+}
+
+const maxShownLength = 200_000;
+
+function jsonOf(text: string): Html {
+  const formatted = text === compacted(text) ? indented(text, maxShownLength) : text;
+  const note = html`<p class="quiet">
+    Only the first ${numberText(maxShownLength)} characters are shown. <code>mikro-orm-jobs show --json</code> prints
+    the whole payload.
+  </p>`;
+
+  return html`${formatted.length > maxShownLength && note}<pre class="json" tabindex="0" data-text>
+${untrustedText(formatted.slice(0, maxShownLength))}</pre>`; // prettier-ignore
+}
+
+export function dependenciesCard(job: JobDetails, { jobs, edges, isMore }: JobFamily): Html {
+  const roleOf = (id: string) => {
+    if (id === job.id) return 'this job';
+    if (edges.some(({ parentId, childId }) => parentId === id && childId === job.id)) return 'parent';
+    return edges.some(({ parentId, childId }) => parentId === job.id && childId === id) ? 'child' : null;
+  };
+
+  return html`<section>
+    <h2 class="over">Dependencies</h2>
+    ${jobGraph(job.id, { jobs, edges, isMore })}
+    <details class="as-list"><summary>View as list</summary>
+    ${table({
+      caption: 'Dependencies',
+      rows: jobs,
+      columns: [
+        { label: 'Job', kind: 'main', cell: ({ scope, id, name }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
+          <span class="sub">${untrustedText(name)}</span>` },
+        { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
+        { label: 'Relation', kind: 'wide', cell: ({ id }) => roleOf(id) },
+      ],
+    })}
+    </details>
+    ${isMore && html`<p class="quiet">Only part of the dependency graph is shown.</p>`}
+  </section>`; // prettier-ignore
+}
+
+export function auditCard(entries: readonly AuditEntry[], renderRedacted: RenderRedacted): Html {
+  return html`<section class="card">
+    <h2>Audit log</h2>
+    <ul class="bare">
+      ${entries.map(
+        ({ actor, action, at, details }) =>
+          html`<li>
+            <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} <span class="quiet">${time(at)}</span>
+            ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
+          </li>`,
+      )}
+    </ul>
+  </section>`;
+}

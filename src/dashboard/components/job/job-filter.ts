@@ -1,0 +1,130 @@
+import { failureReasons, type JobSnapshot } from '../../../index.ts';
+import { html, untrustedPlainText, untrustedText, type Content, type Html } from '../../html.ts';
+import { listFields, periods, type JobList, type ListField } from '../../queries/job-list.ts';
+import { linkWith } from '../../links.ts';
+import type { Context } from '../../pages/page.ts';
+import { field } from '../form.ts';
+import { reasonText } from './job-summary.ts';
+
+/** The filter form, and the active filters, each with a link that removes it. */
+export function filterForm(context: Context, list: JobList, jobs: readonly JobSnapshot[]): Html {
+  const { query } = context;
+  const active = filterFields.filter(
+    name => query.get(name)?.trim() && !((name === 'scope' || name === 'unscoped') && context.access.scopes !== 'all'),
+  );
+
+  return html`<div class="row filters">
+    <details class="drop">
+      <summary class="button">Filter</summary>
+      <form class="panel stack">${fieldsOf(context, list, jobs)}<button class="button primary">Apply</button></form>
+    </details>
+    ${active.map(name => chip(query, name))}
+  </div>`;
+}
+
+const filterFields = listFields.filter(name => name !== 'view');
+
+const labels: Readonly<Record<ListField, string>> = {
+  view: 'View',
+  scope: 'Scope',
+  unscoped: 'Without a scope',
+  queue: 'Queue',
+  name: 'Definition',
+  reason: 'Reason',
+  recurring: 'Recurring job',
+  label: 'Metadata',
+  text: 'Text',
+  within: 'Time range',
+  from: 'From',
+  before: 'Before',
+  group: 'Group',
+};
+
+/** Describes the active filters, for the confirmation page of a bulk action. */
+export function filterText(query: URLSearchParams, { view, scope }: JobList): Html {
+  const active = filterFields.filter(name => name !== 'scope' && query.get(name)?.trim());
+
+  return html`${view.label} jobs ${scope === null ? 'in all scopes' : scope !== '' && html`in scope ${untrustedText(scope)}`}
+    ${active.length === 0 ? '· no filter' : active.map(name => html` · ${labels[name]} <strong>${untrustedText(valueOf(query, name))}</strong>`)}`; // prettier-ignore
+}
+
+function valueOf(query: URLSearchParams, name: ListField): string {
+  const value = query.get(name)!;
+  return name === 'group' ? 'same error' : name === 'within' ? (periods[value]?.label ?? value) : value;
+}
+
+function chip(query: URLSearchParams, name: ListField): Html {
+  const text = valueOf(query, name);
+  const href = linkWith(query, { [name]: null, cursor: null, told: null });
+
+  return html`<a class="chip" href="${href}" title="Remove this filter"
+    ><span class="quiet">${labels[name]}</span> ${untrustedText(text)} <span aria-hidden="true">✕</span></a
+  >`;
+}
+
+function fieldsOf(
+  { query, access, options }: Context,
+  { view, scope, name: current }: JobList,
+  jobs: readonly JobSnapshot[],
+): Content {
+  const names = [...options.definitions, ...jobs].map(({ name }) => name);
+  const queues = jobs.map(({ queue }) => queue);
+  const ended = view.order === 'ended' && current !== 'succeeded';
+
+  return html`
+    <input type="hidden" name="page" value="jobs" />
+    <input type="hidden" name="view" value="${current}" />
+    ${['from', 'before', 'recurring', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
+    ${field({ label: 'Text', hint: 'Searches IDs, metadata, errors and payloads', input: input('text', query) })}
+    ${field({ label: 'Queue', input: inputWithSuggestions('queue', query, queues) })}
+    ${field({ label: 'Definition', input: inputWithSuggestions('name', query, names) })}
+    ${
+      ended &&
+      field({
+        label: 'Reason',
+        input: select(
+          'reason',
+          query,
+          failureReasons.map(reason => [reason, reasonText(reason)!]),
+        ),
+      })
+    }
+    ${access.scopes === 'all' ? field({ label: 'Scope', input: input('scope', query) }) : html`<input type="hidden" name="scope" value="${scope}" />`}
+    ${field({ label: 'Metadata', hint: 'For example orderId=77', input: input('label', query, html`pattern="[^=]+=.*" title="key=value"`) })}
+    ${field({
+      label: 'Time range',
+      input: select(
+        'within',
+        query,
+        Object.entries(periods).map(([name, { label }]) => [name, label]),
+      ),
+    })}
+    ${access.scopes === 'all' && html`<label class="check"><input type="checkbox" name="unscoped" value="yes" ${scope === '' && html`checked`} /> Only jobs without a scope</label>`}
+  `;
+}
+
+function input(name: ListField, query: URLSearchParams, attributes?: Html): Html {
+  return html`<input name="${name}" value="${query.get(name)}" maxlength="1000" autocomplete="off" ${attributes} />`;
+}
+
+/** A free-text input with suggestions. Listing every possible name would require reading every job. */
+function inputWithSuggestions(name: ListField, query: URLSearchParams, known: readonly string[]): Html {
+  const choices = [...new Set(known)].sort().map(value => html`<option value="${value}"></option>`);
+  return html`${input(name, query, html`list="known-${name}"`)} <datalist id="known-${name}">${choices}</datalist>`;
+}
+
+function select(
+  name: ListField,
+  query: URLSearchParams,
+  choices: ReadonlyArray<readonly [value: string, label: string]>,
+): Html {
+  return html`<select name="${name}">
+    <option value="">Any</option>
+    ${choices.map(
+      ([value, label]) =>
+        html`<option value="${value}" ${query.get(name) === value && html`selected`}>
+          ${untrustedPlainText(label)}
+        </option>`,
+    )}
+  </select>`;
+}

@@ -1,0 +1,66 @@
+import type { FailureReason, JobSnapshot } from '../../../index.ts';
+import { html, untrustedText, type Content } from '../../html.ts';
+import type { CheckedOptions } from '../../options.ts';
+import type { Context } from '../../pages/page.ts';
+import { withoutSecrets } from '../../redaction/secrets.ts';
+import { age } from '../time.ts';
+
+/** The details cell of a job in a list: its error, its progress, or what it is waiting for. */
+export function jobSummary(job: JobSnapshot, { now, options }: Pick<Context, 'now' | 'options'>): Content {
+  const error =
+    job.lastErrorMessage &&
+    html`<span class="cut">${untrustedText(withoutSecrets(job.lastErrorMessage, options))}</span>`;
+
+  switch (job.state) {
+    case 'running':
+      return job.progress > 0 || job.progressMessage !== null ? progressOf(job, options) : null;
+    case 'queued':
+      return job.nextRunAt > now
+        ? html`<span class="sub">${job.failureCount > 0 ? 'Next attempt' : 'Due'} ${age(job.nextRunAt, now)}</span
+            >${error}`
+        : error;
+    case 'awaiting':
+      return html`<span class="sub">Waiting for parent jobs</span>`;
+    case 'cancelled':
+      return html`<span class="sub"
+        >${job.cancelReason === null ? reasonText(job.failureReason) : untrustedText(withoutSecrets(job.cancelReason, options))}</span
+      >`;
+    case 'interrupted':
+      return html`<span class="sub">${reasonText(job.failureReason)}</span>`;
+    case 'succeeded':
+      return null;
+    case 'failed':
+      return error || reasonText(job.failureReason);
+  }
+}
+
+export function progressOf(
+  { progress, progressMessage }: Pick<JobSnapshot, 'progress' | 'progressMessage'>,
+  options: CheckedOptions,
+): Content {
+  return html`<span class="progress"
+      ><progress max="100" value="${progress}" aria-label="Progress"></progress> ${progress} %</span
+    >
+    ${progressMessage !== null && html`<span class="sub">${untrustedText(withoutSecrets(progressMessage, options))}</span>`}`;
+}
+
+/** A short description of a failure reason. */
+export function reasonText(reason: FailureReason | null): string | null {
+  return reason === null ? null : reasons[reason];
+}
+
+const reasons: Readonly<Record<FailureReason, string>> = {
+  handler_error: 'The handler threw an error',
+  attempts_exhausted: 'All attempts were exhausted',
+  permanent_error: 'The handler threw a permanent error',
+  throttled: 'The handler asked to retry later (throttled)',
+  timeout: 'The attempt timed out',
+  retry_lifetime_expired: 'The retry deadline has passed',
+  payload_invalid: 'The payload failed schema validation',
+  result_invalid: 'The handler’s return value can’t be stored',
+  cancel_requested: 'Cancellation was requested',
+  cancelled_by_parent: 'A parent job didn’t succeed',
+  lease_lapsed: 'The executor crashed or hung, and its lease expired',
+  instance_restart: 'The executor was restarted',
+  shutdown: 'The executor was shut down',
+};

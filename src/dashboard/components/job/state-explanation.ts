@@ -1,0 +1,85 @@
+import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
+import { deadParents } from '../../queries/dead-parents.ts';
+import { html, untrustedText, type Content } from '../../html.ts';
+import { linkTo } from '../../links.ts';
+import type { Context } from '../../pages/page.ts';
+import { reasonText } from './job-summary.ts';
+import { stateBadge } from '../badge.ts';
+import { age } from '../time.ts';
+
+/**
+ * Explains why a job isn't running and how to fix that, with links to the relevant pages.
+ *
+ * @param found null if the job isn't waiting
+ */
+export function stateExplanation(
+  found: WhyWaiting | null,
+  job: JobDetails,
+  family: JobFamily,
+  { access, now }: Context,
+): Content {
+  const queue = access.mayOpen('queues')
+    ? html`<a href="${linkTo({ page: 'queues' })}">${untrustedText(job.queue)}</a>`
+    : untrustedText(job.queue);
+
+  switch (found?.reason) {
+    case undefined:
+    case 'not_found':
+    case 'not_waiting':
+      return deadParentsText(job, family) ?? stateText(job, access.mayDo('retry'));
+    case 'parents':
+      return html`The job is waiting for ${found.parents.map(({ id, state }) => html`<a class="id" href="${linkTo({ page: 'job', scope: job.scope, id })}">${untrustedText(id)}</a>
+        (${state === null ? 'deleted' : stateBadge(state)}) `)} and starts when all of them have succeeded.`; // prettier-ignore
+    case 'due_later':
+      return html`The job is due ${age(found.dueAt, now)}.`;
+    case 'waits_for_retry':
+      return html`The last attempt failed. The next one is due ${age(found.dueAt, now)}.`;
+    case 'queue_paused':
+      return html`Queue ${queue} was
+      paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
+      ${age(found.changedAt, now)}.`;
+    case 'cap_reached':
+      return html`Queue ${queue} has reached its concurrency limit: ${found.running} of ${found.maxRunning} running.`;
+    case 'others_first':
+      return html`${found.isMore && 'More than '}${found.count.toLocaleString('en')} due
+      ${found.count === 1 ? 'job is' : 'jobs are'} ahead of this one.`;
+    case 'executors_busy':
+      return 'The job is next in line, but all executors that handle it are at full capacity.';
+    case 'not_served':
+    case 'about_to_start':
+      return untrustedText(found.text.replaceAll('`', ''));
+  }
+}
+
+/** For a job that was cancelled by its parents, links to those parents, because they need to be fixed first. */
+function deadParentsText(job: JobDetails, family: JobFamily): Content {
+  const { scope, failureReason } = job;
+  const parents = deadParents(job, family);
+  if (failureReason !== 'cancelled_by_parent' || parents.length === 0) {
+    return null;
+  }
+
+  return html`The job was cancelled because it depends on
+    ${parents.map(parent => html`<a class="id" href="${linkTo({ page: 'job', scope, id: parent.id })}">${untrustedText(parent.id)}</a> (${stateBadge(parent.state)}) `)}
+    which didn’t succeed. Retrying the parent also requeues this job.`; // prettier-ignore
+}
+
+function stateText({ state, failureReason, attemptCount, attemptLimit }: JobDetails, mayRetry: boolean): Content {
+  const reason = reasonText(failureReason);
+
+  switch (state) {
+    case 'failed':
+      return `${reason ?? 'The job failed'}.${mayRetry ? ' “Retry” gives the job new attempts.' : ''}`;
+    case 'interrupted':
+      return `${reason ?? 'The job was interrupted'}. The work may have been partly or fully completed, so check its effects first.`;
+    case 'cancelled':
+      return `${reason ?? 'The job was cancelled'}.${mayRetry ? ' “Retry” requeues the job.' : ''}`;
+    case 'running':
+      return `The job is running attempt ${attemptCount} of ${attemptLimit}.`;
+    case 'succeeded':
+      return 'The job succeeded.';
+    case 'awaiting':
+    case 'queued':
+      return 'The job is waiting.';
+  }
+}

@@ -1,0 +1,45 @@
+import { untrustedPlainText } from '../html.ts';
+
+/** An HTTP error that a page or an action throws to end the request. `handle-request.ts` renders it as a page. */
+export abstract class HttpError extends Error {
+  abstract readonly status: number;
+}
+
+/** The resource doesn't exist, or the user may not see it. */
+export class NotFoundError extends HttpError {
+  readonly status = 404;
+
+  constructor(message = 'This page doesn’t exist, or you don’t have permission to view it.') {
+    super(message);
+  }
+}
+
+export class ForbiddenError extends HttpError {
+  readonly status = 403;
+
+  constructor(message = 'You don’t have permission for this page or action.') {
+    super(message);
+  }
+}
+
+/** The request is malformed or invalid. */
+export class BadRequestError extends HttpError {
+  readonly status = 400;
+}
+
+const maxQuotedLength = 40;
+
+/** Names a field, its value and the fix. The value is truncated, so that a crafted link can't put a message of its own on the page. */
+export function invalidValue(field: string, value: string, fix: string): BadRequestError {
+  const quoted = value.length > maxQuotedLength ? `${value.slice(0, maxQuotedLength)}…` : value;
+
+  return new BadRequestError(`Invalid ${field} "${untrustedPlainText(quoted)}". ${fix}`);
+}
+
+export class BusyError extends HttpError {
+  readonly status = 503;
+
+  constructor() {
+    super('Too many dashboard requests are waiting for the database. Try again in a moment.');
+  }
+}

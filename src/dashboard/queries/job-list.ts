@@ -1,0 +1,167 @@
+import { failureReasons, type JobFilter, type JobOrder, type JobState } from '../../index.ts';
+import type { ListFilter } from './list-filter.ts';
+import type { Context } from '../pages/page.ts';
+import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+
+export interface JobView {
+  readonly label: string;
+  /** An explanation for a label that isn't self-explanatory. */
+  readonly about?: string;
+  /** Undefined: all states. */
+  readonly states?: readonly JobState[];
+  readonly order: JobOrder;
+}
+
+/** The views of the job list, in tab order. */
+export const jobViews = {
+  all: { label: 'All', order: 'created' },
+  waiting: {
+    label: 'Queued',
+    states: ['queued'],
+    order: 'due',
+    about: 'Jobs that are scheduled for later, or due and waiting for an executor.',
+  },
+  running: { label: 'Running', states: ['running'], order: 'created' },
+  awaiting: {
+    label: 'Awaiting',
+    states: ['awaiting'],
+    order: 'created',
+    about: 'Jobs that are waiting for their parent jobs.',
+  },
+  succeeded: { label: 'Succeeded', states: ['succeeded'], order: 'ended' },
+  failed: { label: 'Failed', states: ['failed'], order: 'ended' },
+  interrupted: {
+    label: 'Interrupted',
+    states: ['interrupted'],
+    order: 'ended',
+    about: 'Jobs whose process stopped while they were running. Their work may have been completed.',
+  },
+  cancelled: { label: 'Cancelled', states: ['cancelled'], order: 'ended' },
+} as const satisfies Readonly<Record<string, JobView>>;
+
+export type JobViewName = keyof typeof jobViews;
+
+/** The query parameters that filter jobs. Bulk actions accept the same ones. */
+export const listFields = [
+  'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group',
+] as const; // prettier-ignore
+export type ListField = (typeof listFields)[number];
+
+/** The time ranges that the `within` parameter accepts. */
+export const periods: Readonly<Record<string, { readonly label: string; readonly ms: number }>> = {
+  '1h': { label: 'Last hour', ms: 3_600_000 },
+  '12h': { label: 'Last 12 hours', ms: 43_200_000 },
+  '24h': { label: 'Last 24 hours', ms: 86_400_000 },
+  '7d': { label: 'Last 7 days', ms: 604_800_000 },
+};
+
+/** The job list that a URL selects. */
+export interface JobList {
+  readonly name: JobViewName;
+  readonly view: JobView;
+  /** Null: all scopes. */
+  readonly scope: string | null;
+  readonly filter: ListFilter;
+}
+
+/** @throws BadRequestError for an invalid filter, because ignoring it would make a bulk action change more jobs */
+export function jobListOf({ query, access, options, now }: Omit<Context, 'authorized'>): JobList {
+  const param = (field: ListField) => query.get(field)?.trim() || undefined;
+  const name = oneOf('view', Object.keys(jobViews) as JobViewName[], param('view') ?? 'all');
+  const view: JobView = jobViews[name];
+  const [queue, definition, reason, text, recurringId, group] = (
+    ['queue', 'name', 'reason', 'text', 'recurring', 'group'] as const
+  ).map(param);
+  if (group !== undefined && (definition ?? reason ?? param('before')) !== undefined) {
+    throw new BadRequestError(
+      'The group filter can’t be combined with the name, reason or before filter. Remove one of them.',
+    );
+  }
+
+  return {
+    name,
+    view,
+    scope: scopeIn({ query, access }),
+    filter: {
+      ...(view.states !== undefined && { states: view.states }),
+      ...(queue !== undefined && { queues: [queue] }),
+      ...(definition !== undefined && { names: [definition] }),
+      ...(reason !== undefined && { reasons: [oneOf('reason', failureReasons, reason)] }),
+      ...(recurringId !== undefined && { recurringId }),
+      ...(text !== undefined && { text, textIn: searchFields(text, options) }),
+      ...(group !== undefined && { group }),
+      ...metadataFilter(param('label')),
+      ...periodFilter(view.order, param, now),
+    },
+  };
+}
+
+/** The selected scope, or null for all. An empty `scope` field means all, so the scope `''` has its own field. */
+export function scopeIn({ query, access }: Pick<Context, 'query' | 'access'>): string | null {
+  if (access.scopes !== 'all') {
+    return query.get('scope') ?? access.scopes[0]!;
+  }
+
+  return query.get('scope')?.trim() || (query.get('unscoped') ? '' : null);
+}
+
+/** The query parameters that encode a scope for `scopeIn()`. */
+export function scopeFields(scope: string | null): { readonly scope: string | null; readonly unscoped: string | null } {
+  return { scope, unscoped: scope === '' ? 'yes' : null };
+}
+
+/** The fields to search. A number skips errors: stack traces are full of numbers, and 77 likely means an order id. */
+function searchFields(text: string, { redact }: Context['options']): NonNullable<JobFilter['textIn']> {
+  const isExcluded = (field: string) =>
+    (field === 'error' && /^\d+$/.test(text)) || (field === 'payload' && redact === 'all');
+  return (['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const).filter(field => !isExcluded(field));
+}
+
+function metadataFilter(text: string | undefined): Pick<JobFilter, 'metadata'> {
+  if (text === undefined) {
+    return {};
+  }
+
+  const [, key, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+  if (key === undefined) {
+    throw invalidValue('metadata filter', text, 'Use key=value, such as orderId=77.');
+  }
+  return { metadata: { [key.trim()]: value!.trim() } };
+}
+
+/** Applies the time range to the finish time in views that are sorted by it, otherwise to the creation time. */
+function periodFilter(order: JobOrder, param: (field: ListField) => string | undefined, now: Date): Partial<JobFilter> {
+  const from = periodStart(param('within'), now) ?? parseTimestamp(param('from'));
+  const before = parseTimestamp(param('before'));
+  const [first, last] =
+    order === 'ended' ? (['finishedFrom', 'finishedBefore'] as const) : (['createdFrom', 'createdBefore'] as const);
+
+  return { ...(from !== undefined && { [first]: from }), ...(before !== undefined && { [last]: before }) };
+}
+
+/** @throws BadRequestError */
+export function periodStart(period: string | undefined, now: Date): Date | undefined {
+  return period === undefined
+    ? undefined
+    : new Date(now.getTime() - periods[oneOf('time range', Object.keys(periods), period)]!.ms);
+}
+
+/** Accepts only ISO 8601, because `Date` would parse 1.2.2026 as a day in January. @throws BadRequestError */
+export function parseTimestamp(text: string | undefined): Date | undefined {
+  if (text === undefined) {
+    return undefined;
+  }
+
+  const at = new Date(text);
+  if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
+    throw invalidValue('time', text, 'Use ISO 8601, such as 2026-12-24 or 2026-12-24T14:00Z.');
+  }
+  return at;
+}
+
+function oneOf<T extends string>(what: string, known: readonly T[], text: string): T {
+  if (!known.includes(text as T)) {
+    throw invalidValue(what, text, `Use one of: ${known.join(', ')}.`);
+  }
+  return text as T;
+}

@@ -1,0 +1,107 @@
+import type { ExecutorSnapshot, JobCount, Lane, QueueSettings } from '../../index.ts';
+import { cachedQuery } from './cached-query.ts';
+import type { DashboardJobs } from '../access/authorized-jobs.ts';
+
+/** A queue's load, and the settings or missing handlers that hold it back. */
+export interface QueueRow {
+  readonly name: string;
+  readonly due: number;
+  readonly hasMoreDue: boolean;
+  /** When the oldest due job became due; null if none is due. */
+  readonly dueSince: Date | null;
+  readonly running: number;
+  readonly scheduled: number;
+  readonly hasMoreScheduled: boolean;
+  /** The names of the queued jobs that no executor handles. */
+  readonly unserved: readonly string[];
+  /** Null if the queue was never paused or given a concurrency limit. */
+  readonly settings: QueueSettings | null;
+}
+
+/** The running jobs and settings of all queues, and the active executors. */
+export interface QueueLoads {
+  readonly running: readonly JobCount[];
+  readonly settings: readonly QueueSettings[];
+  readonly executors: readonly ExecutorSnapshot[];
+}
+
+/**
+ * The job counts per lane (queue + name + version + priority). Counting thousands of jobs dominates a page's load time,
+ * so large counts are cached for two seconds. Small counts aren't, so a single new job shows immediately.
+ */
+export const lanesIn = cachedQuery(
+  ({ admin }) => admin.lanes(),
+  lanes => (lanes.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0) >= 1000 ? 2000 : 0),
+);
+
+export async function queueLoads(jobs: DashboardJobs): Promise<QueueLoads> {
+  return {
+    running: await runningIn(jobs),
+    settings: await jobs.queues.list(),
+    executors: await jobs.admin.executors(),
+  };
+}
+
+export async function runningIn({ admin }: DashboardJobs): Promise<readonly JobCount[]> {
+  return (await admin.counts({ states: ['running'] })).details;
+}
+
+/**
+ * One row for each queue that has queued or running jobs, or was ever paused or limited, sorted by name.
+ *
+ * @param idle additional queues to list, even if they have no jobs
+ */
+export function queueRows(
+  lanes: readonly Lane[],
+  { running, settings, executors }: QueueLoads,
+  idle: readonly string[] = [],
+): QueueRow[] {
+  const names = [...lanes, ...running].map(({ queue }) => queue);
+  const all = [...new Set([...names, ...settings.map(({ name }) => name), ...idle])].sort();
+  const [lanesOf, runningOf] = [byQueue(lanes), byQueue(running)];
+  const settingsOf = new Map(settings.map(each => [each.name, each]));
+
+  return all.map(name => ({
+    name,
+    ...summed(lanesOf(name)),
+    running: runningOf(name).reduce((sum, { count }) => sum + count, 0),
+    unserved: [...new Set(unservedLanes(lanesOf(name), executors).map(lane => lane.name))],
+    settings: settingsOf.get(name) ?? null,
+  }));
+}
+
+function byQueue<T extends { readonly queue: string }>(items: readonly T[]): (queue: string) => readonly T[] {
+  const groups = new Map<string, T[]>(items.map(({ queue }) => [queue, []]));
+  items.forEach(item => groups.get(item.queue)!.push(item));
+
+  return queue => groups.get(queue) ?? [];
+}
+
+export function isAtConcurrencyLimit({ running, settings, due }: QueueRow): boolean {
+  return due > 0 && settings !== null && settings.maxRunning !== null && running >= settings.maxRunning;
+}
+
+function summed(lanes: readonly Lane[]): Omit<QueueRow, 'name' | 'running' | 'unserved' | 'settings'> {
+  const first = Math.min(...lanes.filter(({ due }) => due > 0).map(({ firstDueAt }) => firstDueAt.getTime()));
+
+  return {
+    due: lanes.reduce((sum, { due }) => sum + due, 0),
+    hasMoreDue: lanes.some(({ hasMoreDue }) => hasMoreDue),
+    dueSince: Number.isFinite(first) ? new Date(first) : null,
+    scheduled: lanes.reduce((sum, { scheduled }) => sum + scheduled, 0),
+    hasMoreScheduled: lanes.some(({ hasMoreScheduled }) => hasMoreScheduled),
+  };
+}
+
+/**
+ * The lanes (queue + name + version + priority) that no executor handles. Like `admin.unknown()`, but without a query.
+ */
+function unservedLanes(lanes: readonly Lane[], executors: readonly ExecutorSnapshot[]): Lane[] {
+  return lanes.filter(({ queue, name, version }) => {
+    return !executors.some(
+      ({ queues, definitions }) =>
+        (queues?.includes(queue) ?? true) &&
+        (definitions?.some(known => known.name === name && known.version === version) ?? true),
+    );
+  });
+}

@@ -1,0 +1,196 @@
+import type { JobDetails } from '../../index.ts';
+import { valuesIn, type JsonValue } from './json-text.ts';
+import type { CheckedOptions, Redact } from '../options.ts';
+import { BadRequestError } from '../http/http-errors.ts';
+
+/** The value of a key that contains one of these words is redacted. */
+const secretWords: ReadonlySet<string> = new Set(
+  [
+    ['password', 'passwd', 'passphrase', 'secret', 'token', 'authorization', 'cookie', 'apikey', 'credential'],
+    ['card', 'cvv', 'cvc', 'iban', 'ssn'],
+  ]
+    .flat()
+    .flatMap(word => [word, `${word}s`]),
+);
+
+/** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
+export interface Redacted {
+  readonly text: string;
+  /** The stored JSON of each hidden value, by placeholder. */
+  readonly hidden: ReadonlyMap<string, string>;
+}
+
+export function redacted(text: string, redact: CheckedOptions['redact'], job: JobDetails): Redacted {
+  const hidden = new Map<string, string>();
+  const parts: string[] = [];
+  const repeats = new Map<string, number>();
+  let offset = 0;
+  for (const { path, start, end } of hiddenValues(text, redact, job)) {
+    const stored = text.slice(start, end);
+    const placeholder = placeholderFor(path, repeats);
+    hidden.set(placeholder, stored);
+    parts.push(text.slice(offset, start), JSON.stringify(placeholder));
+    offset = end;
+  }
+  parts.push(text.slice(offset));
+
+  return { text: parts.join(''), hidden };
+}
+
+/**
+ * Replaces the placeholders with the stored values. A value is restored only at its original path, because it might not
+ * be redacted at another.
+ *
+ * @param edited valid JSON
+ * @throws BadRequestError
+ */
+export function restored(edited: string, hidden: Redacted['hidden']): string {
+  const parts: string[] = [];
+  let offset = 0;
+  for (const { path, start, end } of valuesIn(edited)) {
+    const text = edited.slice(start, end);
+    const placeholder = text.startsWith('"') ? (JSON.parse(text) as string) : '';
+    const stored = hidden.get(placeholder);
+    if (stored !== undefined && pathOf(placeholder) === path) {
+      parts.push(edited.slice(offset, start), stored);
+      offset = end;
+    } else if (isAltered(placeholder, hidden)) {
+      throw new BadRequestError(
+        `${placeholder} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
+      );
+    }
+  }
+  parts.push(edited.slice(offset));
+
+  const whole = parts.join('');
+  const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
+  const left = candidates.find(placeholder => whole.includes(JSON.stringify(placeholder).slice(1, -1)));
+  if (left !== undefined) {
+    throw new BadRequestError(`${left} can’t be moved. Return it to its original position, or enter a new value.`);
+  }
+
+  return whole;
+}
+
+/** Detects an edited placeholder, which would otherwise be stored as the value. */
+function isAltered(text: string, hidden: Redacted['hidden']): boolean {
+  return hidden.size > 0 && text.startsWith('‹hidden ') && ![...hidden.keys()].some(known => text.includes(known));
+}
+
+/** Redacts a string such as an error: values after a key like `password`, and the values hidden in the payload. */
+export function withoutSecrets(
+  text: string,
+  options: Pick<CheckedOptions, 'redact'>,
+  hidden?: Iterable<string>,
+): string {
+  return createRedactor(options, hidden)(text);
+}
+
+/** Like `withoutSecrets()`, but reusable for several strings. @param hidden the values hidden in the payload */
+export function createRedactor(
+  { redact }: Pick<CheckedOptions, 'redact'>,
+  hidden: Iterable<string> = [],
+): (text: string) => string {
+  if (redact === 'none') {
+    return text => text;
+  }
+
+  const values = [...new Set([...hidden].flatMap(scalarsOf))].sort((a, b) => b.length - a.length);
+  if (values.length > maxValues) {
+    return () => mask;
+  }
+
+  return text =>
+    values
+      .reduce((rest, value) => rest.replaceAll(value, mask), text)
+      .replace(assignment, (found, key: string, separator: string) =>
+        precedesSecret(key) ? `${key}${separator}${mask}` : found,
+      );
+}
+
+/** Searching each string for more values than this would take seconds, so the whole string is hidden instead. */
+const maxValues = 2000;
+
+export function isSecretKey(key: string): boolean {
+  const words = key.match(/[A-Z]+(?![a-z])|[A-Z]?[a-z]+/g)?.map(word => word.toLowerCase()) ?? [];
+  return words.some((word, index) => secretWords.has(word) || secretWords.has(word + (words[index + 1] ?? '')));
+}
+
+/** Whether a key in free text precedes a secret. `card` doesn't: "invalid card: expired" reveals nothing. */
+function precedesSecret(key: string): boolean {
+  return isSecretKey(key) && !/card/i.test(key);
+}
+
+const mask = '‹hidden›';
+/** `token=abc`, `"apiKey": "abc"`, `Authorization: Bearer abc` */
+const assignment = /([\w-]{3,64})(["']?\s*[:=]\s*)(?:bearer\s+|basic\s+)?(?:"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/gi;
+
+/** Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders. */
+const maxExamined = 20_000_000;
+const maxPaths = 4_000_000;
+
+/**
+ * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's length, so a
+ * payload beyond the limits is hidden whole.
+ */
+function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly JsonValue[] {
+  const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
+  if (redact === 'none' || redact === 'all') {
+    return redact === 'all' ? whole : [];
+  }
+
+  const found: JsonValue[] = [];
+  let examined = 0;
+  for (const value of valuesIn(text)) {
+    examined += redact === 'secrets' ? 0 : value.path.length + value.end - value.start;
+    if (examined > maxExamined) {
+      return whole;
+    }
+    if (isHidden(value, text, redact, job)) {
+      // A container is yielded after its children, and replaces those that were found.
+      while (found.length > 0 && found.at(-1)!.start >= value.start) {
+        found.pop();
+      }
+      found.push(value);
+    }
+  }
+
+  return found.reduce((sum, { path }) => sum + path.length, 0) > maxPaths ? whole : found;
+}
+
+function isHidden(
+  { path, key, start, end }: JsonValue,
+  text: string,
+  redact: Redact | 'secrets',
+  job: JobDetails,
+): boolean {
+  return redact === 'secrets'
+    ? key !== null && isSecretKey(key)
+    : redact(path, JSON.parse(text.slice(start, end)), job);
+}
+
+/** For a duplicate key, placeholders after the first get a numeric suffix. */
+function placeholderFor(path: string, repeats: Map<string, number>): string {
+  const count = (repeats.get(path) ?? 0) + 1;
+  repeats.set(path, count);
+
+  return `‹hidden ${path === '' ? 'payload' : path}›${count === 1 ? '' : count}`;
+}
+
+function pathOf(placeholder: string): string {
+  const [, name = ''] = /^‹hidden (.*)›\d*$/s.exec(placeholder) ?? [];
+  return name === 'payload' ? '' : name;
+}
+
+/** The strings and numbers in a JSON string, except short ones, which could occur in any sentence. */
+function scalarsOf(stored: string): string[] {
+  const scalars: string[] = [];
+  for (const { start, end } of valuesIn(stored)) {
+    if (/["\d-]/.test(stored[start]!)) {
+      const text = stored.slice(start, end);
+      scalars.push(text.startsWith('"') ? (JSON.parse(text) as string) : text);
+    }
+  }
+
+  return scalars.filter(text => text.length >= 4);
+}

@@ -1,0 +1,44 @@
+import { setImmediate } from 'node:timers/promises';
+import type { JobSnapshot } from '../../index.ts';
+import type { Context } from '../pages/page.ts';
+import { redacted, withoutSecrets } from './secrets.ts';
+
+/**
+ * Removes jobs that match the search text only in redacted values. Otherwise a user could guess a secret character by
+ * character. Few jobs match only in their payload, so few payloads are loaded.
+ */
+export async function visibleMatches(
+  { authorized, options }: Pick<Context, 'authorized' | 'options'>,
+  jobs: readonly JobSnapshot[],
+  text: string | undefined,
+): Promise<readonly JobSnapshot[]> {
+  if (text === undefined || options.redact === 'none') {
+    return jobs;
+  }
+
+  const visible: JobSnapshot[] = [];
+  for (const job of jobs) {
+    if (matchesSnapshot(job, text, options) || (await matchesPayload(job))) {
+      visible.push(job);
+    }
+  }
+
+  return visible;
+
+  async function matchesPayload({ scope, id }: JobSnapshot): Promise<boolean> {
+    // SQLite is synchronous: yield to the event loop.
+    await setImmediate();
+    const job = await authorized.in(scope).get(id, { payload: true });
+    return job !== null && redacted(job.repairedPayload ?? job.payload, options.redact, job).text.includes(text!);
+  }
+}
+
+function matchesSnapshot(
+  { id, uniqueKey, metadata, lastError }: JobSnapshot,
+  text: string,
+  options: Context['options'],
+): boolean {
+  const texts = [id, uniqueKey ?? '', JSON.stringify(metadata), lastError ?? ''];
+
+  return texts.some(each => withoutSecrets(each, options).includes(text));
+}
