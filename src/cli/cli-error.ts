@@ -1,8 +1,8 @@
 /**
- * `needsYou`: the command found a problem, or couldn't change a job. `refused`: a usage error or a missing
+ * `problemFound`: the command found a problem, or couldn't change a job. `refused`: a usage error or a missing
  * confirmation; nothing was changed. `unreachable`: no configuration, no database or no tables.
  */
-export const exitCodes = { fine: 0, needsYou: 1, refused: 2, unreachable: 3 } as const;
+export const exitCodes = { ok: 0, problemFound: 1, refused: 2, unreachable: 3 } as const;
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];
 
 /** Ends a command with a human-readable message and a machine-readable `code`. */
@@ -19,6 +19,6 @@ export class CliError extends Error {
 }
 
 /** Creates a usage error. */
-export function wrongUse(message: string): CliError {
+export function usageError(message: string): CliError {
   return new CliError('WRONG_USE', exitCodes.refused, message);
 }

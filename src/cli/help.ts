@@ -26,8 +26,8 @@ export function helpFor(command: Command): string {
   ].join('\n');
 }
 
-function usageOf({ name, words }: Command): string {
-  return words === undefined ? name : `${name} ${words}`;
+function usageOf({ name, args }: Command): string {
+  return args === undefined ? name : `${name} ${args}`;
 }
 
 function aligned(rows: ReadonlyArray<readonly [string, string]>): string[] {

@@ -1,71 +1,78 @@
+import type { Logger } from '../index.ts';
 import { CliError, exitCodes, type ExitCode } from './cli-error.ts';
 import type { Command } from './commands/command.ts';
 import { commands } from './commands/index.ts';
 import { helpFor, overview } from './help.ts';
 import { parse, type Parsed } from './options/parse.ts';
 import type { Connect, Connected } from './orm/connect.ts';
-import { loggerOf } from './screen/logger.ts';
-import { Screen } from './screen/screen.ts';
-import { tellError } from './tell-error.ts';
+import { Printer } from './output/printer.ts';
+import { styled } from './output/span.ts';
+import { printError } from './print-error.ts';
 import type { Terminal } from './terminal.ts';
-import { ownVersion } from './version.ts';
+import { packageVersion } from './version.ts';
 
 /** Runs a command line and returns its exit code. Never rejects. */
-export async function run(args: readonly string[], terminal: Terminal, connect: Connect): Promise<ExitCode> {
-  const screen = new Screen(terminal.out);
-  const notes = new Screen(terminal.err);
+export async function run(argv: readonly string[], terminal: Terminal, connect: Connect): Promise<ExitCode> {
+  const stdout = new Printer(terminal.out);
+  const stderr = new Printer(terminal.err);
 
   try {
-    if (args.length === 1 && ['--version', '-v'].includes(args[0]!)) {
-      screen.line(ownVersion());
-      return exitCodes.fine;
+    if (argv.length === 1 && ['--version', '-v'].includes(argv[0]!)) {
+      stdout.line(packageVersion());
+      return exitCodes.ok;
     }
     const parsed = parse(
-      args.map(word => (word === '-h' ? '--help' : word)),
+      argv.map(arg => (arg === '-h' ? '--help' : arg)),
       commands,
     );
-    const { command, given } = parsed;
-    if (command === null || given.has('help')) {
-      screen.text(command === null ? overview(commands) : helpFor(command));
-      return exitCodes.fine;
+    const { command, values } = parsed;
+    if (command === null || values.has('help')) {
+      stdout.text(command === null ? overview(commands) : helpFor(command));
+      return exitCodes.ok;
     }
 
-    return await runCommand({ ...parsed, command }, terminal, connect, { screen, notes });
+    return await runCommand({ ...parsed, command }, terminal, connect, { stdout, stderr });
   } catch (error) {
-    return tellError(error, notes, args.includes('--json'));
+    return printError(error, stderr, argv.includes('--json'));
   }
 }
 
 async function runCommand(
-  { command, words, given }: Parsed & { readonly command: Command },
+  { command, args, values }: Parsed & { readonly command: Command },
   terminal: Terminal,
   connect: Connect,
-  screens: { readonly screen: Screen; readonly notes: Screen },
+  printers: { readonly stdout: Printer; readonly stderr: Printer },
 ): Promise<ExitCode> {
   const opened: Connected[] = [];
   const open = async (isReadOnly: boolean) => {
-    const which = { config: given.text('config'), context: given.text('context') };
-    const connected = await connect({ ...which, isReadOnly, logger: loggerOf(screens.notes) });
+    const selector = { config: values.text('config'), context: values.text('context') };
+    const connected = await connect({ ...selector, isReadOnly, logger: loggerOf(printers.stderr) });
     opened.push(connected);
-    refuseOther(connected, given.text('database'));
+    checkDatabaseName(connected, values.text('database'));
     return connected;
   };
 
   try {
     const connected = await open(command.isReadOnly);
-    const call = { ...connected, ...screens, words, given, terminal, isJson: given.has('json') };
-    return await command.run({ ...call, openToWrite: () => open(false) });
+    const invocation = { ...connected, ...printers, args, values, terminal, isJson: values.has('json') };
+    return await command.run({ ...invocation, connectWritable: () => open(false) });
   } finally {
     await Promise.all(opened.map(({ close }) => close()));
   }
 }
 
-function refuseOther({ database }: Connected, meant: string | undefined): void {
-  if (meant !== undefined && meant !== database.name) {
+function checkDatabaseName({ database }: Connected, expected: string | undefined): void {
+  if (expected !== undefined && expected !== database.name) {
     throw new CliError(
       'OTHER_DATABASE',
       exitCodes.refused,
-      `--database "${meant}" doesn't match the connected database, ${database.name}. Nothing was changed.`,
+      `--database "${expected}" doesn't match the connected database, ${database.name}. Nothing was changed.`,
     );
   }
+}
+
+/** Prints the library's warnings, such as about dependent jobs that stay cancelled, as readable lines. */
+function loggerOf(stderr: Printer): Logger {
+  const print = (_: object, message: string) => stderr.line(styled('yellow', '! '), message);
+  return { info: () => {}, warn: print, error: print };
 }

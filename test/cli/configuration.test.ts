@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
-import type { Call } from '../../src/cli/commands/command.ts';
+import type { Invocation } from '../../src/cli/commands/command.ts';
 import { connect, type Connected } from '../../src/cli/orm/connect.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { aSubmission } from '../support/builders.ts';
@@ -76,7 +76,7 @@ test('a libSQL server counts as remote, and gets no pragma that it would reject'
   // The SQLite driver ignores `syncUrl`, so nothing connects to that address.
   const { database, orm } = await connectWith({ driver: SqliteDriver, dbName, ...ofClient({ syncUrl }) });
 
-  expect(database).toEqual({ name: 'replica.db', host: 'shop.example.org', isHere: false });
+  expect(database).toEqual({ name: 'replica.db', host: 'shop.example.org', isLocal: false });
   expect(await orm.em.getConnection().execute('pragma query_only')).toEqual([{ query_only: 0 }]);
 });
 
@@ -150,7 +150,7 @@ function onPostgresql(): void {
   });
 
   test('doctor examines the tables that search_path leads to', async () => {
-    const call = (await connectWith({ ...server(), dbName }, { PGOPTIONS: searchPath })) as unknown as Call;
+    const call = (await connectWith({ ...server(), dbName }, { PGOPTIONS: searchPath })) as unknown as Invocation;
     expect(await tables.run(call)).toEqual([]);
 
     await shop.em.fork().execute('drop index staging.durable_job_claim');
@@ -166,7 +166,7 @@ function onPostgresql(): void {
     await run('alter table durable_outbox_message enable row level security');
 
     try {
-      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Call;
+      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Invocation;
       const [finding] = await rowSecurity.run(call);
       expect(finding!.problem).toContain(`hides all rows of durable_outbox_message from role ${user}`);
 
@@ -185,7 +185,7 @@ function onPostgresql(): void {
     await run(`grant select, insert, update, delete on all tables in schema public to ${user}`);
 
     try {
-      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Call;
+      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Invocation;
       expect(await tables.run(call)).toEqual([]);
 
       const [check] = await run(`select conrelid::regclass::text as owner, conname as name from pg_constraint

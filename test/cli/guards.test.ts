@@ -10,7 +10,7 @@ async function left(): Promise<number> {
   return (await on.jobs.admin.counts()).byState.queued;
 }
 
-const remote = { database: { host: 'db.internal', isHere: false } };
+const remote = { database: { host: 'db.internal', isLocal: false } };
 /** The address is local, but executors run elsewhere: a tunnel. */
 const tunnel = { host: 'laptop' };
 

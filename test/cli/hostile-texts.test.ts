@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { stripVTControlCharacters } from 'node:util';
-import { visible, visibleJson } from '../../src/cli/screen/visible.ts';
+import { escapeControlCharacters, terminalSafeJson } from '../../src/cli/output/control-characters.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { randomNumbers } from '../support/random.ts';
@@ -53,7 +53,7 @@ test(`stored texts are shown and never obeyed (seed ${seed})`, async () => {
 });
 
 test('a control character is shown by its number', () => {
-  expect(visible('a\u001b[31mb\n\u202e')).toBe('a\\u001b[31mb\\n\\u202e');
-  expect(visible('\ud800')).toBe('\\ud800');
-  expect(JSON.parse(visibleJson({ a: '\u009b\u{e0001}' }))).toEqual({ a: '\u009b\u{e0001}' });
+  expect(escapeControlCharacters('a\u001b[31mb\n\u202e')).toBe('a\\u001b[31mb\\n\\u202e');
+  expect(escapeControlCharacters('\ud800')).toBe('\\ud800');
+  expect(JSON.parse(terminalSafeJson({ a: '\u009b\u{e0001}' }))).toEqual({ a: '\u009b\u{e0001}' });
 });

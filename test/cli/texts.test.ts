@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { shellWord } from '../../src/cli/screen/shell-word.ts';
+import { shellQuote } from '../../src/cli/output/shell-quote.ts';
 import { closest } from '../../src/cli/options/closest.ts';
-import { instantOf } from '../../src/cli/options/instant.ts';
-import { spanOf, timeOf } from '../../src/cli/screen/times.ts';
-import { cutTo, widthOf } from '../../src/cli/screen/width.ts';
+import { parseSince } from '../../src/cli/options/parse-since.ts';
+import { formatDuration, formatTime } from '../../src/cli/output/format-time.ts';
+import { truncateTo, widthOf } from '../../src/cli/output/width.ts';
 
 /** In the time zone of whoever runs the tests, as commands have it. */
 const at = (day: number, hour: number, minute = 0) => new Date(2026, 11, day, hour, minute);
@@ -18,11 +18,11 @@ test.each([
   ['2026-12-20', at(20, 0)],
   ['2026-12-20T10:00:00Z', new Date('2026-12-20T10:00:00Z')],
 ])('--since %s', (text, expected) => {
-  expect(instantOf(text, now)).toEqual(expected);
+  expect(parseSince(text, now)).toEqual(expected);
 });
 
 test.each(['', '1w', '25:00', '13', '2026-13-40', '-1d', '1e9d'])('--since %j is refused', text => {
-  expect(() => instantOf(text, now)).toThrow(`Invalid --since "${text}"`);
+  expect(() => parseSince(text, now)).toThrow(`Invalid --since "${text}"`);
 });
 
 test.each([
@@ -30,21 +30,27 @@ test.each([
   [at(23, 13, 41), '23 Dec 13:41'],
   [new Date(2025, 0, 2, 3, 4), '2 Jan 2025 03:04'],
 ])('%s is written %s', (date, expected) => {
-  expect(timeOf(date, now)).toBe(expected);
+  expect(formatTime(date, now)).toBe(expected);
 });
 
 test('a span has one unit', () => {
-  expect([0, 59_999, 60_000, 7_300_000, 90_000_000].map(spanOf)).toEqual(['0 s', '59 s', '1 min', '2 h', '1 d']);
+  expect([0, 59_999, 60_000, 7_300_000, 90_000_000].map(formatDuration)).toEqual([
+    '0 s',
+    '59 s',
+    '1 min',
+    '2 h',
+    '1 d',
+  ]);
 });
 
 test('a text is cut between its characters, however wide they are', () => {
-  expect([cutTo('abcdef', 4), cutTo('漢字漢字', 5), cutTo('👩‍💻👩‍💻👩‍💻', 4), cutTo('abc', 3), cutTo('abc', 0)]).toEqual([
-    'abc…',
-    '漢字…',
-    '👩‍💻…',
-    'abc',
-    '',
-  ]);
+  expect([
+    truncateTo('abcdef', 4),
+    truncateTo('漢字漢字', 5),
+    truncateTo('👩‍💻👩‍💻👩‍💻', 4),
+    truncateTo('abc', 3),
+    truncateTo('abc', 0),
+  ]).toEqual(['abc…', '漢字…', '👩‍💻…', 'abc', '']);
   expect(widthOf('é漢')).toBe(3);
 });
 
@@ -52,7 +58,7 @@ test('a text in a command to copy is one word for the shell, whatever it says', 
   const texts = ['card.charge', '', "it's", '$(touch x)', '`x`', '; rm -rf ~', 'a b\\', '"', '-x'];
 
   for (const text of texts) {
-    expect(execFileSync('sh', ['-c', `printf %s ${shellWord(text)}`], { encoding: 'utf8' })).toBe(text);
+    expect(execFileSync('sh', ['-c', `printf %s ${shellQuote(text)}`], { encoding: 'utf8' })).toBe(text);
   }
 });
 

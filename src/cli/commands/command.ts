@@ -1,7 +1,7 @@
 import type { ExitCode } from '../cli-error.ts';
-import type { Given, Options } from '../options/option.ts';
+import type { OptionValues, Options } from '../options/option.ts';
 import type { Connected } from '../orm/connect.ts';
-import type { Screen } from '../screen/screen.ts';
+import type { Printer } from '../output/printer.ts';
 import type { Terminal } from '../terminal.ts';
 
 /** A CLI command: its arguments, its text for `--help` and the docs, and its implementation. */
@@ -9,26 +9,26 @@ export interface Command {
   /** One word, or two: `recurring pause`. */
   readonly name: string;
   /** The positional arguments in the usage line, such as `ID…`. */
-  readonly words?: string;
+  readonly args?: string;
   readonly summary: string;
   readonly options: Options;
   /** Without `npx mikro-orm-jobs`. */
   readonly examples: readonly string[];
   /** Whether the command only reads. If so, it gets a read-only connection. */
   readonly isReadOnly: boolean;
-  readonly run: (call: Call) => Promise<ExitCode>;
+  readonly run: (invocation: Invocation) => Promise<ExitCode>;
 }
 
 /** One invocation of a command, with its arguments and dependencies. */
-export interface Call extends Connected {
-  readonly words: readonly string[];
-  readonly given: Given;
+export interface Invocation extends Connected {
+  readonly args: readonly string[];
+  readonly values: OptionValues;
   readonly terminal: Terminal;
   /** The command's output (stdout). */
-  readonly screen: Screen;
+  readonly stdout: Printer;
   /** Prompts and progress (stderr). */
-  readonly notes: Screen;
+  readonly stderr: Printer;
   readonly isJson: boolean;
   /** Opens a writable connection to the same database, for a command that may need one. It is closed automatically. */
-  readonly openToWrite: () => Promise<Connected>;
+  readonly connectWritable: () => Promise<Connected>;
 }

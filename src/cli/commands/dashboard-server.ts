@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { CliError, exitCodes } from '../cli-error.ts';
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 
 export interface Listening {
   readonly port: number;
@@ -12,19 +12,19 @@ export interface Listening {
  * Serves one path on the loopback interface, on the first free port in `ports`. The path is a secret that keeps out
  * other local users, and the `Host` check prevents DNS rebinding. A wrong path or host gets a 404.
  */
-export async function listen(ports: readonly number[], path: string, answer: Answer): Promise<Listening> {
+export async function listen(ports: readonly number[], path: string, handle: RequestHandler): Promise<Listening> {
   let port = 0;
   const server = createServer((request, response) => {
     const [pathname] = (request.url ?? '').split('?');
-    const isMeant =
+    const isAllowed =
       pathname === path && [`127.0.0.1:${port}`, `localhost:${port}`].includes(request.headers.host ?? '');
-    if (isMeant) {
-      void answer(request, response);
+    if (isAllowed) {
+      void handle(request, response);
     } else {
       response.writeHead(404).end();
     }
   });
-  port = await firstFree(server, ports);
+  port = await listenOnFirstFreePort(server, ports);
 
   return {
     port,
@@ -36,13 +36,13 @@ export async function listen(ports: readonly number[], path: string, answer: Ans
   };
 }
 
-async function firstFree(server: Server, ports: readonly number[]): Promise<number> {
+async function listenOnFirstFreePort(server: Server, ports: readonly number[]): Promise<number> {
   for (const port of ports) {
     const address = await new Promise<ReturnType<Server['address']>>((resolve, reject) => {
-      const refuse = (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(null) : reject(error));
-      server.once('error', refuse);
+      const onError = (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(null) : reject(error));
+      server.once('error', onError);
       server.listen(port, '127.0.0.1', () => {
-        server.off('error', refuse);
+        server.off('error', onError);
         resolve(server.address());
       });
     });
@@ -53,7 +53,7 @@ async function firstFree(server: Server, ports: readonly number[]): Promise<numb
 
   throw new CliError(
     'PORT_IN_USE',
-    exitCodes.needsYou,
+    exitCodes.problemFound,
     `Port ${ports.join(', ')} is in use. Choose another port, for example --port 4800.`,
   );
 }

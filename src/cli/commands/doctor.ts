@@ -2,24 +2,24 @@ import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
 import { staleReceipts } from '../doctor/inbox.ts';
-import { copies } from '../doctor/installation.ts';
+import { duplicatePackages } from '../doctor/installation.ts';
 import { pooler } from '../doctor/pooler.ts';
 import { clock, connections, settings, standby } from '../doctor/server.ts';
-import { journal, soundness } from '../doctor/sqlite.ts';
-import { indexes, rights, rowSecurity, tables } from '../doctor/tables.ts';
+import { journal, integrity } from '../doctor/sqlite.ts';
+import { indexes, privileges, rowSecurity, tables } from '../doctor/tables.ts';
 import { deadRows, vacuum } from '../doctor/vacuum.ts';
-import { lapsed, unserved } from '../doctor/work.ts';
-import { reasonOf } from '../orm/reason-of.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf } from '../screen/header.ts';
-import { styled } from '../screen/span.ts';
-import { ownVersion } from '../version.ts';
-import type { Call, Command } from './command.ts';
-import { refuseWords } from './refuse-words.ts';
+import { expiredLeases, unhandledJobs } from '../doctor/executors.ts';
+import { databaseErrorMessage } from '../orm/database-error-message.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { styled } from '../output/span.ts';
+import { packageVersion } from '../version.ts';
+import type { Invocation, Command } from './command.ts';
+import { rejectExtraArgs } from './positional-args.ts';
 
 const checks: readonly Check[] = [
-  copies, tables, indexes, rights, rowSecurity, standby, clock, settings, connections, pooler, vacuum, deadRows, unserved, lapsed,
-  staleReceipts, journal, soundness,
+  duplicatePackages, tables, indexes, privileges, rowSecurity, standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
+  staleReceipts, journal, integrity,
 ]; // prettier-ignore
 
 export const doctor: Command = {
@@ -28,21 +28,23 @@ export const doctor: Command = {
   options: {},
   examples: ['doctor'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call);
-    const own = checks.filter(({ on }) => on === undefined || on === (call.isPostgresql ? 'postgresql' : 'sqlite'));
+  run: async invocation => {
+    rejectExtraArgs(invocation);
+    const applicable = checks.filter(
+      ({ on }) => on === undefined || on === (invocation.isPostgresql ? 'postgresql' : 'sqlite'),
+    );
     const results: Result[] = [];
-    for (const check of own) {
-      results.push(await resultOf(check, call));
+    for (const check of applicable) {
+      results.push(await resultOf(check, invocation));
     }
 
     const findings = results.flatMap(result => result.findings);
-    if (call.isJson) {
-      call.screen.json({ versions: versions(), checks: results });
+    if (invocation.isJson) {
+      invocation.stdout.json({ versions: versions(), checks: results });
     } else {
-      tell(call, results, findings);
+      printReport(invocation, results, findings);
     }
-    return findings.length === 0 ? exitCodes.fine : exitCodes.needsYou;
+    return findings.length === 0 ? exitCodes.ok : exitCodes.problemFound;
   },
 };
 
@@ -54,35 +56,38 @@ interface Result {
 }
 
 /** Reports a check that throws as skipped, so that a missing privilege doesn't abort the other checks. */
-async function resultOf({ name: check, run }: Check, call: Call): Promise<Result> {
+async function resultOf({ name: check, run }: Check, invocation: Invocation): Promise<Result> {
   try {
-    return { check, findings: await run(call), skipped: null };
+    return { check, findings: await run(invocation), skipped: null };
   } catch (error) {
-    return { check, findings: [], skipped: reasonOf(error) };
+    return { check, findings: [], skipped: databaseErrorMessage(error) };
   }
 }
 
 function versions() {
-  return { 'mikro-orm-jobs': ownVersion(), mikroOrm: Utils.getORMVersion(), node: process.versions.node };
+  return { 'mikro-orm-jobs': packageVersion(), mikroOrm: Utils.getORMVersion(), node: process.versions.node };
 }
 
-function tell(call: Call, results: readonly Result[], findings: readonly Finding[]): void {
-  const { screen } = call;
-  const { mikroOrm, node, ...own } = versions();
+function printReport(invocation: Invocation, results: readonly Result[], findings: readonly Finding[]): void {
+  const { stdout } = invocation;
+  const { mikroOrm, node, ...applicable } = versions();
   const passed = results.filter(result => result.findings.length === 0 && result.skipped === null);
 
-  screen.line(nameOf(call), ` · mikro-orm-jobs ${own['mikro-orm-jobs']} · MikroORM ${mikroOrm} · Node ${node}`);
+  stdout.line(
+    databaseLabel(invocation),
+    ` · mikro-orm-jobs ${applicable['mikro-orm-jobs']} · MikroORM ${mikroOrm} · Node ${node}`,
+  );
   for (const { level, problem, remedy = [] } of findings) {
-    screen.line(level === 'broken' ? styled('red', '✗ ') : styled('yellow', '! '), problem);
-    remedy.forEach(line => screen.line('    ', styled('cyan', line)));
+    stdout.line(level === 'broken' ? styled('red', '✗ ') : styled('yellow', '! '), problem);
+    remedy.forEach(line => stdout.line('    ', styled('cyan', line)));
   }
   for (const { check, skipped } of results) {
     if (skipped !== null) {
-      screen.line(styled('dim', `? ${check}: check skipped (${skipped})`));
+      stdout.line(styled('dim', `? ${check}: check skipped (${skipped})`));
     }
   }
-  screen.line(
-    findings.length === 0 ? styled('green', 'No problems found') : countOf(findings.length, 'problem'),
-    `, ${countOf(passed.length, 'check')} passed`,
+  stdout.line(
+    findings.length === 0 ? styled('green', 'No problems found') : formatCount(findings.length, 'problem'),
+    `, ${formatCount(passed.length, 'check')} passed`,
   );
 }

@@ -1,23 +1,23 @@
 import type { JobSnapshot, Jobs } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import type { Command } from './command.ts';
-import { showJobs } from './list.ts';
-import type { Matching } from './matching.ts';
-import { theWord } from './refuse-words.ts';
+import { printJobs } from './list.ts';
+import type { Matching } from './matching-jobs.ts';
+import { singleArg } from './positional-args.ts';
 
 export const find: Command = {
   name: 'find',
-  words: 'TEXT',
+  args: 'TEXT',
   summary: 'Finds a job by ID, or searches the IDs, metadata, errors and payloads of recent jobs.',
   options: {},
   examples: ['find order-77:charge', 'find ECONNREFUSED'],
   isReadOnly: true,
-  run: async call => {
-    const text = theWord(call, 'search text');
-    const found = await foundBy(call.jobs, text);
+  run: async invocation => {
+    const text = singleArg(invocation, 'search text');
+    const found = await foundBy(invocation.jobs, text);
 
-    showJobs(call, found);
-    return found.jobs.length === 0 ? exitCodes.needsYou : exitCodes.fine;
+    printJobs(invocation, found);
+    return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
   },
 };
 

@@ -1,8 +1,8 @@
 import type { JobSnapshot, JobState } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
-import type { Cell, Column } from '../screen/screen.ts';
-import { styled, type Span } from '../screen/span.ts';
-import { timeOf } from '../screen/times.ts';
+import type { Cell, Column } from '../output/printer.ts';
+import { styled, type Span } from '../output/span.ts';
+import { formatTime } from '../output/format-time.ts';
 
 export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,
@@ -13,7 +13,7 @@ export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
   const { id, scope, name, version, queue, lastErrorMessage, lastError } = withMaskedError(job);
   const error = lastErrorMessage ?? lastError?.split('\n')[0] ?? '';
 
-  return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, timeOf(whenOf(job), now), error];
+  return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, formatTime(whenOf(job), now), error];
 }
 
 /** Redacts values after a key such as `password` in the job's errors, as the dashboard does. */

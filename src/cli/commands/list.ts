@@ -1,15 +1,15 @@
 import { exitCodes } from '../cli-error.ts';
-import { filterOptions, isOfFinished, jobFilterOf, limitOf } from '../options/job-filter.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf } from '../screen/header.ts';
-import { styled } from '../screen/span.ts';
-import { timeOf } from '../screen/times.ts';
-import type { Call, Command } from './command.ts';
+import { filterOptions, areAllFinished, jobFilterOf, limitOf } from '../options/job-filter.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { styled } from '../output/span.ts';
+import { formatTime } from '../output/format-time.ts';
+import type { Invocation, Command } from './command.ts';
 import { jobColumns, jobRow, withMaskedError } from './job-table.ts';
-import { jobsMatching, type Matching } from './matching.ts';
-import { refuseWords } from './refuse-words.ts';
+import { jobsMatching, type Matching } from './matching-jobs.ts';
+import { rejectExtraArgs } from './positional-args.ts';
 
-const usualLimit = 50;
+const defaultLimit = 50;
 
 export const list: Command = {
   name: 'list',
@@ -17,36 +17,42 @@ export const list: Command = {
   options: filterOptions,
   examples: ['list --state failed --since 1d', 'list --queue billing --metadata orderId=77 --limit 200'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call, 'To find a job, use `find`.');
-    const { given, jobs, terminal } = call;
-    const filter = jobFilterOf(given, terminal.now());
-    const order = isOfFinished(filter.states) ? 'ended' : 'created';
-    const found = await jobsMatching(jobs, filter, order, limitOf(given) ?? usualLimit);
+  run: async invocation => {
+    rejectExtraArgs(invocation, 'To find a job, use `find`.');
+    const { values, jobs, terminal } = invocation;
+    const filter = jobFilterOf(values, terminal.now());
+    const order = areAllFinished(filter.states) ? 'ended' : 'created';
+    const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
 
-    showJobs(call, found);
-    return exitCodes.fine;
+    printJobs(invocation, found);
+    return exitCodes.ok;
   },
 };
 
-export function showJobs(call: Call, { jobs, next, searchedTo }: Matching): void {
-  const { screen, terminal, isJson } = call;
+export function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching): void {
+  const { stdout, terminal, isJson } = invocation;
   if (isJson) {
-    screen.json({ jobs: jobs.map(job => withMaskedError(job)), next, searchedTo });
+    stdout.json({ jobs: jobs.map(job => withMaskedError(job)), next, searchedTo });
     return;
   }
 
   const now = terminal.now();
-  screen.line(nameOf(call), ` · ${jobs.length === 0 ? 'no matching jobs' : countOf(jobs.length, 'job')}`);
-  screen.table(
+  stdout.line(
+    databaseLabel(invocation),
+    ` · ${jobs.length === 0 ? 'no matching jobs' : formatCount(jobs.length, 'job')}`,
+  );
+  stdout.table(
     jobs.length === 0 ? [] : jobColumns,
     jobs.map(job => jobRow(job, now)),
   );
   if (searchedTo !== null) {
-    screen.line(
-      styled('dim', `Searched back to ${timeOf(searchedTo, now)}. To search further, filter by --state or --since.`),
+    stdout.line(
+      styled(
+        'dim',
+        `Searched back to ${formatTime(searchedTo, now)}. To search further, filter by --state or --since.`,
+      ),
     );
   } else if (next !== null) {
-    screen.line(styled('dim', 'More jobs match. Raise the limit, for example --limit 1000.'));
+    stdout.line(styled('dim', 'More jobs match. Raise the limit, for example --limit 1000.'));
   }
 }

@@ -1,82 +1,88 @@
 import type { BulkAnswer, BulkOptions, OutboxControl, OutboxFilter, OutboxState } from '../../index.ts';
-import { exitCodes, wrongUse, type ExitCode } from '../cli-error.ts';
-import { confirm } from '../guard/confirm.ts';
+import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
+import { confirm } from './confirm.ts';
 import { limitOf } from '../options/job-filter.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf } from '../screen/header.ts';
-import { styled } from '../screen/span.ts';
-import type { Call, Command } from './command.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { styled } from '../output/span.ts';
+import type { Invocation, Command } from './command.ts';
 import { messageFilterOf, messageOptions, outgoingColumns, outgoingRow } from './messages.ts';
-import { refuseWords } from './refuse-words.ts';
+import { rejectExtraArgs } from './positional-args.ts';
 
 interface Change {
   readonly states: readonly OutboxState[];
   readonly isFinal: boolean;
-  readonly would: string;
-  readonly done: string;
+  readonly previewText: string;
+  readonly doneText: string;
   readonly change: (outbox: OutboxControl, filter: OutboxFilter, options: BulkOptions) => Promise<BulkAnswer>;
 }
 
 const resend: Change = {
   states: ['review'],
   isFinal: false,
-  would: 'would be resent',
-  done: 'queued for resending',
+  previewText: 'would be resent',
+  doneText: 'queued for resending',
   change: (outbox, filter, options) => outbox.resend(filter, options),
 };
 
 const discard: Change = {
   states: ['pending', 'review'],
   isFinal: true,
-  would: 'would be discarded and never sent',
-  done: 'discarded',
+  previewText: 'would be discarded and never sent',
+  doneText: 'discarded',
   change: (outbox, filter, options) => outbox.discard(filter, options),
 };
 
-const examples = 3;
+const sampleSize = 3;
 
 /** Prints the count and a sample, asks for confirmation, and changes only messages that existed at that time. */
-async function changeMessages(call: Call, { states, isFinal, would, done, change }: Change): Promise<ExitCode> {
-  const { jobs, words, given, screen, notes, isJson, terminal } = call;
+async function changeMessages(
+  invocation: Invocation,
+  { states, isFinal, previewText, doneText, change }: Change,
+): Promise<ExitCode> {
+  const { jobs, args, values, stdout, stderr, isJson, terminal } = invocation;
   const now = terminal.now();
-  const filter = messageFilterOf(given, now);
-  if (words.length === 0 && Object.keys(filter).length === 0) {
-    throw wrongUse('Specify message IDs, or filters such as --destination NAME or --since 1d.');
+  const filter = messageFilterOf(values, now);
+  if (args.length === 0 && Object.keys(filter).length === 0) {
+    throw usageError('Specify message IDs, or filters such as --destination NAME or --since 1d.');
   }
-  const chosen = { ...filter, ...(words.length > 0 && { ids: words }), createdBefore: new Date(now + 1) };
-  const most = limitOf(given) ?? Infinity;
-  const { affected } = await change(jobs.outbox, chosen, { limit: 'all', preview: true });
-  const count = Math.min(affected, most);
+  const selection = { ...filter, ...(args.length > 0 && { ids: args }), createdBefore: new Date(now + 1) };
+  const max = limitOf(values) ?? Infinity;
+  const { affected } = await change(jobs.outbox, selection, { limit: 'all', preview: true });
+  const count = Math.min(affected, max);
 
-  const head = isJson ? notes : screen;
-  head.line(nameOf(call), `: ${count === 0 ? 'no matching messages' : `${countOf(count, 'message')} ${would}`}.`);
+  const previewOutput = isJson ? stderr : stdout;
+  previewOutput.line(
+    databaseLabel(invocation),
+    `: ${count === 0 ? 'no matching messages' : `${formatCount(count, 'message')} ${previewText}`}.`,
+  );
   if (count > 0) {
-    const { messages } = await jobs.outbox.list({ ...chosen, states }, { limit: Math.min(count, examples) });
-    head.table(
+    const { messages } = await jobs.outbox.list({ ...selection, states }, { limit: Math.min(count, sampleSize) });
+    previewOutput.table(
       outgoingColumns,
       messages.map(message => outgoingRow(message, now)),
     );
-    await confirm(call, isFinal ? 'delete' : count > 1 ? 'many' : 'one');
+    await confirm(invocation, isFinal ? 'delete' : count > 1 ? 'many' : 'one');
   }
 
   const total = { matched: 0, affected: 0 };
   for (let left = count; left > 0;) {
-    const answer = await change(jobs.outbox, chosen, { limit: Math.min(left, 1000), actor: terminal.actor });
-    total.matched = Math.max(total.matched, answer.matched);
-    total.affected += answer.affected;
-    left = answer.affected === 0 ? 0 : left - answer.affected;
+    const result = await change(jobs.outbox, selection, { limit: Math.min(left, 1000), actor: terminal.actor });
+    total.matched = Math.max(total.matched, result.matched);
+    total.affected += result.affected;
+    left = result.affected === 0 ? 0 : left - result.affected;
   }
   if (isJson) {
-    screen.json(total);
+    stdout.json(total);
   } else if (count > 0) {
-    screen.line(`${countOf(total.affected, 'message')} ${done}.`);
+    stdout.line(`${formatCount(total.affected, 'message')} ${doneText}.`);
   }
 
-  return total.affected === 0 ? exitCodes.needsYou : exitCodes.fine;
+  return total.affected === 0 ? exitCodes.problemFound : exitCodes.ok;
 }
 
 /** The message for each result of a replay. */
-const replayed = {
+const replayTexts = {
   resent: '✓ will be resent and handled as a new message',
   waits_for_delivery: '✓ will be handled as a new message when your broker redelivers it',
   not_dead_lettered: "isn't a dead letter",
@@ -86,50 +92,53 @@ const replayed = {
 export const messageCommands: readonly Command[] = [
   {
     name: 'messages resend',
-    words: '[ID…]',
+    args: '[ID…]',
     summary: "Resends outgoing messages that couldn't be sent.",
     options: messageOptions,
     examples: ['messages resend --destination billing --since 1d'],
     isReadOnly: false,
-    run: call => changeMessages(call, resend),
+    run: invocation => changeMessages(invocation, resend),
   },
   {
     name: 'messages discard',
-    words: '[ID…]',
+    args: '[ID…]',
     summary: 'Permanently discards outgoing messages, which unblocks later messages with the same key.',
     options: messageOptions,
     examples: ['messages discard 0197f3c2-0000-7000-8000-000000000001'],
     isReadOnly: false,
-    run: call => changeMessages(call, discard),
+    run: invocation => changeMessages(invocation, discard),
   },
   {
     name: 'messages replay',
-    words: 'ID CONSUMER',
+    args: 'ID CONSUMER',
     summary: 'Replays a dead letter: a received message that failed permanently.',
     options: {},
     examples: ['messages replay 0197f3c2-0000-7000-8000-000000000001 billing'],
     isReadOnly: false,
-    run: async call => {
-      const { jobs, words, screen, notes, isJson, terminal } = call;
-      const [id, consumer, ...others] = words;
+    run: async invocation => {
+      const { jobs, args, stdout, stderr, isJson, terminal } = invocation;
+      const [id, consumer, ...others] = args;
       if (id === undefined || consumer === undefined) {
-        throw wrongUse('Specify a message ID and a consumer: messages replay ID CONSUMER');
+        throw usageError('Specify a message ID and a consumer: messages replay ID CONSUMER');
       }
-      refuseWords({ words: others });
-      (isJson ? notes : screen).line(nameOf(call), `: message ${id} would be replayed for consumer ${consumer}.`);
-      await confirm(call, 'one');
+      rejectExtraArgs({ args: others });
+      (isJson ? stderr : stdout).line(
+        databaseLabel(invocation),
+        `: message ${id} would be replayed for consumer ${consumer}.`,
+      );
+      await confirm(invocation, 'one');
 
-      const answer = await jobs.inbox.replay(id, consumer, { actor: terminal.actor });
-      const isDone = replayed[answer].startsWith('✓');
+      const result = await jobs.inbox.replay(id, consumer, { actor: terminal.actor });
+      const isSuccess = replayTexts[result].startsWith('✓');
       if (isJson) {
-        screen.json({ id, consumer, answer });
+        stdout.json({ id, consumer, answer: result });
       } else {
-        screen.line(
-          isDone ? styled('green', '✓ ') : styled('red', '✗ '),
-          `${id} ${replayed[answer].replace('✓ ', '')}.`,
+        stdout.line(
+          isSuccess ? styled('green', '✓ ') : styled('red', '✗ '),
+          `${id} ${replayTexts[result].replace('✓ ', '')}.`,
         );
       }
-      return isDone ? exitCodes.fine : exitCodes.needsYou;
+      return isSuccess ? exitCodes.ok : exitCodes.problemFound;
     },
   },
 ];

@@ -7,15 +7,15 @@ import {
 } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
-import { instantOf } from '../options/instant.ts';
+import { parseSince } from '../options/parse-since.ts';
 import { limitOf, oneOf } from '../options/job-filter.ts';
-import type { Given, Options } from '../options/option.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf } from '../screen/header.ts';
-import type { Cell } from '../screen/screen.ts';
-import { spanOf, timeOf } from '../screen/times.ts';
+import type { OptionValues, Options } from '../options/option.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import type { Cell } from '../output/printer.ts';
+import { formatDuration, formatTime } from '../output/format-time.ts';
 import type { Command } from './command.ts';
-import { refuseWords } from './refuse-words.ts';
+import { rejectExtraArgs } from './positional-args.ts';
 
 export const messageOptions: Options = {
   name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
@@ -35,32 +35,35 @@ export const messages: Command = {
   },
   examples: ['messages', 'messages --state pending --destination billing'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call, 'To change messages, use `messages resend`, `discard` or `replay`.');
-    const { jobs, given, screen, isJson, terminal } = call;
+  run: async invocation => {
+    rejectExtraArgs(invocation, 'To change messages, use `messages resend`, `discard` or `replay`.');
+    const { jobs, values, stdout, isJson, terminal } = invocation;
     const now = terminal.now();
-    const limit = Math.min(limitOf(given) ?? 50, 200);
-    const states = given.has('state') ? { states: oneOf(given, 'state', outboxStates) } : {};
+    const limit = Math.min(limitOf(values) ?? 50, 200);
+    const states = values.has('state') ? { states: oneOf(values, 'state', outboxStates) } : {};
     const counts = await jobs.outbox.counts();
-    const outgoing = await jobs.outbox.list({ ...messageFilterOf(given, now), ...states }, { limit });
-    const names = given.list('name');
+    const outgoing = await jobs.outbox.list({ ...messageFilterOf(values, now), ...states }, { limit });
+    const names = values.list('name');
     const received = await jobs.inbox.list(names === undefined ? {} : { names }, { limit });
     if (isJson) {
-      screen.json({ counts, outgoing, received });
-      return exitCodes.fine;
+      stdout.json({ counts, outgoing, received });
+      return exitCodes.ok;
     }
 
-    const late = counts.lagMs > 0 ? `, lag ${spanOf(counts.lagMs)}` : '';
-    screen.line(nameOf(call), ` · ${countOf(counts.pending, 'message')} pending${late} · ${counts.review} in review`);
-    screen.table(
+    const late = counts.lagMs > 0 ? `, lag ${formatDuration(counts.lagMs)}` : '';
+    stdout.line(
+      databaseLabel(invocation),
+      ` · ${formatCount(counts.pending, 'message')} pending${late} · ${counts.review} in review`,
+    );
+    stdout.table(
       outgoingColumns,
       outgoing.messages.map(message => outgoingRow(message, now)),
     );
-    screen.table(
+    stdout.table(
       ['RECEIVED', 'NAME', 'CONSUMER', 'FAILED', 'ERROR'].map(title => ({ title })),
       received.messages.map(message => receivedRow(message, now)),
     );
-    return exitCodes.fine;
+    return exitCodes.ok;
   },
 };
 
@@ -70,14 +73,23 @@ export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'RE
 
 export function outgoingRow(message: OutboxMessageSnapshot, now: number): readonly Cell[] {
   const { id, name, destination, key, state, stopCode, createdAt, lastError } = message;
-  return [id, name, destination ?? '', key ?? '', state, stopCode ?? '', timeOf(createdAt, now), errorOf(lastError)];
+  return [
+    id,
+    name,
+    destination ?? '',
+    key ?? '',
+    state,
+    stopCode ?? '',
+    formatTime(createdAt, now),
+    errorOf(lastError),
+  ];
 }
 
 function receivedRow(
   { id, name, consumer, deadLetteredAt, lastError }: DeadLetteredMessage,
   now: number,
 ): readonly Cell[] {
-  return [id, name, consumer, timeOf(deadLetteredAt, now), errorOf(lastError)];
+  return [id, name, consumer, formatTime(deadLetteredAt, now), errorOf(lastError)];
 }
 
 function errorOf(error: string | null): string {
@@ -85,15 +97,15 @@ function errorOf(error: string | null): string {
 }
 
 /** @throws CliError for an invalid filter, so that a typo doesn't make a command change more messages */
-export function messageFilterOf(given: Given, now: number): Omit<OutboxFilter, 'states'> {
-  const [names, destinations, keys] = [given.list('name'), given.list('destination'), given.list('key')];
-  const since = given.text('since');
+export function messageFilterOf(values: OptionValues, now: number): Omit<OutboxFilter, 'states'> {
+  const [names, destinations, keys] = [values.list('name'), values.list('destination'), values.list('key')];
+  const since = values.text('since');
 
   return {
     ...(names !== undefined && { names }),
     ...(destinations !== undefined && { destinations }),
     ...(keys !== undefined && { keys }),
-    ...(given.has('reason') && { reasons: oneOf(given, 'reason', stopCodes) }),
-    ...(since !== undefined && { createdFrom: instantOf(since, now) }),
+    ...(values.has('reason') && { reasons: oneOf(values, 'reason', stopCodes) }),
+    ...(since !== undefined && { createdFrom: parseSince(since, now) }),
   };
 }

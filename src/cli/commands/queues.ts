@@ -1,13 +1,13 @@
 import type { QueueLoad } from '../../index.ts';
-import { exitCodes, wrongUse } from '../cli-error.ts';
-import { confirm } from '../guard/confirm.ts';
+import { exitCodes, usageError } from '../cli-error.ts';
+import { confirm } from './confirm.ts';
 import { closest } from '../options/closest.ts';
-import { countOf, numberOf } from '../screen/counts.ts';
-import { nameOf } from '../screen/header.ts';
-import { styled } from '../screen/span.ts';
-import type { Call, Command } from './command.ts';
-import { queueColumns, queueLoads, queueRow } from './queue-loads.ts';
-import { refuseWords, theWord } from './refuse-words.ts';
+import { formatCount, formatNumber } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { styled } from '../output/span.ts';
+import type { Invocation, Command } from './command.ts';
+import { queueColumns, queueSummaries, queueRow } from './queue-summaries.ts';
+import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const list: Command = {
   name: 'queues',
@@ -15,103 +15,112 @@ const list: Command = {
   options: {},
   examples: ['queues'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call, 'To change a queue, use `pause`, `resume` or `limit`.');
-    const { jobs, screen, isJson, terminal } = call;
-    const queues = await queueLoads(jobs);
+  run: async invocation => {
+    rejectExtraArgs(invocation, 'To change a queue, use `pause`, `resume` or `limit`.');
+    const { jobs, stdout, isJson, terminal } = invocation;
+    const queues = await queueSummaries(jobs);
     if (isJson) {
-      screen.json({ queues });
-      return exitCodes.fine;
+      stdout.json({ queues });
+      return exitCodes.ok;
     }
 
-    screen.line(nameOf(call), ` · ${countOf(queues.length, 'queue')}`);
-    screen.table(
+    stdout.line(databaseLabel(invocation), ` · ${formatCount(queues.length, 'queue')}`);
+    stdout.table(
       queues.length === 0 ? [] : queueColumns,
       queues.map(queue => queueRow(queue, terminal.now())),
     );
-    return exitCodes.fine;
+    return exitCodes.ok;
   },
 };
 
 const pause: Command = {
   name: 'pause',
-  words: 'QUEUE',
+  args: 'QUEUE',
   summary: 'Pauses a queue. Running jobs continue, but no new ones are claimed.',
   options: {},
   examples: ['pause billing'],
   isReadOnly: false,
-  run: call => {
-    const queue = theWord(call, 'queue name');
-    return steer(call, queue, 'would be paused', 'is paused', by => call.jobs.queues.pause(queue, by));
+  run: invocation => {
+    const queue = singleArg(invocation, 'queue name');
+    return changeQueue(invocation, queue, 'would be paused', 'is paused', options =>
+      invocation.jobs.queues.pause(queue, options),
+    );
   },
 };
 
 const resume: Command = {
   name: 'resume',
-  words: 'QUEUE',
+  args: 'QUEUE',
   summary: 'Resumes a paused queue.',
   options: {},
   examples: ['resume billing'],
   isReadOnly: false,
-  run: call => {
-    const queue = theWord(call, 'queue name');
-    return steer(call, queue, 'would be resumed', 'is resumed', by => call.jobs.queues.resume(queue, by));
+  run: invocation => {
+    const queue = singleArg(invocation, 'queue name');
+    return changeQueue(invocation, queue, 'would be resumed', 'is resumed', options =>
+      invocation.jobs.queues.resume(queue, options),
+    );
   },
 };
 
 const limit: Command = {
   name: 'limit',
-  words: 'QUEUE N',
+  args: 'QUEUE N',
   summary: 'Sets the concurrency limit of a queue across all executors. `none` removes it.',
   options: {},
   examples: ['limit reports 2', 'limit reports none'],
   isReadOnly: false,
-  run: call => {
-    const [queue, most, ...others] = call.words;
-    if (queue === undefined || most === undefined || !/^([1-9]\d{0,8}|none)$/.test(most)) {
-      throw wrongUse(
-        `${most === undefined ? 'Missing argument' : `Invalid limit "${most}"`}. Specify a queue and a positive integer or \`none\`: limit reports 2. To run no jobs, use \`pause\`.`,
+  run: invocation => {
+    const [queue, limitArg, ...others] = invocation.args;
+    if (queue === undefined || limitArg === undefined || !/^([1-9]\d{0,8}|none)$/.test(limitArg)) {
+      throw usageError(
+        `${limitArg === undefined ? 'Missing argument' : `Invalid limit "${limitArg}"`}. Specify a queue and a positive integer or \`none\`: limit reports 2. To run no jobs, use \`pause\`.`,
       );
     }
-    refuseWords({ words: others });
-    const maxRunning = most === 'none' ? null : Number(most);
-    const what = maxRunning === null ? 'no concurrency limit' : `a concurrency limit of ${numberOf(maxRunning)}`;
+    rejectExtraArgs({ args: others });
+    const maxRunning = limitArg === 'none' ? null : Number(limitArg);
+    const what = maxRunning === null ? 'no concurrency limit' : `a concurrency limit of ${formatNumber(maxRunning)}`;
 
-    return steer(call, queue, `would have ${what}`, `has ${what}`, by => call.jobs.queues.limit(queue, maxRunning, by));
+    return changeQueue(invocation, queue, `would have ${what}`, `has ${what}`, options =>
+      invocation.jobs.queues.limit(queue, maxRunning, options),
+    );
   },
 };
 
 /**
  * Changes a queue's settings: prints a preview, asks for confirmation, applies the change and prints the job counts.
  */
-async function steer(
-  call: Call,
+async function changeQueue(
+  invocation: Invocation,
   queue: string,
-  would: string,
-  done: string,
-  change: (by: { readonly actor: string }) => Promise<QueueLoad & void>,
+  previewText: string,
+  doneText: string,
+  change: (options: { readonly actor: string }) => Promise<QueueLoad & void>,
 ) {
-  const { jobs, screen, notes, isJson, terminal } = call;
-  const known = (await queueLoads(jobs)).map(load => load.queue);
-  const head = isJson ? notes : screen;
-  head.line(nameOf(call), `: queue ${queue} ${would}.`);
+  const { jobs, stdout, stderr, isJson, terminal } = invocation;
+  const known = (await queueSummaries(jobs)).map(load => load.queue);
+  const previewOutput = isJson ? stderr : stdout;
+  previewOutput.line(databaseLabel(invocation), `: queue ${queue} ${previewText}.`);
   if (!known.includes(queue)) {
-    const meant = closest(queue, known);
-    notes.line(
+    const suggestion = closest(queue, known);
+    stderr.line(
       styled('yellow', '! '),
-      `This queue has no jobs.${meant === undefined ? '' : ` Did you mean ${meant}?`}`,
+      `This queue has no jobs.${suggestion === undefined ? '' : ` Did you mean ${suggestion}?`}`,
     );
   }
-  await confirm(call, 'steer');
+  await confirm(invocation, 'settings');
 
   const { awaiting, queued, running } = await change({ actor: terminal.actor });
   if (isJson) {
-    screen.json({ queue, awaiting, queued, running });
+    stdout.json({ queue, awaiting, queued, running });
   } else {
-    screen.line(styled('green', '✓ '), `${queue} ${done}. ${numberOf(queued)} queued, ${numberOf(running)} running.`);
+    stdout.line(
+      styled('green', '✓ '),
+      `${queue} ${doneText}. ${formatNumber(queued)} queued, ${formatNumber(running)} running.`,
+    );
   }
 
-  return exitCodes.fine;
+  return exitCodes.ok;
 }
 
 export const queueCommands: readonly Command[] = [list, pause, resume, limit];

@@ -1,15 +1,15 @@
 import type { Jobs, RecurringControl, RecurringSnapshot } from '../../index.ts';
-import { CliError, exitCodes, wrongUse } from '../cli-error.ts';
-import { confirm, type Reach } from '../guard/confirm.ts';
+import { CliError, exitCodes, usageError } from '../cli-error.ts';
+import { confirm, type Impact } from './confirm.ts';
 import { filterOptions } from '../options/job-filter.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf as databaseName } from '../screen/header.ts';
-import { shellWord } from '../screen/shell-word.ts';
-import { styled } from '../screen/span.ts';
-import { timeOf } from '../screen/times.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { shellQuote } from '../output/shell-quote.ts';
+import { styled } from '../output/span.ts';
+import { formatTime } from '../output/format-time.ts';
 import type { Command } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
-import { refuseWords, theWord } from './refuse-words.ts';
+import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const options = { scope: filterOptions.scope! };
 
@@ -19,17 +19,17 @@ const list: Command = {
   options,
   examples: ['recurring'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call, 'To change a recurring job, use `recurring pause`, `resume`, `run` or `remove`.');
-    const { jobs, given, screen, isJson, terminal } = call;
-    const recurring = await allRecurring(jobs, given.text('scope'));
+  run: async invocation => {
+    rejectExtraArgs(invocation, 'To change a recurring job, use `recurring pause`, `resume`, `run` or `remove`.');
+    const { jobs, values, stdout, isJson, terminal } = invocation;
+    const recurring = await allRecurring(jobs, values.text('scope'));
     if (isJson) {
-      screen.json({ recurring });
-      return exitCodes.fine;
+      stdout.json({ recurring });
+      return exitCodes.ok;
     }
 
-    screen.line(databaseName(call), ` · ${countOf(recurring.length, 'recurring job')}`);
-    screen.table(
+    stdout.line(databaseLabel(invocation), ` · ${formatCount(recurring.length, 'recurring job')}`);
+    stdout.table(
       recurring.length === 0
         ? []
         : ['ID', 'SCOPE', 'CRON', 'TIME ZONE', 'NAME', 'NEXT RUN', 'LAST RUN', ''].map(title => ({ title })),
@@ -39,21 +39,21 @@ const list: Command = {
         job.cron,
         job.timeZone,
         nameOf(job),
-        job.isPaused ? styled('yellow', 'paused') : timeOf(job.nextFireAt, terminal.now()),
-        timeOf(job.lastFireAt, terminal.now()),
+        job.isPaused ? styled('yellow', 'paused') : formatTime(job.nextFireAt, terminal.now()),
+        formatTime(job.lastFireAt, terminal.now()),
         job.lastState === null ? '' : stateOf(job.lastState),
       ]),
     );
-    return exitCodes.fine;
+    return exitCodes.ok;
   },
 };
 
 interface Action {
   readonly name: string;
   readonly summary: string;
-  readonly reach: Reach;
-  readonly would: string;
-  readonly done: string;
+  readonly impact: Impact;
+  readonly previewText: string;
+  readonly doneText: string;
   readonly act: (recurring: RecurringControl, id: string, by: { readonly actor: string }) => Promise<unknown>;
 }
 
@@ -61,74 +61,78 @@ const actions: readonly Action[] = [
   {
     name: 'pause',
     summary: 'Pauses a recurring job. It enqueues no jobs until it is resumed.',
-    reach: 'steer',
-    would: 'would be paused',
-    done: 'is paused',
+    impact: 'settings',
+    previewText: 'would be paused',
+    doneText: 'is paused',
     act: (recurring, id, by) => recurring.pause(id, by),
   },
   {
     name: 'resume',
     summary: 'Resumes a recurring job at its next occurrence. Missed occurrences are skipped.',
-    reach: 'steer',
-    would: 'would be resumed at its next occurrence',
-    done: 'is resumed',
+    impact: 'settings',
+    previewText: 'would be resumed at its next occurrence',
+    doneText: 'is resumed',
     act: (recurring, id, by) => recurring.resume(id, by),
   },
   {
     name: 'run',
     summary: 'Enqueues one job now. The next occurrence is unchanged.',
-    reach: 'one',
-    would: 'would enqueue one job now',
-    done: 'enqueued a job',
+    impact: 'one',
+    previewText: 'would enqueue one job now',
+    doneText: 'enqueued a job',
     act: (recurring, id, by) => recurring.runNow(id, by),
   },
   {
     name: 'remove',
     summary: 'Removes a recurring job, but not the jobs that it has enqueued.',
-    reach: 'delete',
-    would: 'would be removed',
-    done: 'is removed',
+    impact: 'delete',
+    previewText: 'would be removed',
+    doneText: 'is removed',
     act: (recurring, id, by) => recurring.remove(id, by),
   },
 ];
 
-function commandFor({ name, summary, reach, would, done, act }: Action): Command {
+function commandFor({ name, summary, impact, previewText, doneText, act }: Action): Command {
   return {
     name: `recurring ${name}`,
-    words: 'ID',
+    args: 'ID',
     summary,
     options,
     examples: [`recurring ${name} nightly-report`],
     isReadOnly: false,
-    run: async call => {
-      const { jobs, given, screen, notes, isJson, terminal } = call;
-      const { scope, id } = await theRecurring(jobs, theWord(call, 'recurring job ID'), given.text('scope'));
-      (isJson ? notes : screen).line(databaseName(call), `: recurring job ${id} ${would}.`);
-      await confirm(call, reach);
+    run: async invocation => {
+      const { jobs, values, stdout, stderr, isJson, terminal } = invocation;
+      const { scope, id } = await requireRecurring(
+        jobs,
+        singleArg(invocation, 'recurring job ID'),
+        values.text('scope'),
+      );
+      (isJson ? stderr : stdout).line(databaseLabel(invocation), `: recurring job ${id} ${previewText}.`);
+      await confirm(invocation, impact);
 
-      const answer = await act(jobs.scope(scope).recurring, id, { actor: terminal.actor });
-      if (answer === false || answer === null) {
+      const result = await act(jobs.scope(scope).recurring, id, { actor: terminal.actor });
+      if (result === false || result === null) {
         throw notFound(id);
       }
       if (isJson) {
-        screen.json({ id, scope, ...(typeof answer === 'object' && { job: answer }) });
+        stdout.json({ id, scope, ...(typeof result === 'object' && { job: result }) });
       } else {
-        screen.line(styled('green', '✓ '), `${id} ${done}.`);
+        stdout.line(styled('green', '✓ '), `${id} ${doneText}.`);
       }
-      return exitCodes.fine;
+      return exitCodes.ok;
     },
   };
 }
 
 /** @throws CliError if the recurring job doesn't exist, or exists in several scopes */
-async function theRecurring(jobs: Jobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
+async function requireRecurring(jobs: Jobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
   const [found, ...others] = (await allRecurring(jobs, scope)).filter(job => job.id === id);
   if (found === undefined) {
     throw notFound(id);
   }
   if (others.length > 0) {
-    const scopes = [found, ...others].slice(0, 5).map(job => `--scope ${shellWord(job.scope)}`);
-    throw wrongUse(`Recurring job ${id} exists in ${others.length + 1} scopes. Add ${scopes.join(' or ')}`);
+    const scopes = [found, ...others].slice(0, 5).map(job => `--scope ${shellQuote(job.scope)}`);
+    throw usageError(`Recurring job ${id} exists in ${others.length + 1} scopes. Add ${scopes.join(' or ')}`);
   }
 
   return found;
@@ -153,7 +157,7 @@ async function allRecurring(jobs: Jobs, scope: string | undefined): Promise<read
 function notFound(id: string): CliError {
   return new CliError(
     'NOT_FOUND',
-    exitCodes.needsYou,
+    exitCodes.problemFound,
     `Recurring job ${id} not found. Run \`recurring\` to list them.`,
   );
 }

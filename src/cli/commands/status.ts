@@ -1,19 +1,19 @@
 import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
-import { instantOf } from '../options/instant.ts';
-import { countOf } from '../screen/counts.ts';
-import { nameOf as databaseName } from '../screen/header.ts';
-import type { Cell } from '../screen/screen.ts';
-import { shellWord } from '../screen/shell-word.ts';
-import { styled } from '../screen/span.ts';
-import { spanOf, timeOf } from '../screen/times.ts';
-import type { Call, Command } from './command.ts';
+import { parseSince } from '../options/parse-since.ts';
+import { formatCount } from '../output/format-count.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import type { Cell } from '../output/printer.ts';
+import { shellQuote } from '../output/shell-quote.ts';
+import { styled } from '../output/span.ts';
+import { formatDuration, formatTime } from '../output/format-time.ts';
+import type { Invocation, Command } from './command.ts';
 import { nameOf } from './job-table.ts';
-import { queueColumns, queueLoads, queueRow, type QueueLoadNow } from './queue-loads.ts';
-import { refuseWords } from './refuse-words.ts';
+import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
+import { rejectExtraArgs } from './positional-args.ts';
 
-const mostGroups = 5;
+const maxGroups = 5;
 
 export const status: Command = {
   name: 'status',
@@ -21,24 +21,29 @@ export const status: Command = {
   options: { since: { value: 'TIME', summary: 'Reports failures since this time: 30m, 2h, 13:40. Default: 1d.' } },
   examples: ['status', 'status --since 1h'],
   isReadOnly: true,
-  run: async call => {
-    refuseWords(call);
-    const { jobs, given, terminal } = call;
+  run: async invocation => {
+    rejectExtraArgs(invocation);
+    const { jobs, values, terminal } = invocation;
     // Query this first: it throws if the tables are missing, which has its own exit code.
-    const queues = await queueLoads(jobs);
-    const overview = await jobs.admin.overview({ failedSince: instantOf(given.text('since') ?? '1d', terminal.now()) });
-    const isFine = overview.problems.length === 0;
+    const queues = await queueSummaries(jobs);
+    const overview = await jobs.admin.overview({
+      failedSince: parseSince(values.text('since') ?? '1d', terminal.now()),
+    });
+    const isHealthy = overview.problems.length === 0;
 
-    if (call.isJson) {
-      call.screen.json({ status: isFine ? 'ok' : 'needs_you', ...(await documentOf(call, overview, queues)) });
+    if (invocation.isJson) {
+      invocation.stdout.json({
+        status: isHealthy ? 'ok' : 'needs_you',
+        ...(await jsonReport(invocation, overview, queues)),
+      });
     } else {
-      tell(call, overview, queues);
+      printStatus(invocation, overview, queues);
     }
-    return isFine ? exitCodes.fine : exitCodes.needsYou;
+    return isHealthy ? exitCodes.ok : exitCodes.problemFound;
   },
 };
 
-async function documentOf({ jobs }: Call, { problems }: Overview, queues: readonly QueueLoadNow[]) {
+async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
   const failed = problems.find(problem => problem.code === 'jobs_failed');
 
   return {
@@ -60,25 +65,27 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return [[problem.message, '', '→ doctor']];
     case 'lease_expired': {
       const { name, host } = problem.executor;
-      return [[`An executor's lease expired ${spanOf(problem.expiredMs)} ago`, `${name} on ${host}`, '→ doctor']];
+      return [
+        [`An executor's lease expired ${formatDuration(problem.expiredMs)} ago`, `${name} on ${host}`, '→ doctor'],
+      ];
     }
     case 'executor_unhealthy': {
       const { name, host, problems = [] } = problem.executor;
       return problems.map(({ code, message }) => [`${name} on ${host} reports ${code}`, message, '→ check its log']);
     }
     case 'jobs_orphaned': {
-      const jobs = countOf(problem.count, 'running job', problem.isMore);
+      const jobs = formatCount(problem.count, 'running job', problem.isMore);
       return [[`${jobs} without an active executor`, 'start an executor to recover them', '→ list --state running']];
     }
     case 'jobs_unserved':
       return problem.lanes.map(unservedFinding);
     case 'recurring_overdue':
-      return [[`A recurring job is ${spanOf(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
+      return [[`A recurring job is ${formatDuration(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;
       const detail = code === 'queue_stalled' ? 'its executors are idle' : '';
-      return [[`Queue ${queue} is ${spanOf(lagMs)} behind`, detail, `→ list --queue ${shellWord(queue)}`]];
+      return [[`Queue ${queue} is ${formatDuration(lagMs)} behind`, detail, `→ list --queue ${shellQuote(queue)}`]];
     }
     case 'jobs_failed':
       return failedFindings(problem.groups, problem.isMore, now);
@@ -89,29 +96,33 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return [[`Messaging${where} reports ${problem.problem.code}`, problem.problem.message, '→ check its log']];
     }
     case 'messages_stuck': {
-      const messages = countOf(problem.count, 'received message', problem.isMore);
+      const messages = formatCount(problem.count, 'received message', problem.isMore);
       const detail = `failing repeatedly or not redelivered: ${problem.consumers.join(', ')}`;
       return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, "→ check the consumer's log"]];
     }
     case 'messages_late':
-      return [[`Outgoing messages have been unsent for ${spanOf(problem.ageMs)}`, '', '→ messages']];
+      return [[`Outgoing messages have been unsent for ${formatDuration(problem.ageMs)}`, '', '→ messages']];
     case 'messages_stopped':
-      return [[`${countOf(problem.count, 'message', problem.isMore)} couldn't be sent`, '', '→ messages']];
+      return [[`${formatCount(problem.count, 'message', problem.isMore)} couldn't be sent`, '', '→ messages']];
     case 'messages_dead_lettered':
-      return [[`${countOf(problem.count, 'received message', problem.isMore)} failed permanently`, '', '→ messages']];
+      return [
+        [`${formatCount(problem.count, 'received message', problem.isMore)} failed permanently`, '', '→ messages'],
+      ];
   }
 }
 
 function unservedFinding(lane: Lane): Finding {
-  const jobs = countOf(lane.due + lane.scheduled, 'job', lane.hasMoreDue || lane.hasMoreScheduled);
+  const jobs = formatCount(lane.due + lane.scheduled, 'job', lane.hasMoreDue || lane.hasMoreScheduled);
   return [`No executor handles ${nameOf(lane)}`, `${jobs} waiting`, '→ doctor'];
 }
 
 function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {
-  const findings = groups.slice(0, mostGroups).map(group => findingOf(group, isMore, now));
+  const findings = groups.slice(0, maxGroups).map(group => findingOf(group, isMore, now));
   const others = groups.length - findings.length;
 
-  return others > 0 ? [...findings, [countOf(others, 'more failure group'), '', '→ list --state failed']] : findings;
+  return others > 0
+    ? [...findings, [formatCount(others, 'more failure group'), '', '→ list --state failed']]
+    : findings;
 }
 
 function findingOf(
@@ -119,13 +130,13 @@ function findingOf(
   isMore: boolean,
   now: number,
 ): Finding {
-  const did = state === 'interrupted' ? 'interrupted' : 'failed';
+  const verb = state === 'interrupted' ? 'interrupted' : 'failed';
   const error = withoutSecrets(pattern ?? '', { redact: 'secrets' });
 
   return [
-    `${atLeast(countOf(count, 'job'), isMore)} ${did}, most recently at ${timeOf(last, now)}`,
+    `${atLeast(formatCount(count, 'job'), isMore)} ${verb}, most recently at ${formatTime(last, now)}`,
     `${nameOf({ name, version })}  ${error}`,
-    `→ list --state ${state} --name ${shellWord(name)}`,
+    `→ list --state ${state} --name ${shellQuote(name)}`,
   ];
 }
 
@@ -133,22 +144,25 @@ function atLeast(count: string, isMore: boolean): string {
   return isMore ? `at least ${count}` : count;
 }
 
-function tell(call: Call, { problems, executors }: Overview, queues: readonly QueueLoadNow[]): void {
-  const { screen, terminal } = call;
+function printStatus(invocation: Invocation, { problems, executors }: Overview, queues: readonly QueueSummary[]): void {
+  const { stdout, terminal } = invocation;
   const now = terminal.now();
   const findings = problems.flatMap(problem => findingsOf(problem, now));
 
-  screen.line(databaseName(call), ` · ${countOf(executors.length, 'executor')} · ${timeOf(new Date(now), now)}`);
-  screen.table(
+  stdout.line(
+    databaseLabel(invocation),
+    ` · ${formatCount(executors.length, 'executor')} · ${formatTime(new Date(now), now)}`,
+  );
+  stdout.table(
     [{ title: '' }, { title: '' }, { title: '' }, { title: '' }],
     findings.map(finding => [styled('red', '!'), ...finding]),
   );
   if (queues.length > 0) {
-    screen.table(
+    stdout.table(
       queueColumns,
       queues.map(queue => queueRow(queue, now)),
     );
   } else if (findings.length === 0) {
-    screen.line('No problems. No jobs are waiting.');
+    stdout.line('No problems. No jobs are waiting.');
   }
 }

@@ -1,4 +1,4 @@
-import type { Call } from '../commands/command.ts';
+import type { Invocation } from '../commands/command.ts';
 
 /** A problem that a check has found. */
 export interface Finding {
@@ -14,10 +14,10 @@ export interface Check {
   readonly name: string;
   /** @default every database */
   readonly on?: 'postgresql' | 'sqlite';
-  readonly run: (call: Call) => Promise<readonly Finding[]>;
+  readonly run: (invocation: Invocation) => Promise<readonly Finding[]>;
 }
 
 /** Runs a query and returns its rows. */
-export async function rowsOf<Row>({ orm }: Pick<Call, 'orm'>, sql: string): Promise<readonly Row[]> {
+export async function queryRows<Row>({ orm }: Pick<Invocation, 'orm'>, sql: string): Promise<readonly Row[]> {
   return (await orm.em.fork().getConnection().execute(sql, [], 'all')) as unknown as readonly Row[];
 }

@@ -1,6 +1,6 @@
 import { InboxMessage } from '../../index.ts';
-import { countOf } from '../screen/counts.ts';
-import { spanOf } from '../screen/times.ts';
+import { formatCount } from '../output/format-count.ts';
+import { formatDuration } from '../output/format-time.ts';
 import type { Check, Finding } from './check.ts';
 
 /** A running consumer takes over an expired lease much sooner. */
@@ -23,10 +23,10 @@ export const staleReceipts: Check = {
     return [...new Set(stale.map(({ consumer }) => consumer))].map((name): Finding => {
       const own = stale.filter(({ consumer }) => consumer === name);
       const { messageId, leaseUntil } = own[0]!;
-      const receipts = countOf(own.length, 'stale `processing` receipt', stale.length === maxCounted);
+      const receipts = formatCount(own.length, 'stale `processing` receipt', stale.length === maxCounted);
       return {
         level: 'risky',
-        problem: `Consumer ${name} has ${receipts}. The lease of message ${messageId} expired ${spanOf(now - leaseUntil! / 1000)} ago.`,
+        problem: `Consumer ${name} has ${receipts}. The lease of message ${messageId} expired ${formatDuration(now - leaseUntil! / 1000)} ago.`,
         remedy: [
           'Check that the consumer is running. If it is, the broker has dropped or dead-lettered the message: publish it again.',
           'If the message is no longer needed, delete its row from durable_inbox_message.',

@@ -1,28 +1,28 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { resolvedFrom } from '../orm/find-configuration.ts';
+import { resolvePackage } from '../orm/find-configuration.ts';
 import type { Check, Finding } from './check.ts';
 
 /** Two copies of a package don't recognize each other's entities and error classes. */
-export const copies: Check = {
+export const duplicatePackages: Check = {
   name: 'one copy of each package',
-  run: async () => [...secondCopyOf('@mikro-orm/core'), ...secondCopyOf('mikro-orm-jobs')],
+  run: async () => [...duplicateOf('@mikro-orm/core'), ...duplicateOf('mikro-orm-jobs')],
 };
 
-function secondCopyOf(name: string): readonly Finding[] {
-  const [theirs, ours] = [process.cwd(), path.dirname(fileURLToPath(import.meta.url))].map(folder => {
-    const entry = resolvedFrom(folder, name);
+function duplicateOf(name: string): readonly Finding[] {
+  const [applicationCopy, cliCopy] = [process.cwd(), path.dirname(fileURLToPath(import.meta.url))].map(folder => {
+    const entry = resolvePackage(folder, name);
     return entry === null ? null : packageFolderOf(fs.realpathSync(entry));
   });
-  if (!theirs || !ours || theirs === ours) {
+  if (!applicationCopy || !cliCopy || applicationCopy === cliCopy) {
     return [];
   }
 
   return [
     {
       level: 'broken',
-      problem: `There are two copies of ${name}: ${theirs} and ${ours}.`,
+      problem: `There are two copies of ${name}: ${applicationCopy} and ${cliCopy}.`,
       remedy: [`npm ls ${name}`],
     },
   ];

@@ -1,21 +1,21 @@
-import type { Call } from '../commands/command.ts';
+import type { Invocation } from '../commands/command.ts';
 import { withClient, type Client } from '../orm/with-client.ts';
 import type { Check } from './check.ts';
 
 const channel = 'mikro_orm_jobs_doctor';
-const patienceMs = 2000;
+const timeoutMs = 2000;
 
 /** Executors learn of new jobs through NOTIFY, which a pooler in transaction mode doesn't forward. */
 export const pooler: Check = {
   name: 'notifications arrive',
   on: 'postgresql',
-  run: async call => {
-    const isHeard = await withClient(call.orm, async client => {
+  run: async invocation => {
+    const isDelivered = await withClient(invocation.orm, async client => {
       const { rows } = await client.query('select pg_backend_pid() as pid');
-      return rows[0]!.pid === client.processID || hears(client, call);
+      return rows[0]!.pid === client.processID || receivesNotification(client, invocation);
     });
 
-    return isHeard !== false
+    return isDelivered !== false
       ? []
       : [
           {
@@ -27,15 +27,15 @@ export const pooler: Check = {
   },
 };
 
-async function hears(client: Client, { terminal }: Call): Promise<boolean> {
-  const heard = new AbortController();
-  client.on('notification', () => heard.abort());
+async function receivesNotification(client: Client, { terminal }: Invocation): Promise<boolean> {
+  const received = new AbortController();
+  client.on('notification', () => received.abort());
   await client.query(`listen ${channel}`);
   await client.query(`notify ${channel}`);
   // Run another query: the client reads pending notifications along with a response.
   await client.query('select 1');
-  await terminal.wait(patienceMs, heard.signal);
+  await terminal.wait(timeoutMs, received.signal);
   await client.query(`unlisten ${channel}`);
 
-  return heard.signal.aborted;
+  return received.signal.aborted;
 }

@@ -1,18 +1,21 @@
-import type { Call } from '../commands/command.ts';
-import { spanOf } from '../screen/times.ts';
-import { rowsOf, type Check, type Finding } from './check.ts';
+import type { Invocation } from '../commands/command.ts';
+import { formatDuration } from '../output/format-time.ts';
+import { queryRows, type Check, type Finding } from './check.ts';
 
 /** The executors' default clock skew tolerance. */
 const clockSkewMs = 5000;
 /** The connections that an executor uses beyond one per handler, including the one for LISTEN. */
-const moreThanHandlers = 3;
-const usualConcurrency = 8;
+const extraConnections = 3;
+const defaultConcurrency = 8;
 
 export const standby: Check = {
   name: 'the primary server',
   on: 'postgresql',
-  run: async call => {
-    const [row] = await rowsOf<{ readonly is_standby: boolean }>(call, 'select pg_is_in_recovery() as is_standby');
+  run: async invocation => {
+    const [row] = await queryRows<{ readonly is_standby: boolean }>(
+      invocation,
+      'select pg_is_in_recovery() as is_standby',
+    );
     return row!.is_standby
       ? [{ level: 'broken', problem: 'The server is a read-only standby. Connect to the primary.' }]
       : [];
@@ -22,12 +25,12 @@ export const standby: Check = {
 export const clock: Check = {
   name: 'clocks',
   on: 'postgresql',
-  run: async call => {
-    const { terminal } = call;
-    await rowsOf(call, 'select 1');
+  run: async invocation => {
+    const { terminal } = invocation;
+    await queryRows(invocation, 'select 1');
     const before = terminal.now();
-    const [row] = await rowsOf<{ readonly now: string | number }>(
-      call,
+    const [row] = await queryRows<{ readonly now: string | number }>(
+      invocation,
       'select extract(epoch from clock_timestamp()) * 1000 as now',
     );
     const halfWay = (before + terminal.now()) / 2;
@@ -38,7 +41,7 @@ export const clock: Check = {
       : [
           {
             level: 'risky',
-            problem: `The clock skew between this machine and the database is ${spanOf(skew)}. By default, executors tolerate 5 s.`,
+            problem: `The clock skew between this machine and the database is ${formatDuration(skew)}. By default, executors tolerate 5 s.`,
             remedy: ['Synchronize the clocks (NTP), or raise the executor options `clockSkew` and `lease`.'],
           },
         ];
@@ -49,9 +52,9 @@ export const clock: Check = {
 export const settings: Check = {
   name: 'settings of the database',
   on: 'postgresql',
-  run: async call => {
-    const rows = await rowsOf<{ readonly name: string; readonly setting: string }>(
-      await call.openToWrite(),
+  run: async invocation => {
+    const rows = await queryRows<{ readonly name: string; readonly setting: string }>(
+      await invocation.connectWritable(),
       `select name, setting from pg_settings
        where name in ('statement_timeout', 'idle_in_transaction_session_timeout', 'autovacuum')`,
     );
@@ -84,27 +87,27 @@ export const settings: Check = {
 export const connections: Check = {
   name: 'enough connections',
   on: 'postgresql',
-  run: async call => {
-    const [row] = await rowsOf<{ readonly most: number }>(
-      call,
+  run: async invocation => {
+    const [row] = await queryRows<{ readonly most: number }>(
+      invocation,
       `select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int as most`,
     );
-    const wanted = await mostConnectionsOf(call);
-    const most = Number(row!.most);
+    const needed = await maxConnectionsOf(invocation);
+    const available = Number(row!.most);
 
-    return wanted <= most
+    return needed <= available
       ? []
       : [
           {
             level: 'risky',
-            problem: `Executors may use up to ${wanted} connections in total, but the server allows ${most} across all clients.`,
+            problem: `Executors may use up to ${needed} connections in total, but the server allows ${available} across all clients.`,
             remedy: ['Lower `concurrency` or the pool size of your executors, or raise max_connections.'],
           },
         ];
   },
 };
 
-async function mostConnectionsOf({ jobs }: Call): Promise<number> {
+async function maxConnectionsOf({ jobs }: Invocation): Promise<number> {
   const executors = await jobs.admin.executors();
-  return executors.reduce((sum, { concurrency }) => sum + (concurrency ?? usualConcurrency) + moreThanHandlers, 0);
+  return executors.reduce((sum, { concurrency }) => sum + (concurrency ?? defaultConcurrency) + extraConnections, 0);
 }

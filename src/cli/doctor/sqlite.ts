@@ -1,10 +1,10 @@
-import { rowsOf, type Check } from './check.ts';
+import { queryRows, type Check } from './check.ts';
 
 export const journal: Check = {
   name: 'the journal of SQLite',
   on: 'sqlite',
-  run: async call => {
-    const [row] = await rowsOf<{ readonly journal_mode: string }>(call, 'pragma journal_mode');
+  run: async invocation => {
+    const [row] = await queryRows<{ readonly journal_mode: string }>(invocation, 'pragma journal_mode');
     return ['wal', 'memory'].includes(row!.journal_mode)
       ? []
       : [
@@ -17,11 +17,11 @@ export const journal: Check = {
   },
 };
 
-export const soundness: Check = {
+export const integrity: Check = {
   name: 'the file is sound',
   on: 'sqlite',
-  run: async call => {
-    const rows = await rowsOf<{ readonly quick_check: string }>(call, 'pragma quick_check(3)');
+  run: async invocation => {
+    const rows = await queryRows<{ readonly quick_check: string }>(invocation, 'pragma quick_check(3)');
     const problems = rows.map(({ quick_check }) => quick_check).filter(text => text !== 'ok');
 
     return problems.length === 0

@@ -1,6 +1,6 @@
 import type { MikroORM } from '@mikro-orm/core';
-import type { Call } from '../commands/command.ts';
-import { rowsOf, type Check, type Finding } from './check.ts';
+import type { Invocation } from '../commands/command.ts';
+import { queryRows, type Check, type Finding } from './check.ts';
 
 /** The part of the schema generator that MikroORM 6 and 7 share. */
 interface Schema {
@@ -9,15 +9,15 @@ interface Schema {
 
 export const tables: Check = {
   name: 'tables, columns and indexes',
-  run: async call => {
-    const missing = await missingStatements(call);
+  run: async invocation => {
+    const missing = await missingStatements(invocation);
 
     return missing.length === 0
       ? []
       : [
           {
             level: 'broken',
-            problem: `The schema is out of date. Missing: ${missing.map(whatIsMissing).join(', ')}.`,
+            problem: `The schema is out of date. Missing: ${missing.map(missingObjectName).join(', ')}.`,
             remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
           },
         ];
@@ -25,45 +25,47 @@ export const tables: Check = {
 };
 
 /** The statements that would bring the library's tables up to date. This ORM instance has no other entities. */
-async function missingStatements(call: Call): Promise<readonly string[]> {
-  const generator = (call.orm as unknown as { readonly schema: Schema }).schema;
-  if (call.isPostgresql) {
-    await followSearchPath(call);
+async function missingStatements(invocation: Invocation): Promise<readonly string[]> {
+  const generator = (invocation.orm as unknown as { readonly schema: Schema }).schema;
+  if (invocation.isPostgresql) {
+    await followSearchPath(invocation);
   }
   const sql = await generator.getUpdateSchemaSQL({ safe: true, dropTables: false, wrap: false });
-  const unseen = call.isPostgresql ? await checksOfOtherOwners(call) : [];
+  const invisibleChecks = invocation.isPostgresql ? await checksOfOtherOwners(invocation) : [];
 
   return sql
     .split(/;\s*\n/)
     .map(statement => statement.trim().replace(/;$/, ''))
-    .filter(statement => statement !== '' && !unseen.includes(/ add constraint "?(\w+)/.exec(statement)?.[1] ?? ''));
+    .filter(
+      statement => statement !== '' && !invisibleChecks.includes(/ add constraint "?(\w+)/.exec(statement)?.[1] ?? ''),
+    );
 }
 
 /** MikroORM's diff ignores `search_path`, so the configuration has to name the schema that holds the tables. */
-async function followSearchPath(call: Call): Promise<void> {
-  const [table] = await rowsOf<{ readonly schema: string }>(
-    call,
-    `select n.nspname as schema from pg_class t join pg_namespace n on n.oid = t.relnamespace where ${isOurs(call.orm)} limit 1`,
+async function followSearchPath(invocation: Invocation): Promise<void> {
+  const [table] = await queryRows<{ readonly schema: string }>(
+    invocation,
+    `select n.nspname as schema from pg_class t join pg_namespace n on n.oid = t.relnamespace where ${isLibraryTable(invocation.orm)} limit 1`,
   );
 
   if (table !== undefined) {
-    call.orm.config.set('schema', table.schema);
+    invocation.orm.config.set('schema', table.schema);
   }
 }
 
 /** MikroORM reads CHECK constraints from `information_schema`, which shows them only to the owner of the table. */
-async function checksOfOtherOwners(call: Call): Promise<readonly string[]> {
-  const checks = await rowsOf<{ readonly name: string }>(
-    call,
+async function checksOfOtherOwners(invocation: Invocation): Promise<readonly string[]> {
+  const checks = await queryRows<{ readonly name: string }>(
+    invocation,
     `select c.conname as name from pg_constraint c join pg_class t on t.oid = c.conrelid
-     where c.contype = 'c' and not pg_has_role(t.relowner, 'usage') and ${isOurs(call.orm)}`,
+     where c.contype = 'c' and not pg_has_role(t.relowner, 'usage') and ${isLibraryTable(invocation.orm)}`,
   );
 
   return checks.map(({ name }) => name);
 }
 
 /** Names the object that a DDL statement would create, such as `index durable_job_claim`. */
-function whatIsMissing(statement: string): string {
+function missingObjectName(statement: string): string {
   const name = '["`]?([\\w.]+)["`]?';
   const [, index] = new RegExp(`^create (?:unique )?index (?:if not exists )?${name}`, 'i').exec(statement) ?? [];
   const [, table] = new RegExp(`^create table ${name}`, 'i').exec(statement) ?? [];
@@ -81,11 +83,11 @@ function whatIsMissing(statement: string): string {
 export const indexes: Check = {
   name: 'no broken index',
   on: 'postgresql',
-  run: async call => {
-    const broken = await rowsOf<{ readonly name: string }>(
-      call,
+  run: async invocation => {
+    const broken = await queryRows<{ readonly name: string }>(
+      invocation,
       `select i.indexrelid::regclass::text as name from pg_index i join pg_class t on t.oid = i.indrelid
-       where not i.indisvalid and ${isOurs(call.orm)}`,
+       where not i.indisvalid and ${isLibraryTable(invocation.orm)}`,
     );
 
     return broken.map(({ name }): Finding => {
@@ -98,14 +100,14 @@ export const indexes: Check = {
   },
 };
 
-export const rights: Check = {
+export const privileges: Check = {
   name: 'rights on the tables',
   on: 'postgresql',
-  run: async call => {
-    const lacking = await rowsOf<{ readonly name: string; readonly who: string }>(
-      call,
+  run: async invocation => {
+    const lacking = await queryRows<{ readonly name: string; readonly who: string }>(
+      invocation,
       `select t.oid::regclass::text as name, quote_ident(current_user) as who from pg_class t
-       where t.relkind in ('r', 'p') and ${isOurs(call.orm)}
+       where t.relkind in ('r', 'p') and ${isLibraryTable(invocation.orm)}
          and not (has_table_privilege(t.oid, 'select') and has_table_privilege(t.oid, 'insert')
            and has_table_privilege(t.oid, 'update') and has_table_privilege(t.oid, 'delete'))`,
     );
@@ -127,11 +129,11 @@ export const rights: Check = {
 export const rowSecurity: Check = {
   name: 'row-level security',
   on: 'postgresql',
-  run: async call => {
-    const hidden = await rowsOf<{ readonly name: string; readonly who: string }>(
-      call,
+  run: async invocation => {
+    const hidden = await queryRows<{ readonly name: string; readonly who: string }>(
+      invocation,
       `select t.oid::regclass::text as name, quote_ident(current_user) as who from pg_class t
-       where ${isOurs(call.orm)} and t.relrowsecurity and row_security_active(t.oid) and not exists (
+       where ${isLibraryTable(invocation.orm)} and t.relrowsecurity and row_security_active(t.oid) and not exists (
          select from pg_policy p, unnest(p.polroles) as role
          where p.polrelid = t.oid and p.polpermissive and p.polcmd in ('*', 'r')
            and case when role = 0 then true else pg_has_role(role, 'usage') end
@@ -153,8 +155,8 @@ export const rowSecurity: Check = {
 };
 
 /** An SQL condition: the `pg_class` row `t` is one of the library's tables. */
-export function isOurs(orm: MikroORM): string {
-  const names = ownTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);
+export function isLibraryTable(orm: MikroORM): string {
+  const names = libraryTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);
   const schema = orm.config.get('schema');
   // Statements don't name the default schema, so `search_path` decides.
   const isInSchema =
@@ -165,7 +167,7 @@ export function isOurs(orm: MikroORM): string {
   return `t.relname in (${names.join(', ')}) and ${isInSchema}`;
 }
 
-function ownTables({ orm }: Pick<Call, 'orm'>): readonly string[] {
+function libraryTables({ orm }: Pick<Invocation, 'orm'>): readonly string[] {
   const all = orm.getMetadata().getAll() as unknown as object;
   // The metadata is a Map in MikroORM 7, and a plain object in 6.
   const entities = (all instanceof Map ? [...all.values()] : Object.values(all)) as ReadonlyArray<{

@@ -1,17 +1,17 @@
 /** The name that was probably meant, or undefined if none is similar. */
 export function closest(typed: string, names: readonly string[]): string | undefined {
   const [best] = names
-    .map(name => ({ name, edits: name.startsWith(typed) && typed.length > 2 ? 0 : editsBetween(typed, name) }))
+    .map(name => ({ name, edits: name.startsWith(typed) && typed.length > 2 ? 0 : editDistance(typed, name) }))
     .sort((a, b) => a.edits - b.edits);
 
   // A transposition counts as two edits.
-  const most = typed.length < 5 ? 1 : Math.max(2, Math.floor(typed.length / 3));
+  const maxEdits = typed.length < 5 ? 1 : Math.max(2, Math.floor(typed.length / 3));
 
-  return best !== undefined && best.edits <= most ? best.name : undefined;
+  return best !== undefined && best.edits <= maxEdits ? best.name : undefined;
 }
 
 /** The Levenshtein distance. */
-function editsBetween(a: string, b: string): number {
+function editDistance(a: string, b: string): number {
   let previous = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let row = 1; row <= a.length; row++) {
     const current = [row];

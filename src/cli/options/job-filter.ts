@@ -6,9 +6,9 @@ import {
   type JobFilter,
   type JobState,
 } from '../../index.ts';
-import { wrongUse } from '../cli-error.ts';
-import type { Given, Options } from './option.ts';
-import { instantOf } from './instant.ts';
+import { usageError } from '../cli-error.ts';
+import type { OptionValues, Options } from './option.ts';
+import { parseSince } from './parse-since.ts';
 
 /** The filters of `list`, and of every command that changes jobs. */
 export const filterOptions: Options = {
@@ -27,15 +27,15 @@ export const filterOptions: Options = {
 };
 
 /** @throws CliError for an invalid filter, so that a typo doesn't make a command change more jobs */
-export function jobFilterOf(given: Given, now: number, usual: readonly JobState[] = []): JobFilter {
-  const states = given.list('state') === undefined ? usual : oneOf(given, 'state', jobStates);
+export function jobFilterOf(values: OptionValues, now: number, defaultStates: readonly JobState[] = []): JobFilter {
+  const states = values.list('state') === undefined ? defaultStates : oneOf(values, 'state', jobStates);
   const [queues, names, scope, text] = [
-    given.list('queue'),
-    given.list('name'),
-    given.text('scope'),
-    given.text('text'),
+    values.list('queue'),
+    values.list('name'),
+    values.text('scope'),
+    values.text('text'),
   ];
-  const since = given.text('since');
+  const since = values.text('since');
 
   return {
     ...(states.length > 0 && { states }),
@@ -43,43 +43,43 @@ export function jobFilterOf(given: Given, now: number, usual: readonly JobState[
     ...(names !== undefined && { names }),
     ...(scope !== undefined && { scope }),
     ...(text !== undefined && { text }),
-    ...(given.has('reason') && { reasons: oneOf<FailureReason>(given, 'reason', failureReasons) }),
-    ...(since !== undefined && { [isOfFinished(states) ? 'finishedFrom' : 'createdFrom']: instantOf(since, now) }),
-    ...(given.has('metadata') && { metadata: labelsOf(given.list('metadata')!) }),
+    ...(values.has('reason') && { reasons: oneOf<FailureReason>(values, 'reason', failureReasons) }),
+    ...(since !== undefined && { [areAllFinished(states) ? 'finishedFrom' : 'createdFrom']: parseSince(since, now) }),
+    ...(values.has('metadata') && { metadata: parseMetadata(values.list('metadata')!) }),
   };
 }
 
-export function isOfFinished(states: readonly JobState[] | undefined = []): boolean {
+export function areAllFinished(states: readonly JobState[] | undefined = []): boolean {
   return states.length > 0 && states.every(state => (finishedStates as readonly JobState[]).includes(state));
 }
 
 /** The value of `--limit`, or undefined for no limit. */
-export function limitOf(given: Given): number | undefined {
-  const text = given.text('limit');
+export function limitOf(values: OptionValues): number | undefined {
+  const text = values.text('limit');
   if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) {
-    throw wrongUse(`Invalid --limit "${text}". Use an integer from 1 to 999999999.`);
+    throw usageError(`Invalid --limit "${text}". Use an integer from 1 to 999999999.`);
   }
 
   return text === undefined ? undefined : Number(text);
 }
 
 /** Validates an option's values against `known`. Values may be comma-separated: `--state failed,interrupted`. */
-export function oneOf<T extends string>(given: Given, option: string, known: readonly T[]): readonly T[] {
-  const values = given.list(option)!.flatMap(value => value.split(','));
-  const unknown = values.find(value => !known.includes(value as T));
+export function oneOf<T extends string>(values: OptionValues, option: string, known: readonly T[]): readonly T[] {
+  const items = values.list(option)!.flatMap(value => value.split(','));
+  const unknown = items.find(value => !known.includes(value as T));
   if (unknown !== undefined) {
-    throw wrongUse(`Invalid --${option} "${unknown}". Use one of: ${known.join(', ')}.`);
+    throw usageError(`Invalid --${option} "${unknown}". Use one of: ${known.join(', ')}.`);
   }
 
-  return values as T[];
+  return items as T[];
 }
 
-function labelsOf(labels: readonly string[]): Readonly<Record<string, string>> {
+function parseMetadata(labels: readonly string[]): Readonly<Record<string, string>> {
   return Object.fromEntries(
     labels.map(label => {
       const [, key, value] = /^([^=]+)=(.*)$/s.exec(label) ?? [];
       if (key === undefined) {
-        throw wrongUse(`Invalid --metadata "${label}". Use KEY=VALUE.`);
+        throw usageError(`Invalid --metadata "${label}". Use KEY=VALUE.`);
       }
       return [key, value!];
     }),

@@ -10,7 +10,7 @@ export interface Option {
 export type Options = Readonly<Record<string, Option>>;
 
 /** The parsed option values, by option name. */
-export class Given {
+export class OptionValues {
   readonly #values: ReadonlyMap<string, readonly string[]>;
 
   constructor(values: ReadonlyMap<string, readonly string[]>) {

@@ -1,23 +1,23 @@
 import { parseArgs } from 'node:util';
-import { wrongUse } from '../cli-error.ts';
+import { usageError } from '../cli-error.ts';
 import type { Command } from '../commands/command.ts';
 import { closest } from './closest.ts';
-import { commonOptions, Given, type Options } from './option.ts';
-import { saidByOthers } from './said-by-others.ts';
+import { commonOptions, OptionValues, type Options } from './option.ts';
+import { commandSuggestions } from './command-suggestions.ts';
 
 export interface Parsed {
   /** Null if no command was given, as in a bare `--help`. */
   readonly command: Command | null;
   /** The positional arguments after the command name. */
-  readonly words: readonly string[];
-  readonly given: Given;
+  readonly args: readonly string[];
+  readonly values: OptionValues;
 }
 
 /** @throws CliError for an unknown command or option, with a suggestion */
-export function parse(args: readonly string[], commands: readonly Command[]): Parsed {
+export function parse(argv: readonly string[], commands: readonly Command[]): Parsed {
   const known: Options = Object.assign({}, commonOptions, ...commands.map(({ options }) => options)) as Options;
   const { tokens } = parseArgs({
-    args: [...args],
+    args: [...argv],
     strict: false,
     allowPositionals: true,
     tokens: true,
@@ -25,25 +25,25 @@ export function parse(args: readonly string[], commands: readonly Command[]): Pa
       Object.entries(known).map(([name, { value }]) => [name, { type: value === undefined ? 'boolean' : 'string' }]),
     ),
   });
-  const words = tokens.flatMap(token => (token.kind === 'positional' ? [token.value] : []));
-  const command = commandOf(words, commands);
-  const taken = command === null ? commonOptions : { ...commonOptions, ...command.options };
+  const args = tokens.flatMap(token => (token.kind === 'positional' ? [token.value] : []));
+  const command = commandOf(args, commands);
+  const accepted = command === null ? commonOptions : { ...commonOptions, ...command.options };
 
   const values = new Map<string, string[]>();
   for (const token of tokens) {
     if (token.kind === 'option') {
       const { name, rawName, value, inlineValue } = token;
-      checkOption({ name, rawName, value, isInline: inlineValue === true }, taken, command);
+      checkOption({ name, rawName, value, isInline: inlineValue === true }, accepted, command);
       values.set(name, [...(values.get(name) ?? []), value ?? '']);
     }
   }
 
-  return { command, words: words.slice(command?.name.split(' ').length ?? 0), given: new Given(values) };
+  return { command, args: args.slice(command?.name.split(' ').length ?? 0), values: new OptionValues(values) };
 }
 
 /** Picks the longest matching name: `recurring pause` before `recurring`. */
-function commandOf(words: readonly string[], commands: readonly Command[]): Command | null {
-  const [first, second] = words;
+function commandOf(args: readonly string[], commands: readonly Command[]): Command | null {
+  const [first, second] = args;
   if (first === undefined) {
     return null;
   }
@@ -54,32 +54,36 @@ function commandOf(words: readonly string[], commands: readonly Command[]): Comm
   }
 
   const names = commands.map(({ name }) => name);
-  const meant = saidByOthers[first] ?? closest(first, names);
-  throw wrongUse(
-    `Unknown command \`${first}\`.${meant === undefined ? ' Run `--help` to list the commands.' : ` Did you mean \`${meant}\`?`}`,
+  const suggestion = commandSuggestions[first] ?? closest(first, names);
+  throw usageError(
+    `Unknown command \`${first}\`.${suggestion === undefined ? ' Run `--help` to list the commands.' : ` Did you mean \`${suggestion}\`?`}`,
   );
 }
 
-interface Typed {
+interface OptionToken {
   readonly name: string;
   readonly rawName: string;
   readonly value: string | undefined;
   readonly isInline: boolean;
 }
 
-function checkOption({ name, rawName, value, isInline }: Typed, taken: Options, command: Command | null): void {
-  const option = Object.hasOwn(taken, name) && rawName.startsWith('--') ? taken[name] : undefined;
+function checkOption(
+  { name, rawName, value, isInline }: OptionToken,
+  accepted: Options,
+  command: Command | null,
+): void {
+  const option = Object.hasOwn(accepted, name) && rawName.startsWith('--') ? accepted[name] : undefined;
   if (option === undefined) {
-    const meant = closest(name, Object.keys(taken));
-    throw wrongUse(
+    const suggestion = closest(name, Object.keys(accepted));
+    throw usageError(
       `Unknown option ${rawName}${command === null ? '' : ` for \`${command.name}\``}.` +
-        (meant === undefined ? '' : ` Did you mean --${meant}?`),
+        (suggestion === undefined ? '' : ` Did you mean --${suggestion}?`),
     );
   }
   if (option.value === undefined && value !== undefined) {
-    throw wrongUse(`${rawName} takes no value.`);
+    throw usageError(`${rawName} takes no value.`);
   }
   if (option.value !== undefined && (value === undefined || (!isInline && value.startsWith('--')))) {
-    throw wrongUse(`${rawName} requires a value: ${rawName} ${option.value}`);
+    throw usageError(`${rawName} requires a value: ${rawName} ${option.value}`);
   }
 }

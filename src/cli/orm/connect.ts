@@ -2,12 +2,13 @@ import type { Configuration, MikroORM, Options } from '@mikro-orm/core';
 import os from 'node:os';
 import { Jobs, type Logger } from '../../index.ts';
 import { postgresqlDatabaseOf, sqliteDatabaseOf, type Database } from './database.ts';
-import { findConfiguration, type WhichOrm } from './find-configuration.ts';
-import { openOnServer } from './open-on-server.ts';
+import { findConfiguration } from './find-configuration.ts';
+import type { OrmSelector } from './orm-selector.ts';
+import { openPostgresql } from './open-postgresql.ts';
 import { openSqlite } from './open-sqlite.ts';
-import { noDatabase } from './opened.ts';
-import { ownOptions } from './own-options.ts';
-import { withoutStdout } from './with-warnings-kept.ts';
+import { noDatabase } from './open-orm.ts';
+import { cliOverrides } from './cli-overrides.ts';
+import { withoutStdout } from './intercept-console.ts';
 
 /** An open database connection, with the objects that commands use. */
 export interface Connected {
@@ -18,24 +19,24 @@ export interface Connected {
   readonly close: () => Promise<void>;
 }
 
-export interface Connection extends WhichOrm {
+export interface ConnectOptions extends OrmSelector {
   /** Read-only commands get a read-only connection. */
   readonly isReadOnly: boolean;
   readonly logger: Logger;
 }
 
-export type Connect = (connection: Connection) => Promise<Connected>;
+export type Connect = (connection: ConnectOptions) => Promise<Connected>;
 
 /** Connects to the application's database, with only the library's entities. @throws CliError */
 export async function connect(
-  { isReadOnly, logger, ...which }: Connection,
+  { isReadOnly, logger, ...selector }: ConnectOptions,
   folder = process.cwd(),
 ): Promise<Connected> {
-  const configuration = await withoutStdout(() => findConfiguration(which, folder));
-  refusePglite(configuration);
+  const configuration = await withoutStdout(() => findConfiguration(selector, folder));
+  rejectPglite(configuration);
 
   const isPostgresql = isOnPostgresql(configuration);
-  const open = isPostgresql ? openOnServer : openSqlite;
+  const open = isPostgresql ? openPostgresql : openSqlite;
   const orm = await open(configuration, optionsOf(configuration), isReadOnly);
   const jobs = new Jobs({
     orm,
@@ -55,7 +56,7 @@ export async function connect(
 }
 
 /** PGlite doesn't lock its data directory, so the CLI can neither detect the application nor keep it from starting later. */
-function refusePglite(configuration: Configuration): void {
+function rejectPglite(configuration: Configuration): void {
   if (configuration.getDriver().getDependencies().includes('@electric-sql/pglite')) {
     throw noDatabase(
       "The CLI doesn't support PGlite: a second process on its data directory makes the application lose commits.\n" +
@@ -75,5 +76,5 @@ function optionsOf(configuration: Configuration): Options {
   }
 
   // The environment is merged already, and must not replace the overrides.
-  return { ...configuration.getAll(), ...ownOptions(), preferEnvVars: false } as Options;
+  return { ...configuration.getAll(), ...cliOverrides(), preferEnvVars: false } as Options;
 }

@@ -10,7 +10,7 @@ export interface Database {
   /** Null for a file or an in-process database. */
   readonly host: string | null;
   /** Whether the address is local. It may still be a tunnel to a remote server. */
-  readonly isHere: boolean;
+  readonly isLocal: boolean;
 }
 
 interface Address {
@@ -21,30 +21,30 @@ interface Address {
 export function sqliteDatabaseOf(orm: MikroORM, ownHost: string): Database {
   const { location, server } = sqliteLocationOf(orm.config);
   if (server === null) {
-    return { name: path.basename(location), host: null, isHere: true };
+    return { name: path.basename(location), host: null, isLocal: true };
   }
 
   const name = location.includes('://') ? server.host + server.pathname : location;
-  return { name: path.basename(name), host: server.hostname, isHere: isThisMachine(server.hostname, ownHost) };
+  return { name: path.basename(name), host: server.hostname, isLocal: isThisMachine(server.hostname, ownHost) };
 }
 
 /** Asks the connection, because `driverOptions` override the ORM's `dbName` and `host`. */
 export async function postgresqlDatabaseOf(orm: MikroORM, ownHost: string): Promise<Database> {
-  const ofClient = await withClient(orm, async ({ database, host }): Promise<Address> => ({ database, host }));
-  const { database: name, host } = ofClient ?? (await addressWithoutClient(orm));
+  const clientAddress = await withClient(orm, async ({ database, host }): Promise<Address> => ({ database, host }));
+  const { database: name, host } = clientAddress ?? (await addressWithoutClient(orm));
   const isSocket = !host || host.startsWith('/');
 
-  return { name, host: isSocket ? 'localhost' : host, isHere: isSocket || isThisMachine(host, ownHost) };
+  return { name, host: isSocket ? 'localhost' : host, isLocal: isSocket || isThisMachine(host, ownHost) };
 }
 
 /** Queries the server only as a last resort: behind a pooler, its name and address differ from the configured ones. */
 async function addressWithoutClient(orm: MikroORM): Promise<Address> {
   const connection = orm.em.getConnection();
-  const given = orm.config.get('driverOptions') as object;
+  const driverOptions = orm.config.get('driverOptions') as object;
   const overridesAddress = ['connectionString', 'host', 'database', 'createDriver', 'selectFrom'].some(
-    key => key in given,
+    key => key in driverOptions,
   );
-  if (typeof given !== 'function' && !overridesAddress) {
+  if (typeof driverOptions !== 'function' && !overridesAddress) {
     return connection.getConnectionOptions() as Address;
   }
 

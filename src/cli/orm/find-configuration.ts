@@ -3,19 +3,12 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { CliError } from '../cli-error.ts';
-import { configurationByOurselves } from './configuration-by-ourselves.ts';
+import { loadConfigurationWithoutCli } from './load-configuration-without-cli.ts';
 import { importFile } from './import-file.ts';
-import { noConfiguration, nothingFound } from './no-configuration.ts';
-import { ownEntities, ownOptions } from './own-options.ts';
-import { withWarningsKept } from './with-warnings-kept.ts';
-
-/** Selects one of the application's ORM configurations. */
-export interface WhichOrm {
-  /** A configuration file. */
-  readonly config?: string | undefined;
-  /** The `contextName` of one of several ORMs. */
-  readonly context?: string | undefined;
-}
+import { noConfiguration, configurationNotFound } from './configuration-errors.ts';
+import type { OrmSelector } from './orm-selector.ts';
+import { libraryEntities, cliOverrides } from './cli-overrides.ts';
+import { captureWarnings } from './intercept-console.ts';
 
 /** The parts of `@mikro-orm/cli` that are used here. */
 interface MikroOrmCli {
@@ -35,16 +28,16 @@ interface MikroOrmCli {
  *
  * @throws CliError if there is no configuration, or it can't be loaded
  */
-export async function findConfiguration(which: WhichOrm, folder: string): Promise<Configuration> {
-  if (which.config !== undefined && !fs.existsSync(path.resolve(folder, which.config))) {
-    throw noConfiguration(`Invalid --config "${which.config}": file not found.`);
+export async function findConfiguration(selector: OrmSelector, folder: string): Promise<Configuration> {
+  if (selector.config !== undefined && !fs.existsSync(path.resolve(folder, selector.config))) {
+    throw noConfiguration(`Invalid --config "${selector.config}": file not found.`);
   }
-  const entry = resolvedFrom(folder, '@mikro-orm/cli');
+  const entry = resolvePackage(folder, '@mikro-orm/cli');
 
   try {
     return entry === null
-      ? await resolved(await configurationByOurselves(which, folder))
-      : await configurationOf(await importCli(entry), which);
+      ? await resolved(await loadConfigurationWithoutCli(selector, folder))
+      : await configurationOf(await importCli(entry), selector);
   } catch (error) {
     if (error instanceof CliError) {
       throw error;
@@ -56,11 +49,11 @@ export async function findConfiguration(which: WhichOrm, folder: string): Promis
 
 /** Leaves it to `MikroORM.init()` to merge `MIKRO_ORM_*` variables and `.env`, whose precedence differs between the majors. */
 async function resolved(options: object): Promise<Configuration> {
-  return (await MikroORM.init({ ...options, ...ownOptions() } as Options)).config;
+  return (await MikroORM.init({ ...options, ...cliOverrides() } as Options)).config;
 }
 
 /** Resolves a package from the application's folder. Returns null if it isn't installed there. */
-export function resolvedFrom(folder: string, name: string): string | null {
+export function resolvePackage(folder: string, name: string): string | null {
   try {
     return createRequire(path.join(folder, 'package.json')).resolve(name);
   } catch {
@@ -73,14 +66,14 @@ async function importCli(entry: string): Promise<MikroOrmCli> {
   return module.CLIHelper === undefined ? module.default! : module;
 }
 
-async function configurationOf(cli: MikroOrmCli, { config, context }: WhichOrm): Promise<Configuration> {
+async function configurationOf(cli: MikroOrmCli, { config, context }: OrmSelector): Promise<Configuration> {
   const { CLIHelper, CLIConfigurator } = cli;
   const paths = config === undefined ? undefined : [config];
-  const load = () => CLIHelper.getConfiguration(context, paths, ownEntities());
+  const load = () => CLIHelper.getConfiguration(context, paths, libraryEntities());
   // A monorepo may install `@mikro-orm/cli` in a parent folder. It was resolved from this project, so allow it.
   process.env.MIKRO_ORM_ALLOW_GLOBAL_CLI ??= '1';
   // Capture the warning about a missing TypeScript loader: MikroORM prints it even for projects that need none.
-  const warnings = await withWarningsKept(async () => (cli.configure ?? CLIConfigurator!.configure)());
+  const warnings = await captureWarnings(async () => (cli.configure ?? CLIConfigurator!.configure)());
 
   try {
     return await load();
@@ -95,7 +88,9 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: WhichOrm):
   try {
     return await load();
   } catch (error) {
-    throw isNotFound(error) ? nothingFound(await CLIHelper.getConfigPaths(), canReadTypeScript ? '' : warnings) : error;
+    throw isNotFound(error)
+      ? configurationNotFound(await CLIHelper.getConfigPaths(), canReadTypeScript ? '' : warnings)
+      : error;
   }
 }
 

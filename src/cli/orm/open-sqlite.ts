@@ -1,6 +1,6 @@
 import type { Configuration, MikroORM, Options } from '@mikro-orm/core';
 import fs from 'node:fs';
-import { noDatabase, opened } from './opened.ts';
+import { noDatabase, openOrm } from './open-orm.ts';
 
 /** Where a SQLite or libSQL database is. */
 export interface SqliteLocation {
@@ -30,7 +30,7 @@ export async function openSqlite(
     throw noDatabase(`Database file ${location} not found.`);
   }
 
-  const orm = await opened(options);
+  const orm = await openOrm(options);
   // The libSQL server rejects this pragma.
   if (isReadOnly && server === null) {
     await orm.em.fork().getConnection().execute('pragma query_only = on');

@@ -82,7 +82,7 @@ export class Operator {
           if (driver === 'sqlite' && !isShared) await orm.em.fork().execute(`pragma query_only = ${on ? 'on' : 'off'}`);
         };
         await guard(isReadOnly);
-        const database = { name: 'shop', host: null, isHere: true, ...this.#place.database };
+        const database = { name: 'shop', host: null, isLocal: true, ...this.#place.database };
         const isPostgresql = driver === 'postgresql';
 
         const close = () => guard(false);

@@ -58,7 +58,7 @@ export class Operator {
       wait: async () => {},
       untilInterrupted: () => new AbortController().signal,
     };
-    const database = { name: 'matrix', host: null, isHere: true };
+    const database = { name: 'matrix', host: null, isLocal: true };
     const isPostgresql = this.orm.em.getPlatform().getDefaultSchemaName() === 'public';
     const connected = { jobs: this.jobs, orm: this.orm, database, isPostgresql, close: async () => {} } as Connected;
 

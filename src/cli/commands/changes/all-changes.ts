@@ -1,11 +1,19 @@
-import { activeStates, finishedStates, type BulkOptions, type JobFilter, type JobState } from '../../../index.ts';
-import { wrongUse } from '../../cli-error.ts';
-import type { Given, Options } from '../../options/option.ts';
+import {
+  activeStates,
+  finishedStates,
+  type BulkOptions,
+  type JobFilter,
+  type JobState,
+  type BulkAnswer,
+  type Jobs,
+  type ScopedJobs,
+} from '../../../index.ts';
+import { usageError } from '../../cli-error.ts';
+import type { OptionValues, Options } from '../../options/option.ts';
 import type { Change } from './change.ts';
-import { oneByOne } from './one-by-one.ts';
 
 const notFound = { not_found: 'was not found' };
-const returns = {
+const requeueResults = {
   queued: '✓ is queued',
   awaiting: '✓ is awaiting its parent jobs',
   not_finished: "hasn't finished: cancel it first, or wait until it finishes",
@@ -13,13 +21,13 @@ const returns = {
   parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
   ...notFound,
 };
-const children: Options = {
+const childrenOption: Options = {
   children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' },
 };
-const dead = ['failed', 'interrupted', 'cancelled'] as const satisfies readonly JobState[];
+const deadLetterStates = ['failed', 'interrupted', 'cancelled'] as const satisfies readonly JobState[];
 
-function withChildren(given: Given) {
-  return given.has('children') ? { children: true } : {};
+function withChildren(values: OptionValues) {
+  return values.has('children') ? { children: true } : {};
 }
 
 /** Narrows a job filter to a dead-letter filter. The states have already been validated. */
@@ -30,32 +38,35 @@ function deadFilter(filter: JobFilter) {
 const retry: Change = {
   name: 'retry',
   summary: 'Retries jobs with their remaining attempts.',
-  options: children,
+  options: childrenOption,
   examples: ['retry order-77:charge', 'retry --state interrupted --queue billing'],
-  states: dead,
-  usualStates: ['failed'],
-  would: 'would be retried with their remaining attempts',
-  one: (jobs, id, { actor, given }) => jobs.retry(id, { actor, ...withChildren(given) }),
-  answers: { ...returns, no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts' },
-  many: (jobs, filter, options, given) =>
-    jobs.deadLetters.retry(deadFilter(filter), { ...options, ...withChildren(given) }),
-  done: 'queued',
-  others: 'skipped, no attempts left: use `resurrect` to retry with new attempts',
+  states: deadLetterStates,
+  defaultStates: ['failed'],
+  previewText: 'would be retried with their remaining attempts',
+  changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }),
+  resultTexts: {
+    ...requeueResults,
+    no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts',
+  },
+  changeMany: (jobs, filter, options, values) =>
+    jobs.deadLetters.retry(deadFilter(filter), { ...options, ...withChildren(values) }),
+  doneText: 'queued',
+  skippedText: 'skipped, no attempts left: use `resurrect` to retry with new attempts',
 };
 
 const resurrect: Change = {
   name: 'resurrect',
   summary: 'Retries jobs with new attempts, as many as they originally had.',
-  options: children,
+  options: childrenOption,
   examples: ['resurrect order-77:charge', 'resurrect --state failed --name card.charge --since 1d'],
-  states: dead,
-  usualStates: ['failed'],
-  would: 'would be retried with new attempts',
-  one: (jobs, id, { actor, given }) => jobs.resurrect(id, { actor, ...withChildren(given) }),
-  answers: returns,
-  many: (jobs, filter, options, given) =>
-    jobs.deadLetters.resurrect(deadFilter(filter), { ...options, ...withChildren(given) }),
-  done: 'queued',
+  states: deadLetterStates,
+  defaultStates: ['failed'],
+  previewText: 'would be retried with new attempts',
+  changeOne: (jobs, id, { actor, values }) => jobs.resurrect(id, { actor, ...withChildren(values) }),
+  resultTexts: requeueResults,
+  changeMany: (jobs, filter, options, values) =>
+    jobs.deadLetters.resurrect(deadFilter(filter), { ...options, ...withChildren(values) }),
+  doneText: 'queued',
 };
 
 const cancel: Change = {
@@ -64,20 +75,21 @@ const cancel: Change = {
   options: { because: { value: 'TEXT', summary: 'The reason, which is stored with the job.' } },
   examples: ["cancel order-77:charge --because 'wrong month'", 'cancel --name report.build --state queued'],
   states: activeStates,
-  would: 'would be cancelled',
-  one: (jobs, id, { actor, given }) => jobs.cancel(id, { actor, ...reasonOf(given) }),
-  answers: {
+  previewText: 'would be cancelled',
+  changeOne: (jobs, id, { actor, values }) => jobs.cancel(id, { actor, ...cancelReasonOf(values) }),
+  resultTexts: {
     cancelled: '✓ is cancelled',
     requested: '✓ is running: cancellation requested',
     finished: 'has already finished',
     ...notFound,
   },
-  many: (jobs, filter, options, given) => jobs.admin.cancelAll(filter, { ...options, ...reasonOf(given) }),
-  done: 'cancelled (for running jobs, cancellation was requested)',
+  changeMany: (jobs, filter, options, values) =>
+    jobs.admin.cancelAll(filter, { ...options, ...cancelReasonOf(values) }),
+  doneText: 'cancelled (for running jobs, cancellation was requested)',
 };
 
-function reasonOf(given: Given) {
-  const reason = given.text('because');
+function cancelReasonOf(values: OptionValues) {
+  const reason = values.text('because');
   return reason === undefined ? {} : { reason };
 }
 
@@ -87,22 +99,23 @@ const markSucceeded: Change = {
   options: { result: { value: 'TEXT', summary: 'The result to store in place of a return value from the handler.' } },
   examples: ['mark-succeeded order-4:charge --result charge/ch_17'],
   states: ['failed', 'interrupted'],
-  usualStates: ['interrupted'],
-  would: 'would be permanently marked as succeeded',
-  one: (jobs, id, { actor, given }) => jobs.markSucceeded(id, { actor, resultRef: given.text('result') ?? null }),
-  answers: {
+  defaultStates: ['interrupted'],
+  previewText: 'would be permanently marked as succeeded',
+  changeOne: (jobs, id, { actor, values }) =>
+    jobs.markSucceeded(id, { actor, resultRef: values.text('result') ?? null }),
+  resultTexts: {
     succeeded: '✓ is marked as succeeded',
     cancelled: "was cancelled and can't be marked as succeeded",
     not_finished: "hasn't finished",
     ...notFound,
   },
-  many: (jobs, filter, options, given) => {
-    return oneByOne(jobs, filter, options, async (ofScope, id) => {
-      const how = { resultRef: given.text('result') ?? null, ...actorOf(options), onlyIf: filter };
-      return (await ofScope.markSucceeded(id, how)) === 'succeeded';
+  changeMany: (jobs, filter, options, values) => {
+    return changeOneByOne(jobs, filter, options, async (scoped, id) => {
+      const markOptions = { resultRef: values.text('result') ?? null, ...actorOf(options), onlyIf: filter };
+      return (await scoped.markSucceeded(id, markOptions)) === 'succeeded';
     });
   },
-  done: 'marked as succeeded',
+  doneText: 'marked as succeeded',
 };
 
 const purge: Change = {
@@ -112,26 +125,26 @@ const purge: Change = {
   examples: ['purge --state failed --since 1d', 'purge --scope acme --state succeeded,failed'],
   deletes: true,
   states: finishedStates,
-  usualStates: ['failed'],
-  would: 'would be permanently deleted',
-  one: async (jobs, id, { actor }) => {
+  defaultStates: ['failed'],
+  previewText: 'would be permanently deleted',
+  changeOne: async (jobs, id, { actor }) => {
     const { affected } = await jobs.purge({ ids: [id] }, { limit: 1, actor });
     return affected === 1 ? 'purged' : 'kept';
   },
-  answers: { purged: '✓ is deleted', kept: "hasn't finished, or another job depends on it", ...notFound },
-  many: async (jobs, filter, options) => {
+  resultTexts: { purged: '✓ is deleted', kept: "hasn't finished, or another job depends on it", ...notFound },
+  changeMany: async (jobs, filter, options) => {
     const { scope, ...others } = filter;
     if (scope !== undefined) {
       return jobs.scope(scope).purge(others, options);
     }
     if (filter.states?.includes('succeeded')) {
-      throw wrongUse(
+      throw usageError(
         "Succeeded jobs can only be deleted one scope at a time: add --scope NAME, or --scope '' for jobs without a scope.",
       );
     }
     return jobs.deadLetters.purge(deadFilter(filter), options);
   },
-  done: 'deleted',
+  doneText: 'deleted',
 };
 
 const runNow: Change = {
@@ -140,18 +153,18 @@ const runNow: Change = {
   options: {},
   examples: ['run-now order-77:charge', 'run-now --name mail.send'],
   states: ['queued'],
-  would: 'would become due now',
-  one: (jobs, id, { actor }) => jobs.runNow(id, { actor }),
-  answers: { due: '✓ is due now', not_queued: "isn't queued", ...notFound },
-  many: (jobs, filter, options) => {
-    return oneByOne(
+  previewText: 'would become due now',
+  changeOne: (jobs, id, { actor }) => jobs.runNow(id, { actor }),
+  resultTexts: { due: '✓ is due now', not_queued: "isn't queued", ...notFound },
+  changeMany: (jobs, filter, options) => {
+    return changeOneByOne(
       jobs,
       filter,
       options,
-      async (ofScope, id) => (await ofScope.runNow(id, { ...actorOf(options), onlyIf: filter })) === 'due',
+      async (scoped, id) => (await scoped.runNow(id, { ...actorOf(options), onlyIf: filter })) === 'due',
     );
   },
-  done: 'due now',
+  doneText: 'due now',
 };
 
 function actorOf({ actor }: BulkOptions) {
@@ -159,3 +172,28 @@ function actorOf({ actor }: BulkOptions) {
 }
 
 export const changes: readonly Change[] = [retry, resurrect, cancel, markSucceeded, purge, runNow];
+
+const pageSize = 200;
+
+/** Emulates a bulk call for an action that has none, newest job first. Jobs that can't be changed are skipped. */
+async function changeOneByOne(
+  jobs: Jobs,
+  filter: JobFilter,
+  { limit, preview = false, onProgress }: BulkOptions,
+  change: (jobs: ScopedJobs<never>, id: string) => Promise<boolean>,
+): Promise<BulkAnswer> {
+  const max = limit === 'all' ? Infinity : limit;
+  const progress = { matched: 0, affected: 0 };
+  let cursor: string | null | undefined;
+  while (cursor !== null && progress.affected < max) {
+    const page = await jobs.admin.list(filter, { limit: pageSize, ...(cursor !== undefined && { cursor }) });
+    for (const { scope, id } of page.jobs.slice(0, max - progress.affected)) {
+      progress.matched++;
+      progress.affected += preview || (await change(jobs.scope(scope) as ScopedJobs<never>, id)) ? 1 : 0;
+    }
+    onProgress?.({ ...progress });
+    cursor = page.next;
+  }
+
+  return progress;
+}

@@ -1,54 +1,59 @@
 import type { JobSnapshot, ScopedJobs } from '../../../index.ts';
 import { exitCodes, type ExitCode } from '../../cli-error.ts';
-import { nameOf } from '../../screen/header.ts';
-import { styled } from '../../screen/span.ts';
-import type { Call } from '../command.ts';
+import { databaseLabel } from '../../output/database-label.ts';
+import { styled } from '../../output/span.ts';
+import type { Invocation } from '../command.ts';
 import { jobColumns, jobRow } from '../job-table.ts';
-import { locate } from '../locate.ts';
+import { locateJob } from '../locate-job.ts';
 import type { Change } from './change.ts';
 
 /** Applies a change to each job that is given by id, and prints each result. */
-export async function changeByIds(call: Call, change: Change, confirmed: () => Promise<void>): Promise<ExitCode> {
-  const { words, jobs, given, terminal, screen, notes, isJson } = call;
-  const ids = [...new Set(words)];
+export async function changeByIds(
+  invocation: Invocation,
+  change: Change,
+  askConfirmation: () => Promise<void>,
+): Promise<ExitCode> {
+  const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
+  const ids = [...new Set(args)];
   const found = new Map<string, JobSnapshot | null>();
   for (const id of ids) {
-    found.set(id, await locate(jobs, id, given.text('scope')));
+    found.set(id, await locateJob(jobs, id, values.text('scope')));
   }
 
-  const head = isJson ? notes : screen;
-  head.line(nameOf(call));
+  const previewOutput = isJson ? stderr : stdout;
+  previewOutput.line(databaseLabel(invocation));
   if (ids.length > 1) {
-    head.table(
+    previewOutput.table(
       jobColumns,
       [...found.values()].flatMap(job => (job === null ? [] : [jobRow(job, terminal.now())])),
     );
   }
   if ([...found.values()].some(job => job !== null)) {
-    await confirmed();
+    await askConfirmation();
   }
 
   const results = [];
   for (const [id, job] of found) {
-    const how = { actor: terminal.actor, given };
-    const answer = job === null ? 'not_found' : await change.one(jobs.scope(job.scope) as ScopedJobs<never>, id, how);
-    results.push({ id, scope: job?.scope ?? null, answer });
+    const context = { actor: terminal.actor, values };
+    const result =
+      job === null ? 'not_found' : await change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context);
+    results.push({ id, scope: job?.scope ?? null, answer: result });
     if (!isJson) {
-      screen.line(...wordsFor(id, change.answers[answer] ?? answer));
+      stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
     }
   }
   if (isJson) {
-    screen.json({ jobs: results });
+    stdout.json({ jobs: results });
   }
 
-  return results.every(({ answer }) => isDone(change, answer)) ? exitCodes.fine : exitCodes.needsYou;
+  return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
 }
 
-function isDone({ answers }: Change, answer: string): boolean {
-  return answers[answer]?.startsWith('✓') ?? false;
+function isSuccess({ resultTexts }: Change, result: string): boolean {
+  return resultTexts[result]?.startsWith('✓') ?? false;
 }
 
-function wordsFor(id: string, text: string) {
+function resultLine(id: string, text: string) {
   return text.startsWith('✓ ')
     ? [styled('green', '✓ '), `${id} ${text.slice(2)}`]
     : [styled('red', '✗ '), `${id} ${text}`];

@@ -1,8 +1,8 @@
-import { wrongUse } from '../../cli-error.ts';
-import { confirm } from '../../guard/confirm.ts';
+import { usageError } from '../../cli-error.ts';
+import { confirm } from '../confirm.ts';
 import { filterOptions } from '../../options/job-filter.ts';
 import type { Command } from '../command.ts';
-import { reachOf, type Change } from './change.ts';
+import { impactOf, type Change } from './change.ts';
 import { changeByIds } from './change-by-ids.ts';
 import { changeMatching } from './change-matching.ts';
 
@@ -12,24 +12,24 @@ export function commandFor(change: Change): Command {
 
   return {
     name,
-    words: '[ID…]',
+    args: '[ID…]',
     summary,
     options: { ...filterOptions, ...options },
     examples,
     isReadOnly: false,
-    run: async call => {
-      const isFiltered = Object.keys(filterOptions).some(option => call.given.has(option) && option !== 'scope');
-      if (call.words.length > 0) {
+    run: async invocation => {
+      const isFiltered = Object.keys(filterOptions).some(option => invocation.values.has(option) && option !== 'scope');
+      if (invocation.args.length > 0) {
         if (isFiltered) {
-          throw wrongUse('Specify job IDs or filters, not both.');
+          throw usageError('Specify job IDs or filters, not both.');
         }
-        return changeByIds(call, change, () => confirm(call, reachOf(change, call.words.length > 1)));
+        return changeByIds(invocation, change, () => confirm(invocation, impactOf(change, invocation.args.length > 1)));
       }
-      if (!isFiltered && !call.given.has('scope')) {
-        throw wrongUse(`Specify job IDs or the filters of \`list\`, for example: ${examples.at(-1)}`);
+      if (!isFiltered && !invocation.values.has('scope')) {
+        throw usageError(`Specify job IDs or the filters of \`list\`, for example: ${examples.at(-1)}`);
       }
 
-      return changeMatching(call, change, () => confirm(call, reachOf(change, true)));
+      return changeMatching(invocation, change, () => confirm(invocation, impactOf(change, true)));
     },
   };
 }

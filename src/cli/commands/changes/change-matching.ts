@@ -1,73 +1,82 @@
 import { activeStates, type BulkAnswer, type JobFilter, type JobState } from '../../../index.ts';
-import { exitCodes, wrongUse, type ExitCode } from '../../cli-error.ts';
-import { notConfirmed } from '../../guard/confirm.ts';
+import { exitCodes, usageError, type ExitCode } from '../../cli-error.ts';
+import { notConfirmed } from '../confirm.ts';
 import { jobFilterOf, limitOf } from '../../options/job-filter.ts';
-import { countOf, numberOf } from '../../screen/counts.ts';
-import { nameOf } from '../../screen/header.ts';
-import type { Call } from '../command.ts';
-import { describeFilter } from '../describe-filter.ts';
+import { formatCount, formatNumber } from '../../output/format-count.ts';
+import { databaseLabel } from '../../output/database-label.ts';
+import { formatTime } from '../../output/format-time.ts';
+import type { Invocation } from '../command.ts';
 import { jobColumns, jobRow } from '../job-table.ts';
 import type { Change } from './change.ts';
 import { previewOf } from './preview.ts';
-import { untilStopped, type Stopped } from './until-stopped.ts';
+import { runUntilStopped, type BulkRun } from './run-until-stopped.ts';
 
-const examples = 3;
+const sampleSize = 3;
 
 /** Prints the count and a sample of the matching jobs, then changes only those that matched at that time. */
-export async function changeMatching(call: Call, change: Change, confirmed: () => Promise<void>): Promise<ExitCode> {
-  const { screen, notes, isJson, given, terminal } = call;
+export async function changeMatching(
+  invocation: Invocation,
+  change: Change,
+  askConfirmation: () => Promise<void>,
+): Promise<ExitCode> {
+  const { stdout, stderr, isJson, values, terminal } = invocation;
   const now = terminal.now();
-  const filter = asOf(now, filterOf(call, change, now));
-  const limit = limitOf(given) ?? Infinity;
-  const head = isJson ? notes : screen;
+  const filter = asOf(now, filterOf(invocation, change, now));
+  const limit = limitOf(values) ?? Infinity;
+  const previewOutput = isJson ? stderr : stdout;
 
   // From here on, Ctrl+C stops the command between two batches.
   const interrupted = terminal.untilInterrupted();
-  const { count: preview, isMore, others, examined } = await previewOf(call, change, filter, limit);
+  const { count: preview, isMore, skipped, examined } = await previewOf(invocation, change, filter, limit);
   if (interrupted.aborted) {
     throw notConfirmed('Nothing was changed.');
   }
-  const what = countOf(preview, `${statesText(filter.states!)} job`, isMore);
-  head.line(nameOf(call), `: ${what}${describeFilter(filter, now)}${preview === 0 ? '' : ` ${change.would}`}.`);
-  if (change.others !== undefined && others > 0) {
-    const which = examined === null ? '' : ` of the newest ${numberOf(examined)}`;
-    head.line(`${countOf(others, preview === 0 || examined !== null ? 'job' : 'other job')}${which} ${change.others}.`);
+  const subject = formatCount(preview, `${statesText(filter.states!)} job`, isMore);
+  previewOutput.line(
+    databaseLabel(invocation),
+    `: ${subject}${describeFilter(filter, now)}${preview === 0 ? '' : ` ${change.previewText}`}.`,
+  );
+  if (change.skippedText !== undefined && skipped > 0) {
+    const among = examined === null ? '' : ` of the newest ${formatNumber(examined)}`;
+    previewOutput.line(
+      `${formatCount(skipped, preview === 0 || examined !== null ? 'job' : 'other job')}${among} ${change.skippedText}.`,
+    );
   }
   if (preview > 0) {
-    const { jobs } = await call.jobs.admin.list(filter, { limit: Math.min(examples, preview) });
-    head.table(
+    const { jobs } = await invocation.jobs.admin.list(filter, { limit: Math.min(sampleSize, preview) });
+    previewOutput.table(
       jobColumns,
       jobs.map(job => jobRow(job, now)),
     );
     if (preview > jobs.length) {
-      head.line(`… and ${isMore ? 'many' : numberOf(preview - jobs.length)} more`);
+      previewOutput.line(`… and ${isMore ? 'many' : formatNumber(preview - jobs.length)} more`);
     }
-    await confirmed();
+    await askConfirmation();
   }
 
-  const { answer, isStopped } =
-    preview === 0 ? nothing : await changeUpTo(call, change, filter, { limit, interrupted });
+  const { answer: result, isStopped } =
+    preview === 0 ? noChanges : await changeUpTo(invocation, change, filter, { limit, interrupted });
   if (isJson) {
-    screen.json({ ...answer, ...(isStopped && { isStopped }) });
+    stdout.json({ ...result, ...(isStopped && { isStopped }) });
   } else if (preview > 0) {
-    screen.line(
-      `${countOf(answer.affected, 'job')} ${change.done}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
+    stdout.line(
+      `${formatCount(result.affected, 'job')} ${change.doneText}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
     );
   }
 
-  return isStopped || (preview > 0 && answer.affected === 0) ? exitCodes.needsYou : exitCodes.fine;
+  return isStopped || (preview > 0 && result.affected === 0) ? exitCodes.problemFound : exitCodes.ok;
 }
 
-const nothing: Stopped = { answer: { matched: 0, affected: 0 }, isStopped: false };
+const noChanges: BulkRun = { answer: { matched: 0, affected: 0 }, isStopped: false };
 
 /**
  * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
  */
-function filterOf({ given }: Call, { name, states, usualStates = states }: Change, now: number): JobFilter {
-  const filter = jobFilterOf(given, now, usualStates);
+function filterOf({ values }: Invocation, { name, states, defaultStates = states }: Change, now: number): JobFilter {
+  const filter = jobFilterOf(values, now, defaultStates);
   const impossible = filter.states!.find(state => !states.includes(state));
   if (impossible !== undefined) {
-    throw wrongUse(`Invalid --state "${impossible}" for \`${name}\`. Use one of: ${states.join(', ')}.`);
+    throw usageError(`Invalid --state "${impossible}" for \`${name}\`. Use one of: ${states.join(', ')}.`);
   }
 
   return filter;
@@ -89,14 +98,14 @@ function statesText(states: readonly JobState[]): string {
 }
 
 async function changeUpTo(
-  { jobs, given, terminal }: Call,
+  { jobs, values, terminal }: Invocation,
   change: Change,
   filter: JobFilter,
   { limit, interrupted }: { readonly limit: number; readonly interrupted: AbortSignal },
-): Promise<Stopped> {
-  const tell = ({ affected }: BulkAnswer) => {
+): Promise<BulkRun> {
+  const printProgress = ({ affected }: BulkAnswer) => {
     if (terminal.err.columns !== null) {
-      terminal.err.write(`\r${numberOf(affected)}`);
+      terminal.err.write(`\r${formatNumber(affected)}`);
     }
   };
 
@@ -104,23 +113,42 @@ async function changeUpTo(
   for (;;) {
     // The `limit` of a bulk call is at most 1,000, or `'all'`.
     const left = limit - total.affected;
-    const { answer, isStopped } = await untilStopped(
+    const { answer: result, isStopped } = await runUntilStopped(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
-        return change.many(jobs, filter, { ...options, onProgress }, given);
+        return change.changeMany(jobs, filter, { ...options, onProgress }, values);
       },
-      soFar => {
-        tell({ ...soFar, affected: total.affected + soFar.affected });
+      progress => {
+        printProgress({ ...progress, affected: total.affected + progress.affected });
         return interrupted.aborted;
       },
     );
-    total.matched += answer.matched;
-    total.affected += answer.affected;
-    if (isStopped || left === Infinity || answer.affected === 0 || total.affected >= limit) {
+    total.matched += result.matched;
+    total.affected += result.affected;
+    if (isStopped || left === Infinity || result.affected === 0 || total.affected >= limit) {
       if (terminal.err.columns !== null) {
         terminal.err.write('\r\x1b[K');
       }
       return { answer: total, isStopped };
     }
   }
+}
+
+/** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
+function describeFilter(filter: JobFilter, now: number): string {
+  const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
+  const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
+
+  return [
+    names && ` named ${names.join(', ')}`,
+    queues && ` in queue ${queues.join(', ')}`,
+    scope !== undefined && (scope === '' ? ' without a scope' : ` in scope ${scope}`),
+    reasons && ` with reason ${reasons.join(', ')}`,
+    labels.length > 0 && ` with metadata ${labels.join(', ')}`,
+    text !== undefined && ` containing "${text}"`,
+    createdFrom && `, created since ${formatTime(createdFrom, now)}`,
+    finishedFrom && `, finished since ${formatTime(finishedFrom, now)}`,
+  ]
+    .filter(part => typeof part === 'string')
+    .join('');
 }

@@ -1,6 +1,6 @@
 import type { BulkAnswer, BulkOptions, JobFilter, Jobs, JobState, ScopedJobs } from '../../../index.ts';
-import type { Given, Options } from '../../options/option.ts';
-import type { Reach } from '../../guard/confirm.ts';
+import type { OptionValues, Options } from '../../options/option.ts';
+import type { Impact } from '../confirm.ts';
 
 /** An operator action on jobs, which are selected by id or by a filter. */
 export interface Change {
@@ -13,26 +13,31 @@ export interface Change {
   /** The states of the jobs that it can change. */
   readonly states: readonly JobState[];
   /** The subset of `states` that is used without `--state`. @default all */
-  readonly usualStates?: readonly JobState[];
+  readonly defaultStates?: readonly JobState[];
   /** The phrase for the preview, such as `would be retried`. */
-  readonly would: string;
-  /** Changes one job, and returns a key of `answers`. */
-  readonly one: (jobs: ScopedJobs<never>, id: string, how: How) => Promise<string>;
+  readonly previewText: string;
+  /** Changes one job, and returns a key of `resultTexts`. */
+  readonly changeOne: (jobs: ScopedJobs<never>, id: string, how: ChangeContext) => Promise<string>;
   /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
-  readonly answers: Readonly<Record<string, string>>;
+  readonly resultTexts: Readonly<Record<string, string>>;
   /** Changes all matching jobs. */
-  readonly many: (jobs: Jobs, filter: JobFilter, options: BulkOptions, given: Given) => Promise<BulkAnswer>;
+  readonly changeMany: (
+    jobs: Jobs,
+    filter: JobFilter,
+    options: BulkOptions,
+    values: OptionValues,
+  ) => Promise<BulkAnswer>;
   /** The phrase for the summary, such as `queued`. */
-  readonly done: string;
+  readonly doneText: string;
   /** The phrase for matching jobs that are skipped. @default nothing is printed */
-  readonly others?: string;
+  readonly skippedText?: string;
 }
 
-export interface How {
+export interface ChangeContext {
   readonly actor: string;
-  readonly given: Given;
+  readonly values: OptionValues;
 }
 
-export function reachOf({ deletes = false }: Change, many: boolean): Reach {
-  return deletes ? 'delete' : many ? 'many' : 'one';
+export function impactOf({ deletes = false }: Change, isMany: boolean): Impact {
+  return deletes ? 'delete' : isMany ? 'many' : 'one';
 }

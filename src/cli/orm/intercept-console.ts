@@ -1,14 +1,14 @@
 /* eslint-disable no-console -- intercepts the console output of other code */
 
 /** Runs `work`, and returns its `console.warn` output instead of printing it. */
-export async function withWarningsKept(work: () => Promise<unknown>): Promise<string> {
+export async function captureWarnings(work: () => Promise<unknown>): Promise<string> {
   const { warn } = console;
-  const kept: string[] = [];
-  console.warn = (...texts: readonly unknown[]) => void kept.push(texts.join(' '));
+  const warnings: string[] = [];
+  console.warn = (...texts: readonly unknown[]) => void warnings.push(texts.join(' '));
 
   try {
     await work();
-    return kept.join('\n');
+    return warnings.join('\n');
   } finally {
     console.warn = warn;
   }

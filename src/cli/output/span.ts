@@ -1,7 +1,7 @@
 import { styleText } from 'node:util';
 import type { Output } from '../terminal.ts';
-import { visible } from './visible.ts';
-import { cutTo, widthOf } from './width.ts';
+import { escapeControlCharacters } from './control-characters.ts';
+import { truncateTo, widthOf } from './width.ts';
 
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 
@@ -13,7 +13,7 @@ export function styled(style: Style, text: string): Span {
 }
 
 export function textOf(span: Span): string {
-  return visible(typeof span === 'string' ? span : span.text);
+  return escapeControlCharacters(typeof span === 'string' ? span : span.text);
 }
 
 export function widthOfSpans(spans: readonly Span[]): number {
@@ -21,11 +21,11 @@ export function widthOfSpans(spans: readonly Span[]): number {
 }
 
 /** Escapes the spans' text and truncates them to a total width of `columns`. */
-export function cutSpans(spans: readonly Span[], columns: number): readonly Span[] {
+export function truncateSpans(spans: readonly Span[], columns: number): readonly Span[] {
   let left = columns;
 
   return spans.map(span => {
-    const text = cutTo(textOf(span), left);
+    const text = truncateTo(textOf(span), left);
     left -= widthOf(text);
     return typeof span === 'string' ? text : { ...span, text };
   });

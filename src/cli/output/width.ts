@@ -14,7 +14,7 @@ export function widthOf(text: string): number {
 }
 
 /** Truncates a string to a display width of `columns`, ending it with `…`. */
-export function cutTo(text: string, columns: number): string {
+export function truncateTo(text: string, columns: number): string {
   if (widthOf(text) <= columns) {
     return text;
   }

@@ -1,9 +1,9 @@
 import { MikroORM, type Options } from '@mikro-orm/core';
 import { CliError, exitCodes } from '../cli-error.ts';
-import { reasonOf } from './reason-of.ts';
+import { databaseErrorMessage } from './database-error-message.ts';
 
 /** Initializes an ORM and verifies its connection with a query. @throws CliError */
-export async function opened(options: Options): Promise<MikroORM> {
+export async function openOrm(options: Options): Promise<MikroORM> {
   const orm = await MikroORM.init(options);
 
   try {
@@ -12,7 +12,7 @@ export async function opened(options: Options): Promise<MikroORM> {
     return orm;
   } catch (error) {
     await orm.close(true).catch(() => {});
-    throw noDatabase(`Failed to connect to the database: ${reasonOf(error)}`, error);
+    throw noDatabase(`Failed to connect to the database: ${databaseErrorMessage(error)}`, error);
   }
 }
 

@@ -1,5 +1,5 @@
 /** Maps the command names of other tools to ours, for "Did you mean" suggestions. */
-export const saidByOthers: Readonly<Record<string, string>> = {
+export const commandSuggestions: Readonly<Record<string, string>> = {
   'run-again': 'retry',
   rerun: 'retry',
   requeue: 'retry',

@@ -1,4 +1,4 @@
-import { wrongUse } from '../cli-error.ts';
+import { usageError } from '../cli-error.ts';
 
 const inMs = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
@@ -7,7 +7,7 @@ const inMs = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
  *
  * @throws CliError
  */
-export function instantOf(text: string, now: number): Date {
+export function parseSince(text: string, now: number): Date {
   const [, amount, unit] = /^(\d{1,6})(s|m|h|d)$/.exec(text) ?? [];
   if (amount !== undefined) {
     return new Date(now - Number(amount) * inMs[unit as keyof typeof inMs]);
@@ -26,7 +26,9 @@ export function instantOf(text: string, now: number): Date {
   // Date-only strings parse as UTC, so append a time to get local midnight.
   const at = new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
-    throw wrongUse(`Invalid --since "${text}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24.`);
+    throw usageError(
+      `Invalid --since "${text}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24.`,
+    );
   }
 
   return at;

@@ -4,13 +4,13 @@ export type Matching = JobPage;
 
 const pageSize = 200;
 /** Bounds the search time. Each search query scans about 10,000 jobs, or 2,000 on SQLite. */
-const mostSearches = 10;
+const maxSearches = 10;
 
 /** Collects up to `limit` matching jobs into one page. */
 export async function jobsMatching(jobs: Jobs, filter: JobFilter, order: JobOrder, limit: number): Promise<Matching> {
   const found: JobSnapshot[] = [];
   let page: JobPage | undefined;
-  for (let searches = 0; searches < mostSearches && found.length < limit && page?.next !== null;) {
+  for (let searches = 0; searches < maxSearches && found.length < limit && page?.next !== null;) {
     const cursor = page?.next;
     page = await jobs.admin.list(filter, {
       limit: Math.min(pageSize, limit - found.length),

@@ -6,7 +6,7 @@ const units = [
 ] as const;
 
 /** Formats a duration in its largest unit: `4 min`, `2 h`. */
-export function spanOf(ms: number): string {
+export function formatDuration(ms: number): string {
   const [unit, length] = units.find(([, length]) => ms >= length) ?? ['s', 1000];
   return `${Math.max(0, Math.floor(ms / length)).toLocaleString('en')} ${unit}`;
 }
@@ -16,7 +16,7 @@ const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 /**
  * Formats a time in the local time zone: `13:41:05` for today, otherwise `23 Dec 13:41`, with the year if it differs.
  */
-export function timeOf(at: Date | null, now: number): string {
+export function formatTime(at: Date | null, now: number): string {
   if (at === null) {
     return '';
   }

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import type { WhichOrm } from './find-configuration.ts';
+import type { OrmSelector } from './orm-selector.ts';
 import { importFile } from './import-file.ts';
-import { noConfiguration, nothingFound } from './no-configuration.ts';
+import { noConfiguration, configurationNotFound } from './configuration-errors.ts';
 
 /**
  * Loads the configuration from the same paths as `npx mikro-orm`, but without `@mikro-orm/cli` and its TypeScript
@@ -10,24 +10,26 @@ import { noConfiguration, nothingFound } from './no-configuration.ts';
  *
  * @throws CliError
  */
-export async function configurationByOurselves(which: WhichOrm, folder: string): Promise<object> {
-  const places = which.config === undefined ? placesIn(folder) : [which.config];
-  const file = places.find(place => fs.existsSync(path.resolve(folder, place)));
+export async function loadConfigurationWithoutCli(selector: OrmSelector, folder: string): Promise<object> {
+  const paths = selector.config === undefined ? searchPaths(folder) : [selector.config];
+  const file = paths.find(candidate => fs.existsSync(path.resolve(folder, candidate)));
   if (file === undefined) {
-    throw nothingFound(places, 'To load a TypeScript configuration, install @mikro-orm/cli.');
+    throw configurationNotFound(paths, 'To load a TypeScript configuration, install @mikro-orm/cli.');
   }
 
   const exported = await defaultOf(defaultOf(await importFile(path.resolve(folder, file))));
 
-  return optionsOf(exported, which.context ?? process.env.MIKRO_ORM_CONTEXT_NAME ?? 'default', file);
+  return optionsOf(exported, selector.context ?? process.env.MIKRO_ORM_CONTEXT_NAME ?? 'default', file);
 }
 
-function placesIn(folder: string): readonly string[] {
+function searchPaths(folder: string): readonly string[] {
   const { configPaths = [] } = settingsIn(folder);
-  const own = process.env.MIKRO_ORM_CLI_CONFIG;
-  const usual = ['dist/', 'build/', 'src/', ''].map(place => `./${place}mikro-orm.config.js`);
+  const fromEnvironment = process.env.MIKRO_ORM_CLI_CONFIG;
+  const defaults = ['dist/', 'build/', 'src/', ''].map(candidate => `./${candidate}mikro-orm.config.js`);
 
-  return [...(own === undefined ? [] : [own]), ...configPaths, ...usual].filter(place => !/\.[mc]?ts$/.test(place));
+  return [...(fromEnvironment === undefined ? [] : [fromEnvironment]), ...configPaths, ...defaults].filter(
+    candidate => !/\.[mc]?ts$/.test(candidate),
+  );
 }
 
 /** The `mikro-orm` section of `package.json`. */

@@ -1,6 +1,6 @@
 import type { Output } from '../terminal.ts';
-import { cutSpans, lineOf, widthOfSpans, type Span } from './span.ts';
-import { visibleJson } from './visible.ts';
+import { truncateSpans, lineOf, widthOfSpans, type Span } from './span.ts';
+import { terminalSafeJson } from './control-characters.ts';
 
 export type Cell = Span | readonly Span[];
 
@@ -11,7 +11,7 @@ export interface Column {
 }
 
 /** Writes formatted output to a stream. */
-export class Screen {
+export class Printer {
   readonly #output: Output;
 
   constructor(output: Output) {
@@ -25,7 +25,7 @@ export class Screen {
 
   /** Writes a line, truncated to the terminal's width. */
   row(...spans: readonly Span[]): void {
-    this.line(...cutSpans(spans, this.#output.columns ?? Infinity));
+    this.line(...truncateSpans(spans, this.#output.columns ?? Infinity));
   }
 
   /** Writes a multi-line string, prefixing each line with `indent`. */
@@ -51,19 +51,19 @@ export class Screen {
   }
 
   json(value: unknown): void {
-    this.#output.write(`${visibleJson(value, 2)}\n`);
+    this.#output.write(`${terminalSafeJson(value, 2)}\n`);
   }
 
   /** Writes one JSON document on a single line, for streaming output. */
   jsonLine(value: unknown): void {
-    this.#output.write(`${visibleJson(value)}\n`);
+    this.#output.write(`${terminalSafeJson(value)}\n`);
   }
 
   #row(cells: ReadonlyArray<{ width: number; align: 'right' | undefined; spans: readonly Span[] }>): void {
     const spans = cells.flatMap(({ width, align, spans }, index): Span[] => {
-      const shown = cutSpans(spans, width);
+      const shown = truncateSpans(spans, width);
       const space = ' '.repeat(width - widthOfSpans(shown));
-      const gap = index === 0 ? '' : gapBetween;
+      const gap = index === 0 ? '' : columnGap;
       return align === 'right' ? [gap + space, ...shown] : [gap, ...shown, space];
     });
 
@@ -71,21 +71,21 @@ export class Screen {
   }
 }
 
-const gapBetween = '  ';
+const columnGap = '  ';
 /** The minimum width to which a column is shrunk. A narrower one would be unreadable. */
-const narrowest = 8;
+const minColumnWidth = 8;
 
 /**
  * Fits a table to the terminal by shrinking the widest columns, not by cutting off the last ones, which hold advice.
  */
 function fittedTo<C extends { readonly width: number }>(columns: number | null, all: readonly C[]): readonly C[] {
-  const total = all.reduce((sum, { width }) => sum + width + gapBetween.length, -gapBetween.length);
+  const total = all.reduce((sum, { width }) => sum + width + columnGap.length, -columnGap.length);
   const widest = all.reduce((best, column, index) => (column.width > all[best]!.width ? index : best), 0);
-  if (columns === null || total <= columns || all.length === 0 || all[widest]!.width <= narrowest) {
+  if (columns === null || total <= columns || all.length === 0 || all[widest]!.width <= minColumnWidth) {
     return all;
   }
 
-  const second = Math.max(...all.filter((_, index) => index !== widest).map(({ width }) => width), narrowest);
+  const second = Math.max(...all.filter((_, index) => index !== widest).map(({ width }) => width), minColumnWidth);
   const width = Math.max(all[widest]!.width - (total - columns), Math.min(second, all[widest]!.width - 1));
   return fittedTo(columns, all.with(widest, { ...all[widest]!, width }));
 }

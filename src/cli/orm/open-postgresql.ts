@@ -1,5 +1,5 @@
 import { MikroORM, type Configuration, type Options } from '@mikro-orm/core';
-import { opened } from './opened.ts';
+import { openOrm } from './open-orm.ts';
 import { beginReadOnlyWithKnex, readOnlyOptions } from './read-only-transactions.ts';
 
 interface ClientOptions {
@@ -7,23 +7,23 @@ interface ClientOptions {
   readonly connectionString?: string;
 }
 
-const isOf6 = 'initSync' in MikroORM;
-const patienceMs = 10_000;
-const readOnly = `-c default_transaction_read_only=on -c statement_timeout=${patienceMs}`;
+const isMikroOrm6 = 'initSync' in MikroORM;
+const timeoutMs = 10_000;
+const readOnly = `-c default_transaction_read_only=on -c statement_timeout=${timeoutMs}`;
 
 /** Connects to PostgreSQL, with read-only connections if requested. @throws CliError */
-export async function openOnServer(
+export async function openPostgresql(
   configuration: Configuration,
   options: Options,
   isReadOnly: boolean,
 ): Promise<MikroORM> {
   if (!isReadOnly) {
-    return opened({ ...options, ...serverOptions(configuration) });
+    return openOrm({ ...options, ...serverOptions(configuration) });
   }
 
   if (acceptsStartupOptions(configuration)) {
     try {
-      return await opened({ ...options, ...serverOptions(configuration, readOnly) });
+      return await openOrm({ ...options, ...serverOptions(configuration, readOnly) });
     } catch (error) {
       // PgBouncer rejects startup parameters that it doesn't know.
       if (!(error as Error).message.includes('unsupported startup parameter')) {
@@ -31,7 +31,7 @@ export async function openOnServer(
       }
     }
   }
-  const orm = await opened({ ...options, ...serverOptions(configuration), ...readOnlyOptions(configuration) });
+  const orm = await openOrm({ ...options, ...serverOptions(configuration), ...readOnlyOptions(configuration) });
   beginReadOnlyWithKnex(orm);
 
   return orm;
@@ -39,33 +39,39 @@ export async function openOnServer(
 
 /** In `pg`, an `options` parameter in the connection string overrides the client's `options` setting. */
 function acceptsStartupOptions(configuration: Configuration): boolean {
-  const own = clientOptionsOf(configuration);
-  return own !== null && !/[?&]options=/.test(own.connectionString ?? '');
+  const clientOptions = clientOptionsOf(configuration);
+  return clientOptions !== null && !/[?&]options=/.test(clientOptions.connectionString ?? '');
 }
 
 function serverOptions(configuration: Configuration, startup = ''): Partial<Options> {
-  const own = clientOptionsOf(configuration);
+  const clientOptions = clientOptionsOf(configuration);
   const pool = { min: 0, max: 2 };
-  if (own === null) {
+  if (clientOptions === null) {
     return { pool };
   }
 
   const settings = {
-    ...own,
-    connectionTimeoutMillis: patienceMs,
+    ...clientOptions,
+    connectionTimeoutMillis: timeoutMs,
     // `pg` reads PGOPTIONS only if it gets no `options`.
-    ...(startup !== '' && { options: `${own.options || process.env.PGOPTIONS || ''} ${startup}`.trim() }),
+    ...(startup !== '' && { options: `${clientOptions.options || process.env.PGOPTIONS || ''} ${startup}`.trim() }),
   };
 
-  return { pool, driverOptions: isOf6 ? { ...configuration.get('driverOptions'), connection: settings } : settings };
+  return {
+    pool,
+    driverOptions: isMikroOrm6 ? { ...configuration.get('driverOptions'), connection: settings } : settings,
+  };
 }
 
 /** What the application passes to the `pg` client. Null if that can't be extended: a function, a string, a client or a dialect. */
 function clientOptionsOf(configuration: Configuration): ClientOptions | null {
-  const given: unknown = configuration.get('driverOptions');
-  const own = isOf6 && isPlain(given) ? ((given as { readonly connection?: unknown }).connection ?? {}) : given;
+  const driverOptions: unknown = configuration.get('driverOptions');
+  const clientOptions =
+    isMikroOrm6 && isPlain(driverOptions)
+      ? ((driverOptions as { readonly connection?: unknown }).connection ?? {})
+      : driverOptions;
 
-  return isPlain(own) ? own : null;
+  return isPlain(clientOptions) ? clientOptions : null;
 }
 
 function isPlain(value: unknown): value is object {

@@ -1,11 +1,11 @@
 import type { Jobs, Lane, QueueLag, QueueSettings } from '../../index.ts';
-import { numberOf } from '../screen/counts.ts';
-import type { Cell, Column } from '../screen/screen.ts';
-import { styled, type Span } from '../screen/span.ts';
-import { spanOf } from '../screen/times.ts';
+import { formatNumber } from '../output/format-count.ts';
+import type { Cell, Column } from '../output/printer.ts';
+import { styled, type Span } from '../output/span.ts';
+import { formatDuration } from '../output/format-time.ts';
 
 /** A queue's current load and settings. */
-export interface QueueLoadNow {
+export interface QueueSummary {
   readonly queue: string;
   readonly due: number;
   readonly hasMoreDue: boolean;
@@ -19,7 +19,7 @@ export interface QueueLoadNow {
 }
 
 /** All queues that have jobs or settings, highest lag first. */
-export async function queueLoads(jobs: Jobs): Promise<QueueLoadNow[]> {
+export async function queueSummaries(jobs: Jobs): Promise<QueueSummary[]> {
   const lanes = await jobs.admin.lanes();
   const lag = await jobs.admin.lag();
   const settings = await jobs.queues.list();
@@ -35,12 +35,12 @@ export async function queueLoads(jobs: Jobs): Promise<QueueLoadNow[]> {
   }));
 }
 
-function dueIn(lag: readonly QueueLag[], queue: string): Pick<QueueLoadNow, 'due' | 'hasMoreDue' | 'lagMs'> {
+function dueIn(lag: readonly QueueLag[], queue: string): Pick<QueueSummary, 'due' | 'hasMoreDue' | 'lagMs'> {
   const own = lag.find(each => each.queue === queue);
   return { due: own?.due ?? 0, hasMoreDue: own?.isMore ?? false, lagMs: own?.lagMs ?? 0 };
 }
 
-function scheduledIn(lanes: readonly Lane[], queue: string): Pick<QueueLoadNow, 'scheduled' | 'hasMoreScheduled'> {
+function scheduledIn(lanes: readonly Lane[], queue: string): Pick<QueueSummary, 'scheduled' | 'hasMoreScheduled'> {
   const own = lanes.filter(lane => lane.queue === queue);
   return {
     scheduled: sum(own.map(({ scheduled }) => scheduled)),
@@ -61,29 +61,29 @@ export const queueColumns: readonly Column[] = [
   { title: '' },
 ];
 
-export function queueRow(load: QueueLoadNow, now: number): readonly Cell[] {
+export function queueRow(load: QueueSummary, now: number): readonly Cell[] {
   const { queue, due, hasMoreDue, lagMs, running, scheduled, hasMoreScheduled, settings } = load;
-  const cap = settings?.maxRunning ?? null;
+  const limit = settings?.maxRunning ?? null;
 
   return [
     queue,
-    atLeast(due, hasMoreDue),
-    due > 0 ? spanOf(lagMs) : '',
-    cap === null ? atLeast(running) : `${numberOf(running)} of ${numberOf(cap)}`,
-    atLeast(scheduled, hasMoreScheduled),
-    noteOf(load, now),
+    countCell(due, hasMoreDue),
+    due > 0 ? formatDuration(lagMs) : '',
+    limit === null ? countCell(running) : `${formatNumber(running)} of ${formatNumber(limit)}`,
+    countCell(scheduled, hasMoreScheduled),
+    statusOf(load, now),
   ];
 }
 
-function noteOf({ settings, running }: QueueLoadNow, now: number): Span {
+function statusOf({ settings, running }: QueueSummary, now: number): Span {
   if (settings?.isPaused) {
     const by = settings.changedBy === null ? '' : ` by ${settings.changedBy}`;
-    return styled('yellow', `paused${by}, ${spanOf(now - settings.updatedAt.getTime())} ago`);
+    return styled('yellow', `paused${by}, ${formatDuration(now - settings.updatedAt.getTime())} ago`);
   }
 
   return settings?.maxRunning && running >= settings.maxRunning ? 'at concurrency limit' : '';
 }
 
-function atLeast(count: number, isMore = false): string {
-  return count === 0 && !isMore ? '–' : `${numberOf(count)}${isMore ? '+' : ''}`;
+function countCell(count: number, isMore = false): string {
+  return count === 0 && !isMore ? '–' : `${formatNumber(count)}${isMore ? '+' : ''}`;
 }

@@ -1,7 +1,7 @@
 /**
  * The database's own error message. MikroORM 6 prefixes it with the statement and its values, which must not be shown.
  */
-export function reasonOf(error: unknown): string {
+export function databaseErrorMessage(error: unknown): string {
   let innermost = error as Partial<NodeJS.ErrnoException> & {
     readonly errors?: readonly unknown[];
     readonly cause?: unknown;

@@ -2,19 +2,19 @@
  * Control characters, including bidirectional and invisible ones, and lone surrogates. A stored string may contain any
  * of them, and a terminal would interpret them.
  */
-const unseen = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
-const short: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
+const controlCharacters = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
+const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /** Escapes control characters (`\u001b`), so that an untrusted string prints safely on one line. */
-export function visible(text: string): string {
-  return text.replace(unseen, character => short[character] ?? escaped(character));
+export function escapeControlCharacters(text: string): string {
+  return text.replace(controlCharacters, character => shortEscapes[character] ?? escaped(character));
 }
 
 /** Serializes a value as JSON that is safe to print on a terminal and parses back to the same value. */
-export function visibleJson(value: unknown, space?: number): string {
+export function terminalSafeJson(value: unknown, space?: number): string {
   const text = JSON.stringify(value, null, space);
   // Any raw line feed is formatting, because `stringify` has already escaped those inside strings.
-  return text.replace(unseen, character => (character === '\n' ? character : escaped(character)));
+  return text.replace(controlCharacters, character => (character === '\n' ? character : escaped(character)));
 }
 
 function escaped(character: string): string {

@@ -2,14 +2,14 @@ import type { Options } from '@mikro-orm/core';
 import { jobEntities } from '../../index.ts';
 
 /** Only the library's entities are discovered, however many the application has. */
-export function ownEntities() {
+export function libraryEntities() {
   return { entities: [...jobEntities], entitiesTs: [...jobEntities] };
 }
 
 /** Overrides of the application's options: none of its entities, hooks or caches, no implicit writes and no console output. */
-export function ownOptions(): Partial<Options> {
+export function cliOverrides(): Partial<Options> {
   return {
-    ...ownEntities(),
+    ...libraryEntities(),
     subscribers: [],
     filters: {},
     metadataCache: { enabled: false },

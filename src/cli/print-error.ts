@@ -6,21 +6,21 @@ import {
   SchemaMissingError,
 } from '../index.ts';
 import { CliError, exitCodes, type ExitCode } from './cli-error.ts';
-import { reasonOf } from './orm/reason-of.ts';
-import type { Screen } from './screen/screen.ts';
-import { styled } from './screen/span.ts';
+import { databaseErrorMessage } from './orm/database-error-message.ts';
+import type { Printer } from './output/printer.ts';
+import { styled } from './output/span.ts';
 
 /** Prints an error and returns its exit code. */
-export function tellError(error: unknown, notes: Screen, isJson: boolean): ExitCode {
+export function printError(error: unknown, stderr: Printer, isJson: boolean): ExitCode {
   const { code, message, exitCode } = describe(error);
   if (isJson) {
-    notes.json({ error: { code, message } });
+    stderr.json({ error: { code, message } });
     return exitCode;
   }
 
   const [first = '', ...others] = message.split('\n');
-  notes.line(styled('red', '✗ '), first);
-  others.forEach(line => notes.line('  ', line));
+  stderr.line(styled('red', '✗ '), first);
+  others.forEach(line => stderr.line('  ', line));
 
   return exitCode;
 }
@@ -36,8 +36,8 @@ function describe(error: unknown): Pick<CliError, 'code' | 'message' | 'exitCode
   const isLost = error instanceof Error && /Connection/.test(error.name);
   return {
     code: isLost ? 'NO_DATABASE' : 'FAILED',
-    message: reasonOf(error),
-    exitCode: isLost ? exitCodes.unreachable : exitCodes.needsYou,
+    message: databaseErrorMessage(error),
+    exitCode: isLost ? exitCodes.unreachable : exitCodes.problemFound,
   };
 }
 
@@ -48,5 +48,5 @@ function exitCodeOf(error: JobsError): ExitCode {
 
   return error instanceof InvalidOptionError || error instanceof InvalidSubmissionError
     ? exitCodes.refused
-    : exitCodes.needsYou;
+    : exitCodes.problemFound;
 }

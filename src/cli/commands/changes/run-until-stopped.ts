@@ -1,0 +1,31 @@
+import type { BulkAnswer } from '../../../index.ts';
+
+export interface BulkRun {
+  /** The counts up to the point where the call ended. */
+  readonly answer: BulkAnswer;
+  readonly isStopped: boolean;
+}
+
+/** Runs a bulk call until it finishes or `shouldStop` is true. Throwing from `onProgress` stops it after that batch. */
+export async function runUntilStopped(
+  run: (onProgress: (progress: BulkAnswer) => void) => Promise<BulkAnswer>,
+  shouldStop: (progress: BulkAnswer) => boolean,
+): Promise<BulkRun> {
+  const stopSignal = new Error('enough');
+  let last: BulkAnswer = { matched: 0, affected: 0 };
+
+  try {
+    const result = await run(progress => {
+      last = progress;
+      if (shouldStop(progress)) {
+        throw stopSignal;
+      }
+    });
+    return { answer: result, isStopped: false };
+  } catch (error) {
+    if (error !== stopSignal) {
+      throw error;
+    }
+    return { answer: last, isStopped: true };
+  }
+}

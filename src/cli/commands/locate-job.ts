@@ -1,0 +1,33 @@
+import type { JobSnapshot, Jobs } from '../../index.ts';
+import { CliError, exitCodes, usageError } from '../cli-error.ts';
+import { shellQuote } from '../output/shell-quote.ts';
+import { jobsWithId } from './find.ts';
+
+/**
+ * Finds the job with this id, in `scope` or else in any scope. Returns null if there is none.
+ *
+ * @throws CliError if the id exists in several scopes
+ */
+export async function locateJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot | null> {
+  const found = (await jobsWithId(jobs, id)).filter(job => scope === undefined || job.scope === scope);
+  if (found.length > 1) {
+    const scopes = found.map(job => `--scope ${shellQuote(job.scope)}`);
+    throw usageError(`Job ${id} exists in ${found.length} scopes. Add ${scopes.slice(0, 5).join(' or ')}`);
+  }
+
+  return found[0] ?? null;
+}
+
+/** @throws CliError if the job doesn't exist */
+export async function requireJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot> {
+  const job = await locateJob(jobs, id, scope);
+  if (job === null) {
+    throw new CliError(
+      'NOT_FOUND',
+      exitCodes.problemFound,
+      `Job ${id} not found. Its transaction may have been rolled back, or its retention period may have ended.\nTo search for a partial ID, run: find ${shellQuote(id)}`,
+    );
+  }
+
+  return job;
+}
