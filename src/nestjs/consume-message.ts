@@ -1,6 +1,6 @@
 import type { Message } from '../core/messages/message.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
-import { noteMethod } from './noted-methods.ts';
+import { recordMethod } from './method-metadata.ts';
 
 /** The options of the broker's `consume()`: `queue` for RabbitMQ, `stream` and `durable` for NATS. */
 export interface ConsumeMessageOptions {
@@ -33,6 +33,6 @@ export function ConsumeMessage({ contextName, ...options }: ConsumeMessageOption
     name: string | symbol,
     _descriptor: TypedPropertyDescriptor<M>,
   ): void => {
-    noteMethod('@ConsumeMessage', target, name, { kind: 'message', options, contextName });
+    recordMethod('@ConsumeMessage', target, name, { kind: 'message', options, contextName });
   };
 }

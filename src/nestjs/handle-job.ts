@@ -2,7 +2,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { HandlerResult } from '../core/attempts/handler.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
 import type { JobOf } from '../jobs.ts';
-import { noteMethod } from './noted-methods.ts';
+import { recordMethod } from './method-metadata.ts';
 
 export interface HandleJobOptions {
   /**
@@ -32,6 +32,6 @@ export function HandleJob<D extends AnyDefinition>(definition: D, options: Handl
     name: string | symbol,
     _descriptor: TypedPropertyDescriptor<M>,
   ): void => {
-    noteMethod('@HandleJob', target, name, { kind: 'job', definition, isTransactional: transactional, contextName });
+    recordMethod('@HandleJob', target, name, { kind: 'job', definition, isTransactional: transactional, contextName });
   };
 }

@@ -3,8 +3,8 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { HandlerResult, RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import type { Jobs } from '../jobs.ts';
-import type { FoundMethod } from './found-methods.ts';
-import type { JobNote } from './noted-methods.ts';
+import type { DiscoveredMethod } from './discover-methods.ts';
+import type { JobMethodMetadata } from './method-metadata.ts';
 
 type AnyJob = RunningJob<unknown, EntityManager>;
 type Result = HandlerResult | Promise<HandlerResult>;
@@ -17,34 +17,34 @@ type Result = HandlerResult | Promise<HandlerResult>;
  */
 export function jobHandlers(
   jobs: Jobs,
-  methods: ReadonlyArray<FoundMethod<JobNote>>,
+  methods: ReadonlyArray<DiscoveredMethod<JobMethodMetadata>>,
   definitions: readonly AnyDefinition[],
 ): Array<RegisteredHandler<EntityManager>> {
-  const places = new Map<string, string>();
-  for (const { name: place, note } of methods) {
-    const definition = nameOf(note.definition);
-    const other = places.get(definition);
+  const methodNames = new Map<string, string>();
+  for (const { name: methodName, metadata } of methods) {
+    const definition = nameOf(metadata.definition);
+    const other = methodNames.get(definition);
     if (other !== undefined) {
-      const both = `${definition} on ${other} and ${place}`;
+      const both = `${definition} on ${other} and ${methodName}`;
       throw new InvalidOptionError(
         '@HandleJob',
         'decorate only one method per definition, in a class that only one module provides',
         both,
       );
     }
-    places.set(definition, place);
+    methodNames.set(definition, methodName);
   }
 
-  const missing = definitions.map(nameOf).filter(name => !places.has(name));
+  const missing = definitions.map(nameOf).filter(name => !methodNames.has(name));
   if (missing.length > 0) {
     throw new InvalidOptionError('definitions', 'each have a `@HandleJob` method', missing.join(', '));
   }
 
-  return methods.map(method => jobs.handler(method.note.definition, runnerOf(method)));
+  return methods.map(method => jobs.handler(method.metadata.definition, handlerFunction(method)));
 }
 
-function runnerOf({ note, call }: FoundMethod<JobNote>): (job: AnyJob) => Result {
-  return note.isTransactional
+function handlerFunction({ metadata, call }: DiscoveredMethod<JobMethodMetadata>): (job: AnyJob) => Result {
+  return metadata.isTransactional
     ? job => job.transactional(async em => (await call(job, withEm(job, em))) as string)
     : job => call(job, job) as Result;
 }

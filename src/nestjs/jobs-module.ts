@@ -25,9 +25,9 @@ export class JobsModule {
 Module({})(JobsModule);
 
 function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsModuleAsyncOptions): DynamicModule {
-  const ofOptions = `${runnerToken(contextName)}Options`;
-  const ofOrm = contextName === undefined ? MikroORM : `${contextName}_MikroORM`; // same as `getMikroORMToken()`
-  const runnerOf = (orm: MikroORM, options: JobsModuleOptions, modules: ModulesContainer, lifecycle: Lifecycle) => {
+  const optionsToken = `${runnerToken(contextName)}Options`;
+  const ormToken = contextName === undefined ? MikroORM : `${contextName}_MikroORM`; // same as `getMikroORMToken()`
+  const createRunner = (orm: MikroORM, options: JobsModuleOptions, modules: ModulesContainer, lifecycle: Lifecycle) => {
     return lifecycle.add(new JobsRunner(orm, options, contextName, modules));
   };
 
@@ -36,21 +36,21 @@ function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsM
     global: true,
     imports: [...imports, JobsStartModule, JobsStopModule],
     providers: [
-      { provide: ofOptions, useFactory: useFactory as (...injected: unknown[]) => unknown, inject },
+      { provide: optionsToken, useFactory: useFactory as (...injected: unknown[]) => unknown, inject },
       {
         provide: runnerToken(contextName),
-        useFactory: runnerOf,
-        inject: [ofOrm, ofOptions, ModulesContainer, Lifecycle],
+        useFactory: createRunner,
+        inject: [ormToken, optionsToken, ModulesContainer, Lifecycle],
       },
       {
         provide: getJobsToken(contextName),
         useFactory: ({ jobs }: JobsRunner) => jobs,
         inject: [runnerToken(contextName)],
       },
-      ...(contextName === undefined ? [ofHealth] : []),
+      ...(contextName === undefined ? [healthProvider] : []),
     ],
     exports: [getJobsToken(contextName), ...(contextName === undefined ? [JobsHealth] : [])],
   };
 }
 
-const ofHealth = { provide: JobsHealth, useFactory: (jobs: Jobs) => new JobsHealth(jobs), inject: [Jobs] };
+const healthProvider = { provide: JobsHealth, useFactory: (jobs: Jobs) => new JobsHealth(jobs), inject: [Jobs] };

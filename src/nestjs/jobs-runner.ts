@@ -5,13 +5,13 @@ import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { checkedLogger, type Logger } from '../core/basics/logger.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { Jobs } from '../jobs.ts';
-import { findMethods, type FoundMethod } from './found-methods.ts';
+import { discoverMethods, type DiscoveredMethod } from './discover-methods.ts';
 import { jobHandlers } from './job-handlers.ts';
 import { MessageConsumer } from './message-consumer.ts';
 import { resolveModuleOptions, type JobsModuleOptions } from './module-options.ts';
 import { nestLogger } from './nest-logger.ts';
-import type { JobNote, MessageNote, Note } from './noted-methods.ts';
-import { PersistentStart, type Startable } from './persistent-start.ts';
+import type { JobMethodMetadata, ConsumerMethodMetadata, MethodMetadata } from './method-metadata.ts';
+import { RetryingStart, type Startable } from './retrying-start.ts';
 
 /** The runner's injection token. It is a string, so that `get()` finds it from any copy of this package. */
 export function runnerToken(contextName?: string): string {
@@ -46,7 +46,7 @@ export class JobsRunner {
   readonly #context: EntityManager[] = [];
   #handlers: ReadonlyArray<RegisteredHandler<EntityManager>> | undefined;
   #startables: readonly Startable[] = [];
-  #ignoreSignals = () => {};
+  #removeSignalHandlers = () => {};
   /** Null while the runner is started. */
   #stopped: Promise<void> | null = Promise.resolve();
 
@@ -61,9 +61,9 @@ export class JobsRunner {
     this.contextName = contextName;
     this.#modules = modules;
     this.#em = orm.em;
-    const { logger = nestLogger(), ...ofJobs } = this.#options.ofJobs;
+    const { logger = nestLogger(), ...jobsOptions } = this.#options.jobsOptions;
     this.#logger = checkedLogger(logger);
-    this.jobs = new Jobs({ ...ofJobs, orm, logger, context: this.#context });
+    this.jobs = new Jobs({ ...jobsOptions, orm, logger, context: this.#context });
   }
 
   /** @throws InvalidOptionError if a definition has two handlers, or a required one has none */
@@ -73,21 +73,21 @@ export class JobsRunner {
   }
 
   /** The options for a dashboard of these jobs. */
-  get ofDashboard() {
+  get dashboardOptions() {
     const handled = this.handlers.map(({ definition }) => definition);
-    const { definitions, ofJobs } = this.#options;
+    const { definitions, jobsOptions } = this.#options;
 
     return {
       jobs: this.jobs,
       definitions: [...new Set([...handled, ...definitions])],
       logger: this.#logger,
-      ...(ofJobs.clock && { clock: ofJobs.clock }),
+      ...(jobsOptions.clock && { clock: jobsOptions.clock }),
     };
   }
 
   /** Creates the executors, relay and consumers, once all providers are instantiated. @throws InvalidOptionError */
   prepare(): void {
-    this.#startables = [...this.#executors(), ...this.#transfers()];
+    this.#startables = [...this.#executors(), ...this.#messaging()];
   }
 
   /** @throws startup errors that a retry can't fix */
@@ -95,34 +95,35 @@ export class JobsRunner {
     if (this.#startables.length === 0) {
       return;
     }
-    if (this.#options.isOffForTest) {
-      const why = 'a test environment was detected, so jobs are enqueued but not run; set `start: true` to run them';
-      this.#logger.warn({ event: 'not_started' }, why);
+    if (this.#options.isDisabledInTest) {
+      const message =
+        'a test environment was detected, so jobs are enqueued but not run; set `start: true` to run them';
+      this.#logger.warn({ event: 'not_started' }, message);
     }
     if (!this.#options.start) {
       return;
     }
 
     this.#stopped = null;
-    this.#ignoreSignals = stopOnSignals(this, ['SIGTERM', 'SIGINT']);
+    this.#removeSignalHandlers = stopOnSignals(this, ['SIGTERM', 'SIGINT']);
     await Promise.all(this.#startables.map(startable => startable.start()));
   }
 
   /** Never rejects, and may be called several times. */
   stop(): Promise<void> {
-    this.#stopped ??= Promise.all(this.#startables.map(startable => startable.stop())).then(this.#ignoreSignals);
+    this.#stopped ??= Promise.all(this.#startables.map(startable => startable.stop())).then(this.#removeSignalHandlers);
 
     return this.#stopped;
   }
 
   #findHandlers(): ReadonlyArray<RegisteredHandler<EntityManager>> {
     this.#findContext();
-    return jobHandlers(this.jobs, this.#methods<JobNote>('job'), this.#options.definitions);
+    return jobHandlers(this.jobs, this.#methods<JobMethodMetadata>('job'), this.#options.definitions);
   }
 
-  #methods<N extends Note>(kind: N['kind']): Array<FoundMethod<N>> {
-    return findMethods(this.#modules).filter((method): method is FoundMethod<N> => {
-      return method.note.kind === kind && method.note.contextName === this.contextName;
+  #methods<N extends MethodMetadata>(kind: N['kind']): Array<DiscoveredMethod<N>> {
+    return discoverMethods(this.#modules).filter((method): method is DiscoveredMethod<N> => {
+      return method.metadata.kind === kind && method.metadata.contextName === this.contextName;
     });
   }
 
@@ -154,13 +155,13 @@ export class JobsRunner {
       return [];
     }
 
-    return executors.map(options => this.#persistent('an executor', this.jobs.executor({ ...options, handlers })));
+    return executors.map(options => this.#retrying('an executor', this.jobs.executor({ ...options, handlers })));
   }
 
   /** Creates the outbox relay and the message consumers. */
-  #transfers(): Startable[] {
+  #messaging(): Startable[] {
     const { broker, executors } = this.#options;
-    const consumers = this.#methods<MessageNote>('message');
+    const consumers = this.#methods<ConsumerMethodMetadata>('message');
     if (executors.length === 0) {
       return [];
     }
@@ -177,12 +178,12 @@ export class JobsRunner {
 
     const consume = broker.consume?.bind(broker) as ConstructorParameters<typeof MessageConsumer>[1];
     return [
-      this.#persistent('the relay', this.jobs.relay({ transport: broker })),
-      ...consumers.map(method => this.#persistent(method.name, new MessageConsumer(this.jobs, consume, method))),
+      this.#retrying('the relay', this.jobs.relay({ transport: broker })),
+      ...consumers.map(method => this.#retrying(method.name, new MessageConsumer(this.jobs, consume, method))),
     ];
   }
 
-  #persistent(what: string, startable: Startable): Startable {
-    return new PersistentStart(what, startable, this.#logger);
+  #retrying(name: string, startable: Startable): Startable {
+    return new RetryingStart(name, startable, this.#logger);
   }
 }

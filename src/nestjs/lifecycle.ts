@@ -9,10 +9,10 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
 
   /** @throws InvalidOptionError for a second runner on the same ORM, which would run everything twice */
   add(runner: JobsRunner): JobsRunner {
-    const ofOrm = [...this.#runners, runner].filter(({ contextName }) => contextName === runner.contextName);
-    if (ofOrm.length > 1) {
+    const sameOrm = [...this.#runners, runner].filter(({ contextName }) => contextName === runner.contextName);
+    if (sameOrm.length > 1) {
       const rule = 'be imported only once per ORM (the module is global)';
-      throw new InvalidOptionError('JobsModule.forRoot()', rule, ofOrm.length);
+      throw new InvalidOptionError('JobsModule.forRoot()', rule, sameOrm.length);
     }
 
     this.#runners.push(runner);
@@ -52,7 +52,7 @@ Module({
     {
       provide: Lifecycle,
       useFactory: (modules: ModulesContainer) => {
-        place(modules, JobsStartModule, -1);
+        setDistance(modules, JobsStartModule, -1);
         return new Lifecycle();
       },
       inject: [ModulesContainer],
@@ -67,7 +67,7 @@ Module({
     {
       provide: 'JobsStopFirst',
       useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnModuleDestroy => {
-        place(modules, JobsStopModule, Infinity);
+        setDistance(modules, JobsStopModule, Infinity);
         return { onModuleDestroy: () => lifecycle.onModuleDestroy() };
       },
       inject: [ModulesContainer, Lifecycle],
@@ -75,7 +75,7 @@ Module({
   ],
 })(JobsStopModule);
 
-function place(modules: ModulesContainer, type: object, distance: number): void {
+function setDistance(modules: ModulesContainer, type: object, distance: number): void {
   for (const module of modules.values()) {
     if (module.metatype === type) {
       module.distance = distance;

@@ -3,24 +3,25 @@ import { settlesWithin } from '../core/loops/sleep.ts';
 import type { Jobs } from '../jobs.ts';
 import type { RunningConsumer } from '../transports/consumer.ts';
 import type { HandleMessage } from '../transports/reply-of.ts';
-import type { FoundMethod } from './found-methods.ts';
-import type { MessageNote } from './noted-methods.ts';
-import type { Startable } from './persistent-start.ts';
+import type { DiscoveredMethod } from './discover-methods.ts';
+import type { ConsumerMethodMetadata } from './method-metadata.ts';
+import type { Startable } from './retrying-start.ts';
 
 type Consume = (jobs: Jobs, options: object, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
 
 /**
  * How long `stop()` waits: as long as an executor waits for its handlers. A message still being handled is redelivered.
  */
-const patienceMs = 25_000;
+const stopTimeoutMs = 25_000;
 
 /** Passes messages from the broker to a `@ConsumeMessage` method. */
 export class MessageConsumer implements Startable {
   readonly #start: () => Promise<RunningConsumer>;
   #running: Promise<RunningConsumer | null> = Promise.resolve(null);
 
-  constructor(jobs: Jobs, consume: Consume, { note, call }: FoundMethod<MessageNote>) {
-    this.#start = () => consume(jobs, note.options, async (unit, message) => void (await call(message, unit, message)));
+  constructor(jobs: Jobs, consume: Consume, { metadata, call }: DiscoveredMethod<ConsumerMethodMetadata>) {
+    this.#start = () =>
+      consume(jobs, metadata.options, async (unit, message) => void (await call(message, unit, message)));
   }
 
   async start(): Promise<void> {
@@ -32,7 +33,7 @@ export class MessageConsumer implements Startable {
   async stop(): Promise<void> {
     await settlesWithin(
       this.#running.then(running => running?.stop()),
-      patienceMs,
+      stopTimeoutMs,
     );
   }
 }

@@ -7,7 +7,7 @@ import type { ExecutorOptions } from '../jobs.ts';
 import { knownJobsOptions, type JobsOptions } from '../jobs-options.ts';
 import type { RunningConsumer } from '../transports/consumer.ts';
 
-type OwnExecutorOptions = Omit<ExecutorOptions, 'handlers'>;
+type ModuleExecutorOptions = Omit<ExecutorOptions, 'handlers'>;
 
 /** A transport that may also consume messages, as `rabbitmq()` and `nats()` do. */
 interface ModuleBroker extends Transport {
@@ -21,7 +21,7 @@ export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm
    * example one per queue. With `false`, this process only enqueues jobs.
    * @default true, with a `drainTimeout` of 20 seconds
    */
-  readonly executor?: boolean | OwnExecutorOptions | readonly OwnExecutorOptions[];
+  readonly executor?: boolean | ModuleExecutorOptions | readonly ModuleExecutorOptions[];
   /**
    * Whether executors, the relay and consumers start with the application. They also start in
    * `createApplicationContext()`, so set `false` in one-off commands, seeders and the REPL.
@@ -56,7 +56,7 @@ const known: ReadonlyArray<keyof JobsModuleOptions> = ['executor', 'start', 'def
 
 /** Applies defaults to the module's options, and splits off those of `Jobs`. @throws InvalidOptionError */
 export function resolveModuleOptions(options: JobsModuleOptions) {
-  const ofJobs = knownJobsOptions.filter(option => option !== 'orm' && option !== 'context');
+  const jobsOptions = knownJobsOptions.filter(option => option !== 'orm' && option !== 'context');
   const {
     executor = true,
     start,
@@ -64,29 +64,29 @@ export function resolveModuleOptions(options: JobsModuleOptions) {
     broker,
     contextName: _,
     ...others
-  } = checkKnown(options, [...known, ...ofJobs]);
-  const isOffForTest = start === undefined && isTest();
+  } = checkKnown(options, [...known, ...jobsOptions]);
+  const isDisabledInTest = start === undefined && isTest();
 
   return {
     executors: executorsOf(executor),
-    start: start === undefined ? !isOffForTest : start,
-    isOffForTest,
+    start: start === undefined ? !isDisabledInTest : start,
+    isDisabledInTest,
     definitions,
     broker,
-    ofJobs: others,
+    jobsOptions: others,
   };
 }
 
-function executorsOf(executor: NonNullable<JobsModuleOptions['executor']>): OwnExecutorOptions[] {
+function executorsOf(executor: NonNullable<JobsModuleOptions['executor']>): ModuleExecutorOptions[] {
   if (typeof executor === 'boolean') {
-    return executor ? [containerised({})] : [];
+    return executor ? [withDefaultDrainTimeout({})] : [];
   }
 
-  return [executor].flat().map(containerised);
+  return [executor].flat().map(withDefaultDrainTimeout);
 }
 
 /** Containers get a 30-second grace period, and stopping may take seven seconds longer than `drainTimeout`. */
-function containerised(options: OwnExecutorOptions): OwnExecutorOptions {
+function withDefaultDrainTimeout(options: ModuleExecutorOptions): ModuleExecutorOptions {
   return { drainTimeout: '20s', ...options };
 }
 

@@ -52,7 +52,7 @@ export abstract class JobsDashboard implements OnModuleInit {
   private makeJobsDashboard(): Dashboard {
     const { contextName, ...options } = this.options;
 
-    return createDashboard({ ...runnerIn(this.jobsModules, contextName).ofDashboard, ...options });
+    return createDashboard({ ...runnerIn(this.jobsModules, contextName).dashboardOptions, ...options });
   }
 }
 

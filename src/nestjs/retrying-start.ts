@@ -10,20 +10,20 @@ export interface Startable {
   stop(): Promise<void>;
 }
 
-const patienceMs = 5000;
-const pauseMs = 5000;
+const startTimeoutMs = 5000;
+const retryDelayMs = 5000;
 
 /** Retries a service's start until it succeeds, so that an application can start before its database. */
-export class PersistentStart implements Startable {
-  readonly #what: string;
+export class RetryingStart implements Startable {
+  readonly #name: string;
   readonly #startable: Startable;
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
-  #trying: Promise<void> = Promise.resolve();
+  #retrying: Promise<void> = Promise.resolve();
 
-  /** @param what the service's name in log messages, such as `an executor` */
-  constructor(what: string, startable: Startable, logger: Logger) {
-    this.#what = what;
+  /** @param name the service's name in log messages, such as `an executor` */
+  constructor(name: string, startable: Startable, logger: Logger) {
+    this.#name = name;
     this.#startable = startable;
     this.#logger = logger;
   }
@@ -34,53 +34,53 @@ export class PersistentStart implements Startable {
    * @throws errors that a retry can't fix, such as an invalid option
    */
   async start(): Promise<void> {
-    const first = this.#try();
-    if (!(await settlesWithin(first, patienceMs))) {
-      this.#trying = first.then(error => this.#tryAgain(error));
+    const first = this.#tryStart();
+    if (!(await settlesWithin(first, startTimeoutMs))) {
+      this.#retrying = first.then(error => this.#retry(error));
       return;
     }
 
     const error = await first;
-    if (error !== null && isMistake(error)) {
+    if (error !== null && isPermanentError(error)) {
       throw error;
     }
-    this.#trying = this.#tryAgain(error);
+    this.#retrying = this.#retry(error);
   }
 
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#startable.stop();
-    await this.#trying;
+    await this.#retrying;
   }
 
   /** Returns the startup error, or null on success. */
-  async #try(): Promise<Error | null> {
+  async #tryStart(): Promise<Error | null> {
     return this.#startable.start().then(
       () => null,
       (error: Error) => error,
     );
   }
 
-  async #tryAgain(first: Error | null): Promise<void> {
+  async #retry(first: Error | null): Promise<void> {
     const { signal } = this.#stopping;
     if (first === null || signal.aborted) {
       return;
     }
     this.#logger.error(
       { event: 'start_failed', error: first },
-      `${this.#what} could not start; retrying every ${pauseMs / 1000} seconds`,
+      `${this.#name} could not start; retrying every ${retryDelayMs / 1000} seconds`,
     );
 
-    for (let error: Error | null = first; error !== null; error = await this.#try()) {
-      await sleep(pauseMs, signal);
+    for (let error: Error | null = first; error !== null; error = await this.#tryStart()) {
+      await sleep(retryDelayMs, signal);
       if (signal.aborted) {
         return;
       }
     }
-    this.#logger.info({ event: 'start_recovered' }, `${this.#what} has started`);
+    this.#logger.info({ event: 'start_recovered' }, `${this.#name} has started`);
   }
 }
 
-function isMistake(error: unknown): boolean {
+function isPermanentError(error: unknown): boolean {
   return isJobsError(error) && !['SCHEMA_MISSING', 'CONNECTION_TIMEOUT'].includes(error.code);
 }

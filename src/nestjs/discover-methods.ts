@@ -1,21 +1,21 @@
 import { ModuleRef, type ModulesContainer } from '@nestjs/core';
 import { contextIdFor, requestValueFor } from './context-id.ts';
-import { notedMethods, type Note } from './noted-methods.ts';
+import { decoratedMethods, type MethodMetadata } from './method-metadata.ts';
 
 type NestModule = ModulesContainer extends Map<string, infer M> ? M : never;
 type Wrapper = ReturnType<NestModule['controllers']['get']> & object;
 
 /** A decorated method of one of the application's providers or controllers. */
-export interface FoundMethod<N extends Note = Note> {
+export interface DiscoveredMethod<N extends MethodMetadata = MethodMetadata> {
   /** The name for messages, such as `Billing.charge`. */
   readonly name: string;
-  readonly note: N;
+  readonly metadata: N;
   /** Calls the method. A request-scoped or transient provider is instantiated for `request` first. */
-  readonly call: (request: object, ...given: readonly unknown[]) => unknown;
+  readonly call: (request: object, ...args: readonly unknown[]) => unknown;
 }
 
 /** Finds the decorated methods in all modules. An instance with aliases or several tokens is scanned only once. */
-export function findMethods(modules: ModulesContainer): FoundMethod[] {
+export function discoverMethods(modules: ModulesContainer): DiscoveredMethod[] {
   const seen = new Set<unknown>();
 
   return [...modules.values()].flatMap(module =>
@@ -28,13 +28,13 @@ export function findMethods(modules: ModulesContainer): FoundMethod[] {
   );
 }
 
-function methodsOf(module: NestModule, wrapper: Wrapper): FoundMethod[] {
-  return notedMethods(prototypeOf(wrapper)).map(({ name, note }) => ({
+function methodsOf(module: NestModule, wrapper: Wrapper): DiscoveredMethod[] {
+  return decoratedMethods(prototypeOf(wrapper)).map(({ name, metadata }) => ({
     name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`,
-    note,
-    call: isShared(wrapper)
-      ? (_request, ...given) => callOn(wrapper.instance, name, given)
-      : async (request, ...given) => callOn(await instanceFor(request, module, wrapper), name, given),
+    metadata,
+    call: isSingleton(wrapper)
+      ? (_request, ...args) => callOn(wrapper.instance, name, args)
+      : async (request, ...args) => callOn(await instanceFor(request, module, wrapper), name, args),
   }));
 }
 
@@ -46,10 +46,12 @@ function prototypeOf(wrapper: Wrapper): object | null {
 
   // A request-scoped or transient factory has no instance yet, so only a class as its token tells what it returns.
   const { token } = wrapper;
-  return typeof token === 'function' && !isShared(wrapper) ? ((token.prototype as object | undefined) ?? null) : null;
+  return typeof token === 'function' && !isSingleton(wrapper)
+    ? ((token.prototype as object | undefined) ?? null)
+    : null;
 }
 
-function isShared(wrapper: Wrapper): boolean {
+function isSingleton(wrapper: Wrapper): boolean {
   return wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
 }
 
@@ -61,8 +63,8 @@ function instanceFor(request: object, module: NestModule, wrapper: Wrapper): Pro
   return reference.resolve(wrapper.token as string, context, { strict: true });
 }
 
-function callOn(instance: unknown, name: string | symbol, given: readonly unknown[]): unknown {
-  return (instance as Record<string | symbol, (...given: readonly unknown[]) => unknown>)[name]!(...given);
+function callOn(instance: unknown, name: string | symbol, args: readonly unknown[]): unknown {
+  return (instance as Record<string | symbol, (...args: readonly unknown[]) => unknown>)[name]!(...args);
 }
 
 function isObject(value: unknown): value is object {

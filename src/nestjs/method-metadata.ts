@@ -2,24 +2,24 @@ import type { AnyDefinition } from '../core/job/definition.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 
 /** The metadata that a decorator records for a method. */
-export type Note = JobNote | MessageNote;
+export type MethodMetadata = JobMethodMetadata | ConsumerMethodMetadata;
 
-export interface JobNote {
+export interface JobMethodMetadata {
   readonly kind: 'job';
   readonly definition: AnyDefinition;
   readonly isTransactional: boolean;
   readonly contextName: string | undefined;
 }
 
-export interface MessageNote {
+export interface ConsumerMethodMetadata {
   readonly kind: 'message';
   readonly options: object;
   readonly contextName: string | undefined;
 }
 
-export interface NotedMethod {
+export interface DecoratedMethod {
   readonly name: string | symbol;
-  readonly note: Note;
+  readonly metadata: MethodMetadata;
 }
 
 /** A global symbol, so that the ESM and CommonJS copies of this package see each other's metadata. */
@@ -31,7 +31,7 @@ const key = Symbol.for('mikro-orm-jobs.methods');
  *
  * @throws InvalidOptionError for a static method, which a provider instance doesn't have
  */
-export function noteMethod(decorator: string, target: object, name: string | symbol, note: Note): void {
+export function recordMethod(decorator: string, target: object, name: string | symbol, metadata: MethodMetadata): void {
   if (typeof target === 'function') {
     throw new InvalidOptionError(decorator, 'decorate an instance method, not a static one', String(name));
   }
@@ -39,20 +39,20 @@ export function noteMethod(decorator: string, target: object, name: string | sym
     Object.defineProperty(target, key, { value: [] });
   }
 
-  ownMethodsOf(target).push({ name, note });
+  ownMethodsOf(target).push({ name, metadata });
 }
 
 /** The decorated methods of a class, including inherited ones that it doesn't decorate again. */
-export function notedMethods(prototype: object | null): NotedMethod[] {
+export function decoratedMethods(prototype: object | null): DecoratedMethod[] {
   if (prototype === null) {
     return [];
   }
   const own = ownMethodsOf(prototype);
-  const inherited = notedMethods(Object.getPrototypeOf(prototype) as object | null);
+  const inherited = decoratedMethods(Object.getPrototypeOf(prototype) as object | null);
 
   return [...own, ...inherited.filter(({ name }) => !own.some(method => method.name === name))];
 }
 
-function ownMethodsOf(prototype: object): NotedMethod[] {
-  return Object.hasOwn(prototype, key) ? (prototype as { [key]: NotedMethod[] })[key] : [];
+function ownMethodsOf(prototype: object): DecoratedMethod[] {
+  return Object.hasOwn(prototype, key) ? (prototype as { [key]: DecoratedMethod[] })[key] : [];
 }
