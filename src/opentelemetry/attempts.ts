@@ -2,16 +2,16 @@ import { ROOT_CONTEXT, trace, type Context, type Span } from '@opentelemetry/api
 import type { EventAttempt, HandlerResult, JobsEvent, MiddlewareJob, TraceContext } from '../index.ts';
 import { withBaggage } from './baggage.ts';
 import { attributes, system } from './conventions.ts';
-import { classIn, summaryOf } from './error-summary.ts';
+import { errorClassIn, errorSummary } from './error-summary.ts';
 import { instruments } from './instruments.ts';
-import { beginProcessing, endProcessing, type Ending } from './processing.ts';
-import { quietly } from './quietly.ts';
-import { within } from './spans.ts';
+import { beginProcessing, endProcessing, type ProcessingResult } from './processing.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
+import { withSpan } from './spans.ts';
 import { spanContextOf } from './trace-context.ts';
 
 /** An attempt from its start until its outcome is stored. */
 interface RunningAttempt {
-  readonly about: EventAttempt;
+  readonly identity: EventAttempt;
   readonly executorId: string;
   /** In ms since the Unix epoch. */
   readonly startedAt: number;
@@ -40,8 +40,8 @@ export class Attempts {
 
   started(event: JobsEvent<'attempt_started'>): void {
     const { executorId, name, waitMs } = event;
-    this.#running.set(keyOf(event), { about: event, executorId, startedAt: Date.now(), span: null });
-    quietly(() =>
+    this.#running.set(keyOf(event), { identity: event, executorId, startedAt: Date.now(), span: null });
+    guardSdkCall(() =>
       instruments().waitDuration.record(waitMs / 1000, {
         [attributes.system]: system,
         [attributes.destination]: name,
@@ -58,9 +58,9 @@ export class Attempts {
 
     attempt.span = this.#begin(job, job.trace);
     try {
-      return await within(attempt.span, this.#rootOf(job.trace), next);
+      return await withSpan(attempt.span, this.#rootOf(job.trace), next);
     } catch (error) {
-      attempt.summary = summaryOf(error);
+      attempt.summary = errorSummary(error);
       throw error;
     }
   }
@@ -71,28 +71,28 @@ export class Attempts {
     const attempt = this.#running.get(keyOf(event));
     if (attempt !== undefined) {
       attempt.span ??= this.#begin(event, event.trace ?? null, attempt.startedAt);
-      const summary = attempt.summary ?? classIn(error);
+      const summary = attempt.summary ?? errorClassIn(error);
       const problem = failureReason === null ? null : { type: failureReason, summary };
       this.#end(attempt, { outcome, problem, durationMs: runMs, attributes: { [attributes.state]: state } });
     }
   }
 
   /** Ends an attempt that stored no outcome itself. Attempts of other processes are ignored: any span is theirs. */
-  cutShort(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
+  endUnsettled(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
     const attempt = this.#running.get(keyOf(event));
     if (attempt !== undefined) {
-      this.#cutShort(attempt, outcome, type);
+      this.#endUnsettled(attempt, outcome, type);
     }
   }
 
   /** Ends the executor's remaining attempts. No event is ever emitted for an outcome that it couldn't write. */
   executorStopped(executorId: string): void {
     for (const attempt of [...this.#running.values()].filter(each => each.executorId === executorId)) {
-      this.#cutShort(attempt, 'unsettled', 'unsettled');
+      this.#endUnsettled(attempt, 'unsettled', 'unsettled');
     }
   }
 
-  #cutShort(attempt: RunningAttempt, outcome: string, type: string): void {
+  #endUnsettled(attempt: RunningAttempt, outcome: string, type: string): void {
     const problem = { type, summary: attempt.summary };
     this.#end(attempt, { outcome, problem, durationMs: Date.now() - attempt.startedAt });
   }
@@ -123,9 +123,9 @@ export class Attempts {
     return this.#hasBaggage ? withBaggage(ROOT_CONTEXT, stored?.baggage) : ROOT_CONTEXT;
   }
 
-  #end(attempt: RunningAttempt, ending: Ending): void {
-    this.#running.delete(keyOf(attempt.about));
-    endProcessing(attempt.span, attempt.about.name, ending);
+  #end(attempt: RunningAttempt, result: ProcessingResult): void {
+    this.#running.delete(keyOf(attempt.identity));
+    endProcessing(attempt.span, attempt.identity.name, result);
   }
 }
 

@@ -1,5 +1,5 @@
 import { baggageEntryMetadataFromString, context, propagation, type Context } from '@opentelemetry/api';
-import { quietly } from './quietly.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
 
 /** The active baggage as a W3C header; undefined if there is none. */
 export function currentBaggage(): string | undefined {
@@ -14,19 +14,19 @@ export function currentBaggage(): string | undefined {
 }
 
 /** Adds the members of a valid header to a context's baggage. Members that can't be decoded are skipped. */
-export function withBaggage(given: Context, header: string | null | undefined): Context {
+export function withBaggage(parent: Context, header: string | null | undefined): Context {
   if (!header) {
-    return given;
+    return parent;
   }
 
-  let baggage = propagation.getBaggage(given) ?? propagation.createBaggage();
+  let baggage = propagation.getBaggage(parent) ?? propagation.createBaggage();
   for (const member of header.split(',')) {
     const [, key = '', value = '', properties] = /^([^=]*)=([^;]*)(?:;(.*))?$/.exec(member) ?? [];
     const metadata = properties ? { metadata: baggageEntryMetadataFromString(properties) } : {};
-    baggage = quietly(() => baggage.setEntry(decoded(key), { value: decoded(value), ...metadata })) ?? baggage;
+    baggage = guardSdkCall(() => baggage.setEntry(decoded(key), { value: decoded(value), ...metadata })) ?? baggage;
   }
 
-  return propagation.setBaggage(given, baggage);
+  return propagation.setBaggage(parent, baggage);
 }
 
 /** A baggage key can't contain parentheses, which `encodeURIComponent` doesn't escape. */

@@ -3,7 +3,7 @@ import { DriverException, ValidationError } from '@mikro-orm/core';
 const maxLength = 200;
 
 /** The error's class name, as a low-cardinality attribute. */
-export function classOf(error: unknown): string {
+export function errorClassOf(error: unknown): string {
   try {
     const { name } = error as Error;
     return typeof name === 'string' && name !== '' ? name.slice(0, maxLength) : typeof error;
@@ -17,11 +17,11 @@ export function classOf(error: unknown): string {
  * Summarizes an error as its class and the first line of its message. MikroORM and database errors get their class and
  * code instead, because their messages contain row values.
  */
-export function summaryOf(error: unknown): string {
-  const name = classOf(error);
+export function errorSummary(error: unknown): string {
+  const name = errorClassOf(error);
   try {
     const { message, code } = error as { readonly message?: unknown; readonly code?: unknown };
-    if (isOfDatabase(error, code)) {
+    if (isDatabaseError(error, code)) {
       return typeof code === 'string' ? `${name} ${code}` : name;
     }
 
@@ -33,12 +33,12 @@ export function summaryOf(error: unknown): string {
 }
 
 /** Extracts the class name from an error that is only available as a string. */
-export function classIn(errorText: string | null): string | undefined {
+export function errorClassIn(errorText: string | null): string | undefined {
   return /^[\w$.]{1,200}(?=:)/.exec(errorText ?? '')?.[0];
 }
 
 /** Native driver errors have a SQLSTATE or a SQLite result code. */
-function isOfDatabase(error: unknown, code: unknown): boolean {
+function isDatabaseError(error: unknown, code: unknown): boolean {
   return (
     error instanceof DriverException ||
     error instanceof ValidationError ||

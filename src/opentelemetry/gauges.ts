@@ -8,8 +8,8 @@ export interface Load {
 }
 
 /** A source of gauge values: a `Jobs` that has executors, consumers or a relay. */
-export interface Gauged {
-  readonly isAtWork: boolean;
+export interface GaugeSource {
+  readonly isActive: boolean;
   /** The number of running handlers. */
   readonly running: number;
   /** The total concurrency limit. */
@@ -21,11 +21,11 @@ export interface Gauged {
 }
 
 /** All sources in this process. They are aggregated, because they share the gauges and would overwrite each other. */
-const gauged = new Set<Gauged>();
+const sources = new Set<GaugeSource>();
 
 /** Registers a source. It is observed at every collection until it stops. */
-export function addGauged(one: Gauged): void {
-  gauged.add(one);
+export function addGaugeSource(source: GaugeSource): void {
+  sources.add(source);
 }
 
 /** Reads only when metrics are collected, so there is no timer. */
@@ -42,18 +42,18 @@ export function observeGauges(meter: Meter): void {
 
   meter.addBatchObservableCallback(
     async result => {
-      const known = [...gauged];
-      if (known.length === 0) {
+      const observed = [...sources];
+      if (observed.length === 0) {
         return;
       }
       // Observe a stopped source one last time, to reset its values: SDKs keep reporting the last value.
-      known.filter(one => !one.isAtWork).forEach(one => gauged.delete(one));
-      result.observe(running, sumOf(known.map(one => one.running)));
-      result.observe(limit, sumOf(known.map(one => one.limit)));
+      observed.filter(source => !source.isActive).forEach(source => sources.delete(source));
+      result.observe(running, sumOf(observed.map(source => source.running)));
+      result.observe(limit, sumOf(observed.map(source => source.limit)));
 
       const [read, reports] = await Promise.all([
-        Promise.all(known.map(one => one.load())),
-        Promise.all(known.map(one => one.problems())),
+        Promise.all(observed.map(source => source.load())),
+        Promise.all(observed.map(source => source.problems())),
       ]);
       for (const code of new Set(reports.flatMap(report => [...report.keys()]))) {
         const value = Math.max(...reports.map(report => report.get(code) ?? 0));

@@ -14,20 +14,20 @@ import type {
 import { Attempts } from './attempts.ts';
 import { currentBaggage, withBaggage } from './baggage.ts';
 import { attributes, system } from './conventions.ts';
-import { summaryOf } from './error-summary.ts';
+import { errorSummary } from './error-summary.ts';
 import { ExecutorLimits } from './executor-limits.ts';
-import { addGauged, type Gauged, type Load } from './gauges.ts';
+import { addGaugeSource, type GaugeSource, type Load } from './gauges.ts';
 import { instruments } from './instruments.ts';
 import { LoadReader } from './load-reader.ts';
-import { beginProcessing, endProcessing, type Ending } from './processing.ts';
+import { beginProcessing, endProcessing, type ProcessingResult } from './processing.ts';
 import { ProblemReader } from './problem-reader.ts';
-import { quietly } from './quietly.ts';
-import { measureSending, refusalsIn } from './sending.ts';
-import { within } from './spans.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
+import { measureSending, rejectionsIn } from './sending.ts';
+import { withSpan } from './spans.ts';
 import { currentTrace, linksTo, untraced } from './trace-context.ts';
 
 /** Spans and metrics of one `Jobs`. */
-export class Instrumentation implements JobsTelemetry, Gauged {
+export class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #jobs: MeasuredJobs;
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();
@@ -38,7 +38,7 @@ export class Instrumentation implements JobsTelemetry, Gauged {
   readonly #listeners: { readonly [Name in EventName]?: (event: JobsEvent<Name>) => void } = {
     executor_started: ({ executorId, concurrency = 0 }) => {
       this.#limits.started(executorId, concurrency);
-      addGauged(this);
+      addGaugeSource(this);
     },
     lease_lost: ({ executorId }) => this.#limits.lostLease(executorId),
     executor_stopped: ({ executorId }) => {
@@ -47,9 +47,9 @@ export class Instrumentation implements JobsTelemetry, Gauged {
     },
     attempt_started: event => this.#attempts.started(event),
     attempt_settled: event => this.#attempts.settled(event),
-    attempt_recovered: event => this.#attempts.cutShort(event, 'interrupted', event.failureReason),
-    attempt_lost: event => this.#attempts.cutShort(event, 'lost'),
-    attempt_missing: event => this.#attempts.cutShort(event, 'missing'),
+    attempt_recovered: event => this.#attempts.endUnsettled(event, 'interrupted', event.failureReason),
+    attempt_lost: event => this.#attempts.endUnsettled(event, 'lost'),
+    attempt_missing: event => this.#attempts.endUnsettled(event, 'missing'),
   };
 
   constructor(jobs: MeasuredJobs, continueTrace: boolean, hasBaggage: boolean) {
@@ -61,12 +61,12 @@ export class Instrumentation implements JobsTelemetry, Gauged {
     jobs.onMessaging?.(isActive => {
       this.#isMessaging = isActive;
       this.#problems.expire();
-      addGauged(this);
-      quietly(instruments);
+      addGaugeSource(this);
+      guardSdkCall(instruments);
     });
   }
 
-  get isAtWork(): boolean {
+  get isActive(): boolean {
     return this.#limits.count > 0 || this.#isMessaging || this.#jobs.isRelaying();
   }
 
@@ -79,11 +79,11 @@ export class Instrumentation implements JobsTelemetry, Gauged {
   }
 
   async load(): Promise<Load | null> {
-    return this.isAtWork ? this.#load.read() : this.#load.forget();
+    return this.isActive ? this.#load.read() : this.#load.reset();
   }
 
   async problems(): Promise<ReadonlyMap<string, number>> {
-    return this.isAtWork ? this.#problems.read() : this.#problems.forget();
+    return this.isActive ? this.#problems.read() : this.#problems.reset();
   }
 
   baggage(): string | undefined {
@@ -107,14 +107,14 @@ export class Instrumentation implements JobsTelemetry, Gauged {
         name,
         kind: SpanKind.PRODUCER,
         destinations: submissions.map(submission => submission.name),
-        ofOne: {
+        singleMessageAttributes: {
           [attributes.messageId]: id,
           [attributes.queue]: queue,
           [attributes.version]: version,
           [attributes.scope]: scope,
         },
         parent: active,
-        surroundings: active,
+        activeContext: active,
       },
       next,
     );
@@ -131,11 +131,11 @@ export class Instrumentation implements JobsTelemetry, Gauged {
         name: 'send',
         kind: SpanKind.CLIENT,
         destinations: messages.map(({ destination, name }) => destination ?? name),
-        ofOne: { [attributes.messageId]: messages[0]?.id },
+        singleMessageAttributes: { [attributes.messageId]: messages[0]?.id },
         links: linksTo(messages),
         parent: ROOT_CONTEXT,
-        surroundings: untraced,
-        refusalsIn,
+        activeContext: untraced,
+        rejectionsIn,
       },
       next,
     );
@@ -148,26 +148,26 @@ export class Instrumentation implements JobsTelemetry, Gauged {
   ): Promise<T> {
     const active = withBaggage(context.active(), this.#hasBaggage ? baggage : null);
     const startedAt = performance.now();
-    const about = { destination: consumer, trace, attributes: { [attributes.messageId]: message.id } };
-    const span = beginProcessing(about, active);
-    quietly(() =>
+    const processing = { destination: consumer, trace, attributes: { [attributes.messageId]: message.id } };
+    const span = beginProcessing(processing, active);
+    guardSdkCall(() =>
       instruments().consumedMessages.add(1, {
         [attributes.system]: system,
         [attributes.operationName]: 'process',
         [attributes.destination]: consumer,
       }),
     );
-    const end = (ending: Omit<Ending, 'durationMs'>) => {
-      endProcessing(span, consumer, { ...ending, durationMs: performance.now() - startedAt });
+    const end = (result: Omit<ProcessingResult, 'durationMs'>) => {
+      endProcessing(span, consumer, { ...result, durationMs: performance.now() - startedAt });
     };
 
     try {
-      const consumed: T & { readonly error?: unknown } = await within(span, active, next);
+      const consumed: T & { readonly error?: unknown } = await withSpan(span, active, next);
       const { outcome, error } = consumed;
-      end({ outcome, problem: error === undefined ? null : { type: outcome, summary: summaryOf(error) } });
+      end({ outcome, problem: error === undefined ? null : { type: outcome, summary: errorSummary(error) } });
       return consumed;
     } catch (error) {
-      end({ outcome: 'not_handled', problem: { type: 'not_handled', summary: summaryOf(error) } });
+      end({ outcome: 'not_handled', problem: { type: 'not_handled', summary: errorSummary(error) } });
       throw error;
     }
   }
@@ -177,9 +177,9 @@ export class Instrumentation implements JobsTelemetry, Gauged {
   }
 
   detached<T>(work: () => T): T {
-    addGauged(this);
+    addGaugeSource(this);
     // Create the instruments now, so that the gauges report before the first job.
-    quietly(instruments);
+    guardSdkCall(instruments);
 
     return context.with(untraced, work);
   }

@@ -10,20 +10,20 @@ export interface Instruments {
   readonly waitDuration: Histogram;
 }
 
-const known = new WeakMap<MeterProvider, Instruments>();
+const byProvider = new WeakMap<MeterProvider, Instruments>();
 
 /**
  * The instruments of the currently registered provider. A meter obtained before the SDK is registered stays a no-op.
  */
 export function instruments(): Instruments {
   const provider = metrics.getMeterProvider();
-  const made = known.get(provider) ?? makeInstruments(provider.getMeter('mikro-orm-jobs'));
-  known.set(provider, made);
+  const created = byProvider.get(provider) ?? createInstruments(provider.getMeter('mikro-orm-jobs'));
+  byProvider.set(provider, created);
 
-  return made;
+  return created;
 }
 
-function makeInstruments(meter: Meter): Instruments {
+function createInstruments(meter: Meter): Instruments {
   const duration = (name: string, description: string) => {
     const advice = { explicitBucketBoundaries: durationBuckets };
     return meter.createHistogram(name, { description, unit: 's', advice });

@@ -4,16 +4,16 @@ import type { Load } from './gauges.ts';
 import { untraced } from './trace-context.ts';
 
 /** The minimum interval between database queries, however often metrics are collected. */
-export const readEveryMs = 30_000;
+export const minReadIntervalMs = 30_000;
 /** The maximum time that a collection waits for a busy database. */
-const patienceMs = 5000;
+const timeoutMs = 5000;
 
 /** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
 export class LoadReader {
   readonly #jobs: MeasuredJobs;
   #readAt = -Infinity;
   #load: Promise<Load | null> = Promise.resolve(null);
-  #hadJobs: readonly string[] = [];
+  #previousQueues: readonly string[] = [];
 
   constructor(jobs: MeasuredJobs) {
     this.#jobs = jobs;
@@ -22,36 +22,36 @@ export class LoadReader {
   /** Returns null if the query fails or times out. `health()` reports an unavailable database. */
   async read(): Promise<Load | null> {
     const now = performance.now();
-    if (now - this.#readAt >= readEveryMs) {
+    if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
-      this.#load = context.with(untraced, () => this.#readAnew().catch(() => null));
+      this.#load = context.with(untraced, () => this.#query().catch(() => null));
     }
 
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<null>(resolve => {
-      timer = setTimeout(() => resolve(null), patienceMs).unref();
+    const timeout = new Promise<null>(resolve => {
+      timer = setTimeout(() => resolve(null), timeoutMs).unref();
     });
-    return Promise.race([this.#load, late]).finally(() => clearTimeout(timer));
+    return Promise.race([this.#load, timeout]).finally(() => clearTimeout(timer));
   }
 
   /**
    * Returns a zero load once this process stops serving the queues, so that its last values aren't reported forever.
    */
-  forget(): Load {
+  reset(): Load {
     this.#readAt = -Infinity;
 
     return this.#loadOf([], 0);
   }
 
-  async #readAnew(): Promise<Load> {
+  async #query(): Promise<Load> {
     return this.#loadOf(await this.#jobs.backlog(), await this.#jobs.messageLagMs());
   }
 
   /** A queue that has become empty reports zero once. Otherwise its last value would persist. */
   #loadOf(queues: Awaited<ReturnType<MeasuredJobs['backlog']>>, messageLagMs: number): Load {
-    const backlog = new Map(this.#hadJobs.map(queue => [queue, { due: 0, lagS: 0 }]));
+    const backlog = new Map(this.#previousQueues.map(queue => [queue, { due: 0, lagS: 0 }]));
     queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));
-    this.#hadJobs = queues.map(({ queue }) => queue);
+    this.#previousQueues = queues.map(({ queue }) => queue);
 
     return { backlog, messageLagS: messageLagMs / 1000 };
   }

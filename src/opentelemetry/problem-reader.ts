@@ -1,6 +1,6 @@
 import { context } from '@opentelemetry/api';
 import type { MeasuredJobs } from '../index.ts';
-import { readEveryMs } from './load-reader.ts';
+import { minReadIntervalMs } from './load-reader.ts';
 import { untraced } from './trace-context.ts';
 
 /** Reads the problem codes of a `Jobs` for a gauge: 1 for a current problem, 0 for one that has ended. */
@@ -18,7 +18,7 @@ export class ProblemReader {
   /** Resolves within the timeout of `health()`. */
   async read(): Promise<ReadonlyMap<string, number>> {
     const now = performance.now();
-    if (now - this.#readAt >= readEveryMs) {
+    if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
       this.#codes = context.with(untraced, async () => (await this.#jobs.problems?.().catch(() => [])) ?? []);
     }
@@ -31,7 +31,7 @@ export class ProblemReader {
     this.#readAt = -Infinity;
   }
 
-  forget(): ReadonlyMap<string, number> {
+  reset(): ReadonlyMap<string, number> {
     this.expire();
     return this.#valuesOf([]);
   }

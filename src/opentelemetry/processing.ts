@@ -2,8 +2,8 @@ import { SpanKind, type Attributes, type Context, type Span } from '@opentelemet
 import type { TraceContext } from '../index.ts';
 import { attributes, system } from './conventions.ts';
 import { instruments } from './instruments.ts';
-import { quietly } from './quietly.ts';
-import { beginSpan, endSpan, type Problem } from './spans.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
+import { beginSpan, endSpan, type SpanError } from './spans.ts';
 import { linksTo } from './trace-context.ts';
 
 export interface Processing {
@@ -16,29 +16,29 @@ export interface Processing {
 }
 
 /** The result of an attempt or a delivery. */
-export interface Ending {
+export interface ProcessingResult {
   readonly outcome: string;
   /** Null if there was no error. */
-  readonly problem: Problem | null;
+  readonly problem: SpanError | null;
   readonly durationMs: number;
   readonly attributes?: Attributes;
 }
 
-export function beginProcessing({ trace, ...about }: Processing, parent: Context): Span {
+export function beginProcessing({ trace, ...operation }: Processing, parent: Context): Span {
   return beginSpan(
-    { ...about, name: 'process', type: 'process', kind: SpanKind.CONSUMER, links: linksTo([trace]) },
+    { ...operation, name: 'process', type: 'process', kind: SpanKind.CONSUMER, links: linksTo([trace]) },
     parent,
   );
 }
 
 /** Ends the span, if there is one, and records the duration metric. */
-export function endProcessing(span: Span | null, destination: string, ending: Ending): void {
-  const { outcome, problem, durationMs, attributes: more } = ending;
+export function endProcessing(span: Span | null, destination: string, result: ProcessingResult): void {
+  const { outcome, problem, durationMs, attributes: extraAttributes } = result;
   if (span !== null) {
-    endSpan(span, problem, { [attributes.outcome]: outcome, ...more });
+    endSpan(span, problem, { [attributes.outcome]: outcome, ...extraAttributes });
   }
 
-  quietly(() =>
+  guardSdkCall(() =>
     instruments().processDuration.record(durationMs / 1000, {
       [attributes.system]: system,
       [attributes.operationName]: 'process',

@@ -1,9 +1,9 @@
 import type { Attributes, Context, Link, SpanKind } from '@opentelemetry/api';
 import { attributes, system } from './conventions.ts';
-import { classOf, summaryOf } from './error-summary.ts';
+import { errorClassOf, errorSummary } from './error-summary.ts';
 import { instruments } from './instruments.ts';
-import { quietly } from './quietly.ts';
-import { beginSpan, endSpan, within, type Problem } from './spans.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
+import { beginSpan, endSpan, withSpan, type SpanError } from './spans.ts';
 
 export interface Sending {
   readonly name: 'stage' | 'submit' | 'send';
@@ -11,35 +11,36 @@ export interface Sending {
   /** The destination of each job or message. */
   readonly destinations: readonly string[];
   /** Span attributes that are set only if there is exactly one job or message. */
-  readonly ofOne: Attributes;
+  readonly singleMessageAttributes: Attributes;
   readonly links?: Link[];
   readonly parent: Context;
   /** The context in which `next` runs, with the new span added. */
-  readonly surroundings: Context;
+  readonly activeContext: Context;
   /** Extracts each message's rejection from the result of `next`; null if it was sent. @default all were sent */
-  readonly refusalsIn?: (result: unknown) => ReadonlyArray<Problem | null>;
+  readonly rejectionsIn?: (result: unknown) => ReadonlyArray<SpanError | null>;
 }
 
 /** Records one span and the send metrics for a whole batch. */
 export async function measureSending<T>(sending: Sending, next: () => Promise<T>): Promise<T> {
-  const { name, kind, destinations, ofOne, links = [], parent, surroundings } = sending;
-  const more = destinations.length === 1 ? ofOne : { [attributes.messageCount]: destinations.length };
+  const { name, kind, destinations, singleMessageAttributes, links = [], parent, activeContext } = sending;
+  const extraAttributes =
+    destinations.length === 1 ? singleMessageAttributes : { [attributes.messageCount]: destinations.length };
   const destination = new Set(destinations).size === 1 ? destinations[0] : undefined;
-  const span = beginSpan({ name, type: 'send', kind, destination, links, attributes: more }, parent);
+  const span = beginSpan({ name, type: 'send', kind, destination, links, attributes: extraAttributes }, parent);
   const startedAt = performance.now();
-  let problems: ReadonlyArray<Problem | null> = [];
+  let problems: ReadonlyArray<SpanError | null> = [];
 
   try {
-    const result = await within(span, surroundings, next);
-    problems = sending.refusalsIn?.(result) ?? [];
+    const result = await withSpan(span, activeContext, next);
+    problems = sending.rejectionsIn?.(result) ?? [];
     return result;
   } catch (error) {
-    problems = Array<Problem>(destinations.length).fill(problemOf(error));
+    problems = Array<SpanError>(destinations.length).fill(toSpanError(error));
     throw error;
   } finally {
     const first = problems.find(problem => problem !== null) ?? null;
     endSpan(span, first);
-    quietly(() => {
+    guardSdkCall(() => {
       instruments().operationDuration.record((performance.now() - startedAt) / 1000, attributesOf(name, first?.type));
       count(name, destinations, problems);
     });
@@ -47,17 +48,17 @@ export async function measureSending<T>(sending: Sending, next: () => Promise<T>
 }
 
 /** A transport rejects a single message by returning an error in its position, not by throwing. */
-export function refusalsIn(answers: unknown): ReadonlyArray<Problem | null> {
-  return (Array.isArray(answers) ? (answers as unknown[]) : []).map(answer => {
-    return answer === undefined || typeof answer === 'string' ? null : problemOf(answer);
+export function rejectionsIn(results: unknown): ReadonlyArray<SpanError | null> {
+  return (Array.isArray(results) ? (results as unknown[]) : []).map(value => {
+    return value === undefined || typeof value === 'string' ? null : toSpanError(value);
   });
 }
 
-function problemOf(error: unknown): Problem {
-  return { type: classOf(error), summary: summaryOf(error) };
+function toSpanError(error: unknown): SpanError {
+  return { type: errorClassOf(error), summary: errorSummary(error) };
 }
 
-function count(name: string, destinations: readonly string[], problems: ReadonlyArray<Problem | null>): void {
+function count(name: string, destinations: readonly string[], problems: ReadonlyArray<SpanError | null>): void {
   const byError = new Map<string | undefined, Map<string, number>>();
   destinations.forEach((destination, index) => {
     const type = problems[index]?.type;

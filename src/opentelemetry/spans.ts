@@ -9,7 +9,7 @@ import {
   type SpanOptions,
 } from '@opentelemetry/api';
 import { attributes, system } from './conventions.ts';
-import { quietly } from './quietly.ts';
+import { guardSdkCall } from './guard-sdk-call.ts';
 
 /** The name and initial attributes of a span, which samplers can inspect. */
 export interface Operation extends Pick<SpanOptions, 'kind' | 'links' | 'startTime'> {
@@ -21,32 +21,35 @@ export interface Operation extends Pick<SpanOptions, 'kind' | 'links' | 'startTi
 }
 
 /** An error: a low-cardinality type and a one-line summary. */
-export interface Problem {
+export interface SpanError {
   readonly type: string;
   readonly summary: string | undefined;
 }
 
 /** Starts a span. If the SDK throws, returns a non-recording span. */
-export function beginSpan({ name, type, destination, attributes: more, ...options }: Operation, parent: Context): Span {
+export function beginSpan(
+  { name, type, destination, attributes: extraAttributes, ...options }: Operation,
+  parent: Context,
+): Span {
   const all = {
     [attributes.system]: system,
     [attributes.operationName]: name,
     [attributes.operationType]: type,
     [attributes.destination]: destination,
-    ...more,
+    ...extraAttributes,
   };
   const title = destination === undefined ? name : `${name} ${destination}`;
 
   return (
-    quietly(() => trace.getTracer('mikro-orm-jobs').startSpan(title, { ...options, attributes: all }, parent)) ??
+    guardSdkCall(() => trace.getTracer('mikro-orm-jobs').startSpan(title, { ...options, attributes: all }, parent)) ??
     trace.wrapSpanContext(INVALID_SPAN_CONTEXT)
   );
 }
 
-/** @param more attributes that weren't known when the span started */
-export function endSpan(span: Span, problem: Problem | null, more: Attributes = {}): void {
-  quietly(() => {
-    span.setAttributes(more);
+/** @param extraAttributes attributes that weren't known when the span started */
+export function endSpan(span: Span, problem: SpanError | null, extraAttributes: Attributes = {}): void {
+  guardSdkCall(() => {
+    span.setAttributes(extraAttributes);
     if (problem !== null) {
       span.setAttribute(attributes.errorType, problem.type);
       span.setStatus({ code: SpanStatusCode.ERROR, message: problem.summary ?? problem.type });
@@ -56,6 +59,6 @@ export function endSpan(span: Span, problem: Problem | null, more: Attributes = 
 }
 
 /** Runs `work` with `span` as the active span. */
-export function within<T>(span: Span, surroundings: Context, work: () => T): T {
-  return context.with(trace.setSpan(surroundings, span), work);
+export function withSpan<T>(span: Span, activeContext: Context, work: () => T): T {
+  return context.with(trace.setSpan(activeContext, span), work);
 }

@@ -44,10 +44,10 @@ export function spanContextOf({ traceParent, traceState }: StoredTrace): SpanCon
 
 /** Creates a span link for each stored context, deduplicated by span. */
 export function linksTo(stored: ReadonlyArray<StoredTrace | null>): Link[] {
-  const distinct = new Map(stored.map(one => [one?.traceParent, one]));
+  const distinct = new Map(stored.map(entry => [entry?.traceParent, entry]));
 
   return [...distinct.values()]
-    .map(one => (one === null ? null : spanContextOf(one)))
+    .map(entry => (entry === null ? null : spanContextOf(entry)))
     .filter(found => found !== null)
     .map(found => ({ context: found }));
 }
