@@ -79,7 +79,7 @@ export async function aJobIn(on: On, state: JobState, given: SubmissionGiven = {
 }
 
 /** Creates a running parent job and a child that awaits it. */
-export async function aFamily(on: On): Promise<readonly [parent: Attempt, child: JobKey]> {
+export async function aParentAndChild(on: On): Promise<readonly [parent: Attempt, child: JobKey]> {
   const parent = await started(on);
   return [parent, keyOf(await submitted(on, { after: [keyOf(parent)] }))];
 }
@@ -153,10 +153,10 @@ export function assertHas<T extends object>(actual: T | null | undefined, expect
 
 /** Asserts that the call changes neither the job nor its attempts. */
 export async function assertUnchanged<T>(on: On, key: JobKey, call: () => Promise<T>): Promise<T> {
-  const before = await everythingOf(on, key);
+  const before = await jobWithAttempts(on, key);
   const answer = await call();
 
-  assert.deepEqual(await everythingOf(on, key), before, 'the job or its attempts were changed');
+  assert.deepEqual(await jobWithAttempts(on, key), before, 'the job or its attempts were changed');
   return answer;
 }
 
@@ -179,6 +179,6 @@ export async function assertRejects(call: () => Promise<unknown>, code: string):
   return thrown as Record<string, unknown>;
 }
 
-async function everythingOf({ store }: On, key: JobKey): Promise<unknown> {
+async function jobWithAttempts({ store }: On, key: JobKey): Promise<unknown> {
   return { job: await store.get(keyOf(key)), attempts: await store.attempts(keyOf(key)) };
 }

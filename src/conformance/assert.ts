@@ -33,7 +33,7 @@ function inThisRealm(value: unknown): unknown {
 
   switch (Object.prototype.toString.call(value)) {
     case '[object Object]':
-      return Object.fromEntries(Object.entries(value as object).map(([field, held]) => [field, inThisRealm(held)]));
+      return Object.fromEntries(Object.entries(value as object).map(([field, member]) => [field, inThisRealm(member)]));
     case '[object Date]':
       return new Date((value as Date).getTime());
     default:

@@ -30,16 +30,16 @@ export interface FactContext extends Handle {
   deleteJob(key: JobKey): Promise<void>;
 }
 
-type Examine = (on: FactContext) => Promise<void>;
+type FactBody = (on: FactContext) => Promise<void>;
 
 /** Defines a fact (conformance test): `fact('a token is handed out once', async ({ store }) => { … })`. */
-export function fact(title: string, examine: Examine): Fact;
-export function fact(title: string, requirements: { readonly needs: readonly Ability[] }, examine: Examine): Fact;
+export function fact(title: string, body: FactBody): Fact;
+export function fact(title: string, requirements: { readonly needs: readonly Ability[] }, body: FactBody): Fact;
 export function fact(
   title: string,
-  ...rest: [Examine] | [requirements: { readonly needs: readonly Ability[] }, examine: Examine]
+  ...rest: [FactBody] | [requirements: { readonly needs: readonly Ability[] }, examine: FactBody]
 ): Fact {
-  const [{ needs }, examine] = rest.length === 1 ? [{ needs: [] }, rest[0]] : rest;
+  const [{ needs }, body] = rest.length === 1 ? [{ needs: [] }, rest[0]] : rest;
 
   return Object.freeze({
     title,
@@ -49,7 +49,7 @@ export function fact(
 
       try {
         await subject.store.register(anExecutor({ id: theExecutor }));
-        await examine(contextOf(subject, harness));
+        await body(contextOf(subject, harness));
       } finally {
         await subject.close();
       }
@@ -72,24 +72,24 @@ function contextOf(subject: Subject, { abilities }: Harness): FactContext {
     recurring,
     idempotency,
     clock,
-    open: clock => promised('open', subject.open?.(clock)),
+    open: clock => requireAbility('open', subject.open?.(clock)),
     handles: async count => {
       const handles: Handle[] = [subject];
       while (handles.length < count) {
-        handles.push(hasSeveral ? await promised('open', subject.open?.()) : subject);
+        handles.push(hasSeveral ? await requireAbility('open', subject.open?.()) : subject);
       }
 
       return handles;
     },
-    deleteAttempt: attempt => promised('faults.deleteAttempt', faults?.deleteAttempt?.(attempt)),
-    deleteJob: key => promised('faults.deleteJob', faults?.deleteJob?.(key)),
+    deleteAttempt: attempt => requireAbility('faults.deleteAttempt', faults?.deleteAttempt?.(attempt)),
+    deleteJob: key => requireAbility('faults.deleteJob', faults?.deleteJob?.(key)),
   };
 }
 
-function promised<T>(member: string, answer: Promise<T> | undefined): Promise<T> {
-  if (answer === undefined) {
+function requireAbility<T>(member: string, result: Promise<T> | undefined): Promise<T> {
+  if (result === undefined) {
     throw new Error(`The harness declares an ability, but its subject has no \`${member}()\`.`);
   }
 
-  return answer;
+  return result;
 }

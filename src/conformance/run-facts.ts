@@ -36,12 +36,12 @@ export function factsOn(
   const limitMs = timerMs(timeLimit, 'timeLimit', 1);
 
   return facts.map(fact => {
-    const leftOut = whyLeftOut(fact, harness);
+    const leftOut = skipReason(fact, harness);
 
     return Object.freeze({
       title: fact.title,
       leftOut,
-      run: () => (leftOut === null ? inTime(fact, harness, limitMs) : Promise.reject(new Error(leftOut))),
+      run: () => (leftOut === null ? runWithTimeout(fact, harness, limitMs) : Promise.reject(new Error(leftOut))),
     });
   });
 }
@@ -66,16 +66,16 @@ export interface RunOptions extends FactsOptions {
  * @throws InvalidOptionError if `only` matches no title, or `timeLimit` is invalid
  */
 export async function runFacts(harness: Harness, { only = '', ...options }: RunOptions = {}): Promise<FactResult[]> {
-  const chosen = factsOn(harness, allFacts, options).filter(({ title }) => {
+  const selected = factsOn(harness, allFacts, options).filter(({ title }) => {
     return typeof only === 'string' ? title.includes(only) : title.search(only) >= 0;
   });
-  if (chosen.length === 0) {
+  if (selected.length === 0) {
     throw new InvalidOptionError('only', 'match the title of a fact', only);
   }
 
   const results: FactResult[] = [];
 
-  for (const { title, leftOut, run } of chosen) {
+  for (const { title, leftOut, run } of selected) {
     results.push(leftOut === null ? await resultOf(title, run) : { title, outcome: 'left out', why: leftOut });
   }
 
@@ -86,12 +86,12 @@ export async function runFacts(harness: Harness, { only = '', ...options }: RunO
 export function report({ name }: Harness, results: readonly FactResult[]): string {
   const failed = results.filter(({ outcome }) => outcome === 'fails');
   const leftOut = results.filter(({ outcome }) => outcome === 'left out');
-  const held = results.length - failed.length - leftOut.length;
+  const passed = results.length - failed.length - leftOut.length;
 
   return [
     ...failed.map(({ title, why }) => `FAILS     ${title}\n${indented(why)}\n`),
     ...leftOut.map(({ title, why }) => `LEFT OUT  ${title} (${String(why)})`),
-    `${name}: ${held} of ${results.length} facts hold, ${failed.length} fail, ${leftOut.length} left out`,
+    `${name}: ${passed} of ${results.length} facts hold, ${failed.length} fail, ${leftOut.length} left out`,
   ].join('\n');
 }
 
@@ -105,21 +105,21 @@ async function resultOf(title: string, run: () => Promise<void>): Promise<FactRe
 }
 
 /** The timer also keeps the process alive while it is waiting only for a promise that never resolves. */
-async function inTime(fact: Fact, harness: Harness, limitMs: number): Promise<void> {
+async function runWithTimeout(fact: Fact, harness: Harness, limitMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
-  const isOver = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     const why = `"${fact.title}" timed out after ${limitMs} ms: a call never resolves, or \`timeLimit\` is too short`;
-    timer = setTimeout(() => reject(new AssertionError({ message: why, stackStartFn: inTime })), limitMs);
+    timer = setTimeout(() => reject(new AssertionError({ message: why, stackStartFn: runWithTimeout })), limitMs);
   });
 
   try {
-    await Promise.race([fact.run(harness), isOver]);
+    await Promise.race([fact.run(harness), timeout]);
   } finally {
     clearTimeout(timer);
   }
 }
 
-function whyLeftOut({ needs }: Fact, { abilities }: Harness): string | null {
+function skipReason({ needs }: Fact, { abilities }: Harness): string | null {
   const missing: Ability[] = needs.filter(ability => !abilities.includes(ability));
   return missing.length === 0 ? null : `the harness lacks ${missing.join(' and ')}`;
 }
@@ -141,7 +141,7 @@ function textOfAssertion({ message, generatedMessage, operator, actual, expected
     return message;
   }
 
-  const values = `expected ${shown(expected)}, got ${shown(actual)}`;
+  const values = `expected ${formatValue(expected)}, got ${formatValue(actual)}`;
   return generatedMessage ? values : `${message.split('\n', 1)[0]}: ${values}`;
 }
 
@@ -153,6 +153,6 @@ function isObject(value: unknown): boolean {
   return typeof value === 'object' && value !== null;
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   return JSON.stringify(value) ?? String(value);
 }

@@ -11,7 +11,7 @@ export const audit = group('The audit trail and statistics, where a store has th
     on.clock.advance(1000);
     await on.store.resurrect(job, { actor: 'ben' });
 
-    const entries = await noted(on);
+    const entries = await auditEntries(on);
 
     if (entries !== undefined) {
       const { scope, id: target } = job;
@@ -34,7 +34,7 @@ export const audit = group('The audit trail and statistics, where a store has th
     await on.store.resurrect(job, { actor: 'ann' });
     await on.store.purge([job], ['failed'], { actor: 'ann' });
 
-    assert.deepEqual((await noted(on)) ?? [], []);
+    assert.deepEqual((await auditEntries(on)) ?? [], []);
   }),
 
   fact('the numbers of an executor are stored by five minutes, and the last ones count', async on => {
@@ -65,11 +65,11 @@ export const audit = group('The audit trail and statistics, where a store has th
     if (callId !== undefined && callId !== null) {
       const { entries } = await on.store.audit!({ callId }, { after: null, limit: 10 });
       assert.deepEqual(entries.map(({ target }) => target).sort(), jobs.map(({ id }) => id).sort());
-      assert.equal((await noted(on))!.at(-1)!.id, callId);
+      assert.equal((await auditEntries(on))!.at(-1)!.id, callId);
     }
   }),
 ]);
 
-async function noted({ store }: FactContext) {
+async function auditEntries({ store }: FactContext) {
   return (await store.audit?.({}, { after: null, limit: 10 }))?.entries;
 }

@@ -2,7 +2,7 @@ import { assert } from '../assert.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { dateOf, microsOf } from '../../core/basics/time.ts';
 import {
-  aFamily,
+  aParentAndChild,
   aJobIn,
   assertHas,
   assertUnchanged,
@@ -65,7 +65,7 @@ export const continuations = group('Continuations', [
   }),
 
   fact('the success of its parent queues a job, and it is due', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     on.clock.advance(5000);
 
     await settled(on, succeeded(parent));
@@ -124,7 +124,7 @@ export const continuations = group('Continuations', [
   }),
 
   fact('the failure of its parent cancels a job, at once and without a start', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     on.clock.advance(5000);
 
     await settled(on, failed(parent));
@@ -154,7 +154,7 @@ export const continuations = group('Continuations', [
     ] as ReadonlyArray<[string, (on: FactContext, parent: Awaited<ReturnType<typeof started>>) => Promise<unknown>]>
   ).map(([how, end]) =>
     fact(`a job whose parent becomes cancelled by ${how} is cancelled`, async on => {
-      const [parent, child] = await aFamily(on);
+      const [parent, child] = await aParentAndChild(on);
       await on.store.cancel(keyOf(parent), {});
       assert.equal(await stateOf(on, child), 'awaiting', 'the parent still runs');
 
@@ -186,7 +186,7 @@ export const continuations = group('Continuations', [
     ] as ReadonlyArray<[string, (on: FactContext, parent: Awaited<ReturnType<typeof started>>) => Promise<unknown>]>
   ).map(([how, end]) =>
     fact(`a job whose parent is ${how} goes on waiting`, async on => {
-      const [parent, child] = await aFamily(on);
+      const [parent, child] = await aParentAndChild(on);
 
       await assertUnchanged(on, child, async () => {
         await end(on, parent);
@@ -196,7 +196,7 @@ export const continuations = group('Continuations', [
   ),
 
   fact('a success queues direct children only', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     const grandchild = await submitted(on, { after: [child] });
 
     await settled(on, succeeded(parent));
@@ -205,7 +205,7 @@ export const continuations = group('Continuations', [
   }),
 
   fact('what a job waits for is not part of the request: the same one again is the stored job', async on => {
-    const [, child] = await aFamily(on);
+    const [, child] = await aParentAndChild(on);
 
     const answer = await assertUnchanged(on, child, () => on.store.submit([aSubmission({ id: child.id })]));
 
@@ -213,7 +213,7 @@ export const continuations = group('Continuations', [
   }),
 
   fact('a cancel of a job that awaits its parents leaves these alone', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
 
     await assertUnchanged(on, parent, () => on.store.cancel(child, {}));
     await settled(on, succeeded(parent));

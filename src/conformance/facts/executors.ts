@@ -3,7 +3,7 @@ import { assertHas, idsOf, settled, started } from '../arrange.ts';
 import { anExecutor, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-export const executorsListed = group('Lists of executors', [
+export const executorLists = group('Lists of executors', [
   fact('executors are listed with the latest first, and with what they run', async on => {
     on.clock.advance(1000);
     const leaseUntil = on.clock.now() + 60_000_000;

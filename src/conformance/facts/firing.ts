@@ -6,7 +6,7 @@ import { fact, group } from '../fact.ts';
 
 const hour = 3_600_000_000;
 
-const nobody = { scope: '', id: 'nobody' };
+const unknownKey = { scope: '', id: 'nobody' };
 
 export const firing = group('Firing', [
   fact('a fire moves the recurring job on and makes the job of its occurrence', async on => {
@@ -81,7 +81,7 @@ export const firing = group('Firing', [
     await on.recurring.pauseRecurring(keyOf(job));
 
     assert.deepEqual(await on.recurring.fire(aFiring(job, on.clock.now())), { won: false, created: 0 });
-    assert.deepEqual(await on.recurring.fire({ ...aFiring(job, on.clock.now()), key: nobody }), {
+    assert.deepEqual(await on.recurring.fire({ ...aFiring(job, on.clock.now()), key: unknownKey }), {
       won: false,
       created: 0,
     });
@@ -280,7 +280,7 @@ export const firing = group('Firing', [
   }),
 
   fact('of an unknown recurring job nothing is made by hand', async on => {
-    assert.equal(await on.recurring.runRecurringNow(nobody), null);
+    assert.equal(await on.recurring.runRecurringNow(unknownKey), null);
   }),
 
   fact('jobs of occurrences are jobs like any other: they are claimed, retried and recorded', async on => {

@@ -4,7 +4,7 @@ import { assert } from '../assert.ts';
 import { outcomes, settled, settlements, startOf, started } from '../arrange.ts';
 import { keyOf, refOf, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
-import { claim, claimed, complete, completed, inProgress, inTurn, lost } from '../keys.ts';
+import { claim, claimed, complete, completed, inProgress, mapSequentially, lost } from '../idempotency-keys.ts';
 
 const shutdown = { requeue: 'always', reason: 'shutdown' } as const;
 
@@ -109,13 +109,13 @@ export const idempotentKeys = group('Keys of idempotent work', [
   fact('a key belongs to its scope, wherever the two are cut', async on => {
     const attempts = await Promise.all(['', 'a', 'ab', '1:a'].map(scope => started(on, { scope })));
     const keys = ['1:abc', 'bc', 'c', 'bc'];
-    await inTurn(attempts, (attempt, index) => claim(on, attempt, keys[index]));
+    await mapSequentially(attempts, (attempt, index) => claim(on, attempt, keys[index]));
 
     const complete = (attempt: AttemptRef, index: number) =>
       on.idempotency.completeKey(attempt, keys[index]!, String(index), on.clock.now() + 1000);
-    assert.deepEqual(await inTurn(attempts, complete), ['completed', 'completed', 'completed', 'completed']);
+    assert.deepEqual(await mapSequentially(attempts, complete), ['completed', 'completed', 'completed', 'completed']);
     assert.deepEqual(
-      await inTurn(attempts, (attempt, index) => claim(on, attempt, keys[index])),
+      await mapSequentially(attempts, (attempt, index) => claim(on, attempt, keys[index])),
       ['0', '1', '2', '3'].map(completed),
     );
   }),
@@ -136,12 +136,12 @@ export const idempotentKeys = group('Keys of idempotent work', [
     ];
 
     assert.deepEqual(
-      await inTurn(keys, key => claim(on, owner, key)),
+      await mapSequentially(keys, key => claim(on, owner, key)),
       keys.map(() => claimed),
     );
     const other = await started(on);
     assert.deepEqual(
-      await inTurn(keys, key => claim(on, other, key)),
+      await mapSequentially(keys, key => claim(on, other, key)),
       keys.map(() => inProgress),
     );
   }),
@@ -150,7 +150,7 @@ export const idempotentKeys = group('Keys of idempotent work', [
     const handles = await on.handles(4);
 
     for (let round = 0; round < 5; round++) {
-      const attempts = await inTurn(
+      const attempts = await mapSequentially(
         Array.from({ length: 8 }, () => null),
         () => started(on),
       );
@@ -169,7 +169,7 @@ export const idempotentKeys = group('Keys of idempotent work', [
       const owner = await started(on);
       await claim(on, owner, `key-${round}`);
       await settled(on, succeeded(owner));
-      const attempts = await inTurn(
+      const attempts = await mapSequentially(
         Array.from({ length: 8 }, () => null),
         () => started(on),
       );

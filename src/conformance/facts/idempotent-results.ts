@@ -2,7 +2,7 @@ import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { assert } from '../assert.ts';
 import { startOf, started } from '../arrange.ts';
 import { fact, group } from '../fact.ts';
-import { claim, claimed, complete, completed, inProgress, inTurn } from '../keys.ts';
+import { claim, claimed, complete, completed, inProgress, mapSequentially } from '../idempotency-keys.ts';
 
 const shutdown = { requeue: 'always', reason: 'shutdown' } as const;
 
@@ -123,19 +123,19 @@ export const idempotentResults = group('Results of idempotent work', [
       await claim(on, owner, key, until);
       await on.idempotency.completeKey(owner, key, '1', expiresAt);
     };
-    await inTurn(['a', 'b', 'c'], key => claim(on, owner, key, until));
-    await inTurn(['d', 'e', 'f'], key => keep(key, until));
+    await mapSequentially(['a', 'b', 'c'], key => claim(on, owner, key, until));
+    await mapSequentially(['d', 'e', 'f'], key => keep(key, until));
     await claim(on, owner, 'old claim', on.clock.now() + microsOfMs(1));
     await keep('old result', on.clock.now() + microsOfMs(1));
     on.clock.advance(1);
 
-    assert.deepEqual(await inTurn([1, 1, 1], limit => on.idempotency.pruneKeys(limit)), [1, 1, 0]);
+    assert.deepEqual(await mapSequentially([1, 1, 1], limit => on.idempotency.pruneKeys(limit)), [1, 1, 0]);
   }),
 
   fact('a prune forgets what has expired and nothing else, at most so many at once', async on => {
     const [owner, other] = [await started(on), await started(on)];
     const at = (ms: number) => on.clock.now() + microsOfMs(ms);
-    await inTurn(['a', 'b', 'c'], key => claim(on, owner, key, at(2)));
+    await mapSequentially(['a', 'b', 'c'], key => claim(on, owner, key, at(2)));
     await claim(on, owner, 'held', at(3));
     await on.idempotency.claimKey(owner, 'old', at(9));
     await on.idempotency.completeKey(owner, 'old', '1', at(2));
@@ -147,7 +147,7 @@ export const idempotentResults = group('Results of idempotent work', [
     assert.equal(await on.idempotency.pruneKeys(3), 3);
     assert.equal(await on.idempotency.pruneKeys(3), 1);
     assert.equal(await on.idempotency.pruneKeys(3), 0);
-    assert.deepEqual(await inTurn(['held', 'new', 'old', 'a'], key => claim(on, other, key)), [
+    assert.deepEqual(await mapSequentially(['held', 'new', 'old', 'a'], key => claim(on, other, key)), [
       inProgress,
       completed('1'),
       claimed,

@@ -34,7 +34,7 @@ export const leases = group('Executors and leases', [
     assert.equal(answer.answer, 'renewed');
     on.clock.advance(minute - 1);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
     assert.deepEqual(await on.store.status([attempt]), ['active']);
   }),
 
@@ -62,7 +62,7 @@ export const leases = group('Executors and leases', [
     await on.store.renew('leased', on.clock.now() + 5 * minuteInMicros);
     on.clock.advance(2 * minute);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
     assert.equal(await stateOf(on, attempt), 'running');
   }),
 
@@ -72,7 +72,7 @@ export const leases = group('Executors and leases', [
 
     assert.equal((await on.store.renew('leased', on.clock.now() + minuteInMicros)).answer, 'renewed');
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
     assert.deepEqual(await settled(on, succeeded(attempt)), { answer: 'settled', state: 'succeeded' });
   }),
 
@@ -88,9 +88,9 @@ export const leases = group('Executors and leases', [
     const end = on.clock.now() + minuteInMicros;
 
     on.clock.set(end - 1);
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
     on.clock.set(end);
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: ['leased'], recovered: 1 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: ['leased'], recovered: 1 });
     assert.notEqual(await stateOf(on, attempt), 'running');
   }),
 
@@ -98,8 +98,8 @@ export const leases = group('Executors and leases', [
     await startedWithLease(on);
     on.clock.advance(minute);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: ['leased'], recovered: 1 });
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: ['leased'], recovered: 1 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
   }),
 
   fact('what a lapsed executor ran is recovered as its jobs declare', async on => {
@@ -110,7 +110,7 @@ export const leases = group('Executors and leases', [
     await on.store.cancel(keyOf(cancelled), {});
     on.clock.advance(minute);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: ['leased'], recovered: 4 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: ['leased'], recovered: 4 });
 
     assertHas(await jobOf(on, held), { state: 'interrupted', failureReason: 'lease_lapsed', failureCount: 0 });
     assertHas(await jobOf(on, requeued), { state: 'queued', nextRunAt: on.clock.date(), attemptCount: 1 });
@@ -125,7 +125,7 @@ export const leases = group('Executors and leases', [
     const [unleased, longer] = [await started(on), await started(on, {}, 'longer')];
     on.clock.advance(minute);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: ['leased'], recovered: 1 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: ['leased'], recovered: 1 });
     assert.deepEqual(await on.store.status([unleased, longer]), ['active', 'active']);
   }),
 
@@ -133,7 +133,7 @@ export const leases = group('Executors and leases', [
     const attempt = await started(on);
     on.clock.advance(10 * 365 * 86_400_000);
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 0 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 0 });
     assert.deepEqual(await on.store.status([attempt]), ['active']);
   }),
 
@@ -209,7 +209,7 @@ export const leases = group('Executors and leases', [
     const attempt = await startedWithLease(on, { onInterrupt: 'requeue' });
     await on.store.retire('leased');
 
-    assert.deepEqual(await recoverLapsed(on, 10), { lapsed: [], recovered: 1 });
+    assert.deepEqual(await recoverExpired(on, 10), { lapsed: [], recovered: 1 });
     assertHas(await jobOf(on, attempt), { state: 'queued', failureReason: 'lease_lapsed' });
   }),
 
@@ -221,9 +221,9 @@ export const leases = group('Executors and leases', [
     }
     on.clock.advance(minute);
 
-    assert.deepEqual(await recoverLapsed(on, 3), { lapsed: ['leased'], recovered: 3 });
+    assert.deepEqual(await recoverExpired(on, 3), { lapsed: ['leased'], recovered: 3 });
     assert.equal((await on.store.running({ limit: 10 })).length, 2);
-    assert.deepEqual(await recoverLapsed(on, 3), { lapsed: [], recovered: 2 });
+    assert.deepEqual(await recoverExpired(on, 3), { lapsed: [], recovered: 2 });
   }),
 
   fact('of six who look for lapsed executors at once, one declares each of them dead', async on => {
@@ -284,7 +284,7 @@ export const leases = group('Executors and leases', [
   }),
 ]);
 
-async function recoverLapsed(
+async function recoverExpired(
   on: FactContext,
   limit: number,
 ): Promise<{ lapsed: readonly string[]; recovered: number }> {

@@ -1,9 +1,9 @@
 import { assert } from '../assert.ts';
-import { aFamily, aJobIn, assertUnchanged, jobOf, settled, started, stateOf } from '../arrange.ts';
+import { aParentAndChild, aJobIn, assertUnchanged, jobOf, settled, started, stateOf } from '../arrange.ts';
 import { aReport, failed, interrupted, keyOf, rescheduled, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-const inVain = { failed, interrupted } as const;
+const unsuccessful = { failed, interrupted } as const;
 const done = { resultRef: 'mail/7', actor: 'ann' } as const;
 const nothing = { resultRef: null } as const;
 
@@ -14,7 +14,7 @@ export const markingSucceeded = group('Marking as succeeded', [
       async on => {
         const attempt = await started(on);
         await on.store.progress([aReport(attempt, 70, 'page 7')]);
-        await settled(on, inVain[state](attempt, { error: 'boom' }));
+        await settled(on, unsuccessful[state](attempt, { error: 'boom' }));
         const before = await jobOf(on, attempt);
         on.clock.advance(5000);
 
@@ -52,7 +52,7 @@ export const markingSucceeded = group('Marking as succeeded', [
   }),
 
   fact('a job goes on when its interrupted parent is marked as succeeded', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, interrupted(parent));
 
     await on.store.markSucceeded(keyOf(parent), nothing);
@@ -61,7 +61,7 @@ export const markingSucceeded = group('Marking as succeeded', [
   }),
 
   fact('a job that was cancelled with its failed parent can be retried when that is marked as succeeded', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, failed(parent));
 
     await on.store.markSucceeded(keyOf(parent), nothing);

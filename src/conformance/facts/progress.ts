@@ -15,7 +15,7 @@ import { aClaim, aReport, keyOf, someSubmissions } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 import type { Handle } from '../harness.ts';
 
-const nobody = { scope: '', id: 'nobody', attempt: 1, token: 'f3f8ad4c-6f0f-4a51-9b1c-9f6f4f3f0000' };
+const unknownKey = { scope: '', id: 'nobody', attempt: 1, token: 'f3f8ad4c-6f0f-4a51-9b1c-9f6f4f3f0000' };
 
 export const progress = group('Progress', [
   fact('progress is written on the job and on its attempt alike', async on => {
@@ -111,7 +111,7 @@ export const progress = group('Progress', [
     await on.store.cancel(keyOf(cancelled), {});
 
     const answers = await on.store.progress(
-      [first, ended, nobody, cancelled, last].map((attempt, index) => aReport(attempt, 10 + index)),
+      [first, ended, unknownKey, cancelled, last].map((attempt, index) => aReport(attempt, 10 + index)),
     );
 
     assert.deepEqual(answers, [

@@ -4,7 +4,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import { finishedStates } from '../../core/job/states.ts';
 import type { PruneAnswer, PrunePolicy } from '../../core/contracts/prune-policy.ts';
 import {
-  aFamily,
+  aParentAndChild,
   aJobIn,
   assertRejects,
   assertUnchanged,
@@ -78,7 +78,7 @@ export const pruning = group('Pruning', [
 
     assert.equal((await pruned(on, all(on), 3)).jobs, 3);
 
-    assert.deepEqual(await areThere(on, attempts.map(keyOf)), [true, true, false, false, false]);
+    assert.deepEqual(await exist(on, attempts.map(keyOf)), [true, true, false, false, false]);
     assert.equal((await pruned(on, all(on), 3)).jobs, 2);
     assert.equal((await pruned(on, all(on), 3)).jobs, 0);
   }),
@@ -108,7 +108,7 @@ export const pruning = group('Pruning', [
   }),
 
   fact('a job that is queued stays as it is when the parent that it waited for is deleted', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, succeeded(parent));
     on.clock.advance(minuteInMs);
 
@@ -118,7 +118,7 @@ export const pruning = group('Pruning', [
   }),
 
   fact('a job whose interrupted parent is kept for it still starts when that one is retried and succeeds', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, interrupted(parent));
     on.clock.advance(minuteInMs);
 
@@ -144,7 +144,7 @@ export const pruning = group('Pruning', [
   }),
 
   fact('a new job of a deleted one waits for nobody that the old one waited for', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, failed(parent));
     on.clock.advance(minuteInMs);
     await pruned(on, { ...never, cancelled: on.clock.now() });
@@ -165,7 +165,7 @@ export const pruning = group('Pruning', [
   }),
 
   fact('what succeeded and was deleted keeps none of its children from coming back', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, succeeded(parent));
     await settled(on, failed(await startOf(on, child)));
     const before = await jobOf(on, child);
@@ -180,7 +180,7 @@ export const pruning = group('Pruning', [
     fact(
       `the children of a deleted job that ${state === 'failed' ? 'has' : 'was'} ${state} do not come back`,
       async on => {
-        const [parent, child] = await aFamily(on);
+        const [parent, child] = await aParentAndChild(on);
         if (state === 'cancelled') {
           await on.store.cancel(keyOf(parent), {});
         }
@@ -200,13 +200,13 @@ export const pruning = group('Pruning', [
     const before = on.clock.now();
     const sameId = await submitted(on, { id: old.id, scope: 'b' });
     await settled(on, succeeded(await startOf(on, sameId)));
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
 
     for (const key of [keyOf(sameId), keyOf(parent), child]) {
       await assertUnchanged(on, key, () => pruned(on, { ...never, succeeded: before }));
     }
 
-    assert.deepEqual(await areThere(on, [old]), [false]);
+    assert.deepEqual(await exist(on, [old]), [false]);
     await settled(on, succeeded(parent));
     assert.equal(await stateOf(on, child), 'queued');
   }),
@@ -238,7 +238,7 @@ export const pruning = group('Pruning', [
             ...others.map(({ store }, index) => store[call](keys[index]!, {})),
           ]);
 
-          const there = await areThere(on, keys);
+          const there = await exist(on, keys);
           assert.deepEqual(
             answers,
             there.map(isThere => (isThere ? 'queued' : 'not_found')),
@@ -285,6 +285,6 @@ function pruned(
   return store.prune({ finishedBefore, executorsBefore: 0, limit });
 }
 
-async function areThere({ store }: FactContext, keys: readonly JobKey[]): Promise<boolean[]> {
+async function exist({ store }: FactContext, keys: readonly JobKey[]): Promise<boolean[]> {
   return (await Promise.all(keys.map(key => store.get(key)))).map(job => job !== null);
 }

@@ -1,7 +1,7 @@
 import { assert } from '../assert.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { jobStates } from '../../core/job/states.ts';
-import { aFamily, aJobIn, assertUnchanged, settled, started, stateOf, submitted } from '../arrange.ts';
+import { aParentAndChild, aJobIn, assertUnchanged, settled, started, stateOf, submitted } from '../arrange.ts';
 import { keyOf, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
@@ -42,7 +42,7 @@ export const purging = group('Purging', [
   }),
 
   fact('a purge leaves others waiting for the parents of what it deletes', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     const sibling = await submitted(on, { after: [keyOf(parent)] });
     await on.store.cancel(keyOf(sibling), {});
     const stranger = await aJobIn(on, 'succeeded');

@@ -6,7 +6,7 @@ import { fact, group } from '../fact.ts';
 
 const hour = 3_600_000_000;
 
-const nobody = { scope: '', id: 'nobody' };
+const unknownKey = { scope: '', id: 'nobody' };
 
 export const recurringJobs = group('Recurring jobs', [
   fact('a recurring job comes back as it was given', async ({ recurring, clock }) => {
@@ -43,7 +43,7 @@ export const recurringJobs = group('Recurring jobs', [
   }),
 
   fact('an unknown recurring job is null', async ({ recurring }) => {
-    assert.equal(await recurring.getRecurring(nobody), null);
+    assert.equal(await recurring.getRecurring(unknownKey), null);
   }),
 
   fact('an upsert overwrites what the host says', async ({ recurring, clock }) => {
@@ -217,8 +217,8 @@ export const recurringJobs = group('Recurring jobs', [
     const resumption = { cron: job.cron, timeZone: job.timeZone, next: on.clock.now() + hour };
     assert.equal(await on.recurring.resumeRecurring(keyOf(job), resumption), true);
     assertHas(await on.recurring.getRecurring(keyOf(job)), { isPaused: false, nextFireAt: on.clock.now() + hour });
-    assert.equal(await on.recurring.pauseRecurring(nobody), false);
-    assert.equal(await on.recurring.resumeRecurring(nobody, resumption), false);
+    assert.equal(await on.recurring.pauseRecurring(unknownKey), false);
+    assert.equal(await on.recurring.resumeRecurring(unknownKey, resumption), false);
   }),
 
   fact('a resumed recurring job that was not paused, or has no next occurrence, keeps the stored one', async on => {

@@ -1,7 +1,7 @@
 import { assert } from '../assert.ts';
 import type { JobState } from '../../core/job/states.ts';
 import {
-  aFamily,
+  aParentAndChild,
   aJobIn,
   assertHas,
   assertRejects,
@@ -239,7 +239,7 @@ export const resurrecting = group('Resurrecting', [
   }),
 
   fact('a job whose parent has failed is not resurrected', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, failed(parent));
 
     const answer = await assertUnchanged(on, child, () => on.store.resurrect(child, {}));

@@ -3,7 +3,7 @@ import { aJobIn, assertUnchanged, outcomes, settled, settlements, started, start
 import { keyOf, refOf, rescheduled } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-const nobody = { scope: '', id: 'nobody', attempt: 1, token: 'f3f8ad4c-6f0f-4a51-9b1c-9f6f4f3f0000' };
+const unknownKey = { scope: '', id: 'nobody', attempt: 1, token: 'f3f8ad4c-6f0f-4a51-9b1c-9f6f4f3f0000' };
 
 export const status = group('The status of an attempt', [
   fact('an attempt that owns its job is active', async on => {
@@ -40,13 +40,13 @@ export const status = group('The status of an attempt', [
   fact('an unknown job and a wrong token have ended', async on => {
     const attempt = await started(on);
 
-    assert.deepEqual(await on.store.status([nobody, { ...attempt, token: nobody.token }]), ['ended', 'ended']);
+    assert.deepEqual(await on.store.status([unknownKey, { ...attempt, token: unknownKey.token }]), ['ended', 'ended']);
   }),
 
   fact('a status changes nothing', async on => {
     const attempt = await started(on);
 
-    await assertUnchanged(on, attempt, () => on.store.status([attempt, nobody]));
+    await assertUnchanged(on, attempt, () => on.store.status([attempt, unknownKey]));
   }),
 
   fact('statuses are answered in their position', async on => {

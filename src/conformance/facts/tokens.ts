@@ -49,10 +49,10 @@ export const tokens = group('Tokens: one owner', [
   losses.map(([title, lose]) =>
     fact(`${title} takes nothing from the new owner in one group with it, whichever comes first`, async on => {
       for (const inOrder of [<T>(pair: T[]) => pair, <T>(pair: T[]) => [...pair].reverse()]) {
-        for (const judge of [settledBesideOwner, reportedBesideOwner, releasedBesideOwner, recoveredBesideOwner]) {
+        for (const verify of [settledBesideOwner, reportedBesideOwner, releasedBesideOwner, recoveredBesideOwner]) {
           const stale = await started(on);
           await lose(on, stale);
-          await judge(on, { stale, owner: await startOf(on, stale), inOrder });
+          await verify(on, { stale, owner: await startOf(on, stale), inOrder });
         }
       }
     }),

@@ -1,10 +1,10 @@
 import { assert } from '../assert.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { aFamily, assertHas, background, jobOf, started, stateOf, statesOf, submitted } from '../arrange.ts';
+import { aParentAndChild, assertHas, background, jobOf, started, stateOf, statesOf, submitted } from '../arrange.ts';
 import { aSubmission, failed, keyOf, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-export const parentsAtOnce = group('Parents and children at once', [
+export const parentRaces = group('Parents and children at once', [
   fact('of jobs that are submitted while their parent succeeds, none is left waiting', async on => {
     await raceWithParent(on, succeeded, 'queued');
   }),
@@ -43,7 +43,7 @@ export const parentsAtOnce = group('Parents and children at once', [
     const [a, b] = await on.handles(2);
 
     for (let round = 0; round < 8; round++) {
-      const [parent, child] = await aFamily(on);
+      const [parent, child] = await aParentAndChild(on);
       const [, answer] = await Promise.all([a!.store.settle([succeeded(parent)]), b!.store.cancel(child, {})]);
 
       assert.equal(answer, 'cancelled');

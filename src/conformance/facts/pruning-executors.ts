@@ -6,7 +6,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const never = { succeeded: null, failed: null, cancelled: null, interrupted: null } as const;
 
-export const forgettingExecutors = group('Forgetting executors', [
+export const pruningExecutors = group('Forgetting executors', [
   fact('an executor that stopped or lapsed is deleted a time after its lease was over', async on => {
     const leaseUntil = on.clock.now() + 1_000_000;
     for (const id of ['stopped', 'lapsed', 'active']) await on.store.register(anExecutor({ id, leaseUntil }));
@@ -16,8 +16,8 @@ export const forgettingExecutors = group('Forgetting executors', [
     await on.store.recoverLapsed(10);
     await started(on, { definition: background }, 'active');
 
-    assert.equal((await forgotten(on, leaseUntil)).executors, 0);
-    assert.equal((await forgotten(on, leaseUntil + 1)).executors, 2);
+    assert.equal((await pruneExecutors(on, leaseUntil)).executors, 0);
+    assert.equal((await pruneExecutors(on, leaseUntil + 1)).executors, 2);
 
     assert.deepEqual(await executorsOf(on), [theExecutor, 'active'].sort());
     assert.deepEqual(await on.store.renew('lapsed', leaseUntil), { answer: 'lapsed' });
@@ -26,12 +26,12 @@ export const forgettingExecutors = group('Forgetting executors', [
   fact('one without a lease is deleted a time after it was started, once it has stopped', async on => {
     const startedAt = on.clock.now();
     await on.store.register(anExecutor({ id: 'unleased' }));
-    assert.equal((await forgotten(on, startedAt + 1)).executors, 0);
+    assert.equal((await pruneExecutors(on, startedAt + 1)).executors, 0);
 
     await on.store.retire('unleased');
 
-    assert.equal((await forgotten(on, startedAt)).executors, 0);
-    assert.equal((await forgotten(on, startedAt + 1)).executors, 1);
+    assert.equal((await pruneExecutors(on, startedAt)).executors, 0);
+    assert.equal((await pruneExecutors(on, startedAt + 1)).executors, 1);
     assert.deepEqual(await executorsOf(on), [theExecutor]);
   }),
 
@@ -41,9 +41,9 @@ export const forgettingExecutors = group('Forgetting executors', [
     await started(on, { definition: background }, 'lapsed');
     await on.store.retire('lapsed');
 
-    assert.equal((await forgotten(on, leaseUntil + 1)).executors, 0);
+    assert.equal((await pruneExecutors(on, leaseUntil + 1)).executors, 0);
     await on.store.recoverLapsed(10);
-    assert.equal((await forgotten(on, leaseUntil + 1)).executors, 1);
+    assert.equal((await pruneExecutors(on, leaseUntil + 1)).executors, 1);
   }),
 
   fact('no more executors are deleted at once than was asked for', async on => {
@@ -53,12 +53,12 @@ export const forgettingExecutors = group('Forgetting executors', [
       await on.store.retire(executor.id);
     }
 
-    assert.equal((await forgotten(on, on.clock.now() + 1, 2)).executors, 2);
-    assert.equal((await forgotten(on, on.clock.now() + 1, 2)).executors, 1);
+    assert.equal((await pruneExecutors(on, on.clock.now() + 1, 2)).executors, 2);
+    assert.equal((await pruneExecutors(on, on.clock.now() + 1, 2)).executors, 1);
   }),
 ]);
 
-function forgotten({ store }: FactContext, executorsBefore: number, limit = 100): Promise<PruneAnswer> {
+function pruneExecutors({ store }: FactContext, executorsBefore: number, limit = 100): Promise<PruneAnswer> {
   return store.prune({ finishedBefore: never, executorsBefore, limit });
 }
 

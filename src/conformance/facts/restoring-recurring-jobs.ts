@@ -5,7 +5,7 @@ import { fact, group } from '../fact.ts';
 
 const hour = 3_600_000_000;
 
-export const puttingBack = group('Putting recurring jobs back', [
+export const restoringRecurringJobs = group('Putting recurring jobs back', [
   fact('an occurrence that was fired too early stays the last one until its time has come', async on => {
     const { clock, recurring } = on;
     if (recurring.putBack === undefined) return; // only `putBack()` can move a job before its last occurrence

@@ -7,11 +7,11 @@ import { fact, group, type FactContext } from '../fact.ts';
 import type { Handle } from '../harness.ts';
 
 type Store = Handle['store'];
-type BackAnswer = Awaited<ReturnType<Store['retry']>>;
+type RequeueResult = Awaited<ReturnType<Store['retry']>>;
 
-const how = { actor: 'ann' };
-const cancel = { ...how, reason: 'too many' };
-const nobody: JobKey = { scope: '', id: 'nobody' };
+const options = { actor: 'ann' };
+const cancel = { ...options, reason: 'too many' };
+const unknownKey: JobKey = { scope: '', id: 'nobody' };
 
 /** Each single-job call with its optional bulk variant. If a store lacks the bulk call, there is nothing to test. */
 const calls = {
@@ -20,17 +20,17 @@ const calls = {
     many: (store: Store, keys: readonly JobKey[]) => store.cancelAll?.(keys, cancel),
   },
   retry: {
-    one: async (store: Store, key: JobKey) => backOrNull(await store.retry(key, how)),
-    many: (store: Store, keys: readonly JobKey[]) => store.retryAll?.(keys, how),
+    one: async (store: Store, key: JobKey) => requeuedState(await store.retry(key, options)),
+    many: (store: Store, keys: readonly JobKey[]) => store.retryAll?.(keys, options),
   },
   resurrection: {
-    one: async (store: Store, key: JobKey) => backOrNull(await store.resurrect(key, how)),
-    many: (store: Store, keys: readonly JobKey[]) => store.resurrectAll?.(keys, how),
+    one: async (store: Store, key: JobKey) => requeuedState(await store.resurrect(key, options)),
+    many: (store: Store, keys: readonly JobKey[]) => store.resurrectAll?.(keys, options),
   },
 };
 const names = Object.keys(calls) as Array<keyof typeof calls>;
 
-export const changingMany = group('Changing many at once', [
+export const bulkChanges = group('Changing many at once', [
   names.map(name =>
     fact(`a ${name} of many does to each what it does to one`, async on => {
       const [alone, together] = [await oneOfEachKind(on), await oneOfEachKind(on)];
@@ -39,8 +39,8 @@ export const changingMany = group('Changing many at once', [
       const answers = await calls[name].many(on.store, together);
 
       if (answers !== undefined) {
-        assert.deepEqual(answers, await eachOf(alone, key => calls[name].one(on.store, key)));
-        assert.deepEqual(await tracesOf(on, together), await tracesOf(on, alone));
+        assert.deepEqual(answers, await mapInOrder(alone, key => calls[name].one(on.store, key)));
+        assert.deepEqual(await snapshotsOf(on, together), await snapshotsOf(on, alone));
       }
     }),
   ),
@@ -80,7 +80,7 @@ export const changingMany = group('Changing many at once', [
   ),
 
   fact('two that cancel the same jobs in opposite orders both get through', { needs: ['severalHandles'] }, async on => {
-    const keys = await eachOf(Array(30).fill(nobody) as JobKey[], async () => keyOf(await submitted(on)));
+    const keys = await mapInOrder(Array(30).fill(unknownKey) as JobKey[], async () => keyOf(await submitted(on)));
     const [one, other] = await on.handles(2);
 
     const answers = await Promise.all([
@@ -97,22 +97,22 @@ export const changingMany = group('Changing many at once', [
  * parent has failed, and the key of a nonexistent job.
  */
 async function oneOfEachKind(on: FactContext): Promise<JobKey[]> {
-  const keys = await eachOf(jobStates, state => aJobIn(on, state));
+  const keys = await mapInOrder(jobStates, state => aJobIn(on, state));
   const running = await started(on);
   await on.store.cancel(keyOf(running), {});
   const spent = await aJobIn(on, 'failed', { maxAttempts: 1 });
   const child = await submitted(on, { after: [spent] });
 
-  return [...keys, keyOf(running), spent, keyOf(child), nobody];
+  return [...keys, keyOf(running), spent, keyOf(child), unknownKey];
 }
 
-function backOrNull(answer: BackAnswer): 'queued' | 'awaiting' | null {
+function requeuedState(answer: RequeueResult): 'queued' | 'awaiting' | null {
   return answer === 'queued' || answer === 'awaiting' ? answer : null;
 }
 
 /** The snapshots and attempts of the existing jobs, without the fields that differ between any two jobs. */
-async function tracesOf(on: FactContext, keys: readonly JobKey[]): Promise<unknown[]> {
-  return eachOf(keys.slice(0, -1), async key => {
+async function snapshotsOf(on: FactContext, keys: readonly JobKey[]): Promise<unknown[]> {
+  return mapInOrder(keys.slice(0, -1), async key => {
     const attempts = await on.store.attempts(key);
     return {
       job: { ...(await jobOf(on, key)), id: null, createdAt: null },
@@ -121,7 +121,10 @@ async function tracesOf(on: FactContext, keys: readonly JobKey[]): Promise<unkno
   });
 }
 
-async function eachOf<Item, Result>(items: readonly Item[], call: (item: Item) => Promise<Result>): Promise<Result[]> {
+async function mapInOrder<Item, Result>(
+  items: readonly Item[],
+  call: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
   const results: Result[] = [];
   for (const item of items) results.push(await call(item));
   return results;

@@ -12,7 +12,7 @@ const reached: Readonly<Record<(typeof outcomes)[number], JobState>> = {
   snoozed: 'queued',
 };
 
-export const settlingAgain = group('Settling again', [
+export const repeatedSettlement = group('Settling again', [
   outcomes.map(outcome =>
     fact(
       `an attempt that was settled as ${outcome} is settled again with the same answer, and nothing is written`,

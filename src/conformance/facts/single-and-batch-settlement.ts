@@ -4,9 +4,9 @@ import { jobOf, only, outcomes, settled, started, startOf } from '../arrange.ts'
 import { aReport, aSubmission, failed, interrupted, keyOf, rescheduled, snoozed, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-type Given = { readonly progress: Progress | null; readonly error: string | null };
+type Variant = { readonly progress: Progress | null; readonly error: string | null };
 
-const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attempt, given: Given) => Settlement>> = {
+const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attempt, given: Variant) => Settlement>> = {
   succeeded: (attempt, { progress }) => succeeded(attempt, { progress }),
   failed: (attempt, given) => failed(attempt, given),
   interrupted: (attempt, given) => interrupted(attempt, given),
@@ -14,18 +14,18 @@ const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attempt, giv
   snoozed: (attempt, { progress }) => snoozed(attempt, attempt.startedAt + 5_000_000, { progress }),
 };
 
-const givens: readonly Given[] = [
+const variants: readonly Variant[] = [
   { progress: null, error: null },
   { progress: { value: 10, message: null }, error: 'mailbox full' },
   { progress: { value: 90, message: 'page 9' }, error: null },
 ];
 
 /** A store may use different code paths for a single settlement and for a batch. */
-export const settlingAlone = group('Settling alone and in a group', [
+export const singleAndBatchSettlement = group('Settling alone and in a group', [
   outcomes.map(outcome =>
     fact(`a settlement as ${outcome} does alone what it does in a group`, async on => {
       for (const isToBeCancelled of [false, true]) {
-        for (const given of givens) {
+        for (const given of variants) {
           const [alone, grouped, beside] = [await aLaterAttempt(on), await aLaterAttempt(on), await started(on)];
           for (const attempt of isToBeCancelled ? [alone, grouped] : []) await on.store.cancel(keyOf(attempt), {});
           on.clock.advance(1000);
@@ -34,7 +34,7 @@ export const settlingAlone = group('Settling alone and in a group', [
           const answers = await on.store.settle([settlements[outcome](grouped, given), succeeded(beside)]);
 
           assert.deepEqual(answer, answers[0]);
-          assert.deepEqual(await tracesOf(on, alone), await tracesOf(on, grouped));
+          assert.deepEqual(await snapshotsOf(on, alone), await snapshotsOf(on, grouped));
         }
       }
     }),
@@ -53,7 +53,7 @@ async function aLaterAttempt(on: FactContext): Promise<Attempt> {
 }
 
 /** Everything that a settlement writes, without the fields that differ between any two jobs. */
-async function tracesOf(on: FactContext, attempt: Attempt): Promise<unknown> {
+async function snapshotsOf(on: FactContext, attempt: Attempt): Promise<unknown> {
   const job = await jobOf(on, attempt);
   const attempts = await on.store.attempts(keyOf(attempt));
   const { created: isKeyFree } = only(await on.store.submit([aSubmission({ uniqueKey: attempt.id })]));

@@ -16,7 +16,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const tomorrow = new Date('2030-01-02T00:00:00Z');
 
-export const caps = group('Caps', [
+export const concurrencyLimits = group('Caps', [
   fact('of a capped queue no more jobs run at once than the cap allows', async on => {
     await on.queues.setQueueLimit('mails', 2, null);
     await on.store.submit(someSubmissions(5, { queue: 'mails' }));

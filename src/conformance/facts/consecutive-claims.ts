@@ -5,7 +5,7 @@ import { aClaim, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
 /** A store may cache where a claim found a full batch, but later claims must still respect changes made since. */
-export const claimsInARow = group('Claims in a row', [
+export const consecutiveClaims = group('Claims in a row', [
   fact('a pause holds for an executor whose last claim came back full', async on => {
     await fullClaim(on);
 

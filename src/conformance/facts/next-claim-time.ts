@@ -8,7 +8,7 @@ const tomorrow = new Date('2030-01-02T00:00:00Z');
 
 const nextWeek = new Date('2030-01-08T00:00:00Z');
 
-export const whenToAskAgain = group('When to ask again', [
+export const nextClaimTime = group('When to ask again', [
   fact('where nothing is queued, nothing will be due', async on => {
     await aJobIn(on, 'running');
     await aJobIn(on, 'failed');

@@ -8,14 +8,14 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const budgets = ['rest', 'fresh'] as const;
 
-export const returningFamilies = group('Bringing jobs back with their children', [
+export const requeueingDependents = group('Bringing jobs back with their children', [
   budgets.map(budget =>
     fact(
       `a job comes back with all that was cancelled because of it, and with ${budget === 'rest' ? 'the starts left' : 'a fresh budget'}`,
       async on => {
         const [first, second, third] = await aFailedChain(on);
 
-        const family = await returned(on, first!, { budget, actor: 'ann' });
+        const family = await requeueWithChildren(on, first!, { budget, actor: 'ann' });
 
         if (family !== undefined) {
           assert.equal(family.answer, 'queued');
@@ -31,7 +31,7 @@ export const returningFamilies = group('Bringing jobs back with their children',
   fact('what comes back with its parent runs when that one has succeeded', async on => {
     const [first, second, third] = await aFailedChain(on);
 
-    if ((await returned(on, first!, { budget: 'rest' })) !== undefined) {
+    if ((await requeueWithChildren(on, first!, { budget: 'rest' })) !== undefined) {
       await settled(on, succeeded(await startOf(on, first!)));
       await settled(on, succeeded(await startOf(on, second!)));
       assert.deepEqual(await statesOf(on, [second!, third!]), ['succeeded', 'queued']);
@@ -46,7 +46,7 @@ export const returningFamilies = group('Bringing jobs back with their children',
     await on.store.cancel(keyOf(withdrawn), {});
     await settled(on, failed(parent));
 
-    const family = await returned(on, parent, { budget: 'fresh' });
+    const family = await requeueWithChildren(on, parent, { budget: 'fresh' });
 
     if (family !== undefined) {
       assert.deepEqual(idsOf(family.children), [other.id]);
@@ -63,12 +63,12 @@ export const returningFamilies = group('Bringing jobs back with their children',
     await settled(on, failed(one));
     await settled(on, failed(other));
 
-    const family = await returned(on, one, { budget: 'rest' });
+    const family = await requeueWithChildren(on, one, { budget: 'rest' });
 
     if (family !== undefined) {
       assert.deepEqual(idsOf(family.children), [between.id]);
       assert.deepEqual(await statesOf(on, all), ['awaiting', 'cancelled', 'cancelled']);
-      await returned(on, other, { budget: 'rest' });
+      await requeueWithChildren(on, other, { budget: 'rest' });
       assert.deepEqual(await statesOf(on, all), ['awaiting', 'awaiting', 'awaiting']);
     }
   }),
@@ -76,11 +76,11 @@ export const returningFamilies = group('Bringing jobs back with their children',
   fact('the children come back, too, when the job is back already or has succeeded', async on => {
     const [first, second, third] = await aFailedChain(on);
     await on.store.retry(first!, {});
-    const again = await returned(on, first!, { budget: 'rest' });
+    const again = await requeueWithChildren(on, first!, { budget: 'rest' });
     const [done, child] = await aFailedChain(on);
     await on.store.markSucceeded(done!, { resultRef: null });
 
-    const family = await returned(on, done!, { budget: 'fresh' });
+    const family = await requeueWithChildren(on, done!, { budget: 'fresh' });
 
     if (family !== undefined) {
       assert.deepEqual([again!.answer, again!.children.length], ['not_finished', 2]);
@@ -95,11 +95,11 @@ export const returningFamilies = group('Bringing jobs back with their children',
     const child = await submitted(on, { after: [keyOf(spent)] });
     await settled(on, failed(spent));
 
-    const family = await returned(on, spent, { budget: 'rest' });
+    const family = await requeueWithChildren(on, spent, { budget: 'rest' });
 
     if (family !== undefined) {
       assert.deepEqual(family, { answer: 'no_starts_left', children: [] });
-      assert.deepEqual(await returned(on, { scope: '', id: 'nobody' }, { budget: 'fresh' }), {
+      assert.deepEqual(await requeueWithChildren(on, { scope: '', id: 'nobody' }, { budget: 'fresh' }), {
         answer: 'not_found',
         children: [],
       });
@@ -113,7 +113,7 @@ export const returningFamilies = group('Bringing jobs back with their children',
     const child = await submitted(on, { after: [keyOf(parent)], notBefore });
     await settled(on, failed(parent));
 
-    if ((await returned(on, parent, { budget: 'rest' })) !== undefined) {
+    if ((await requeueWithChildren(on, parent, { budget: 'rest' })) !== undefined) {
       assertHas(await jobOf(on, child), { nextRunAt: notBefore });
     }
   }),
@@ -153,8 +153,8 @@ async function aFailedChain(on: FactContext): Promise<JobKey[]> {
 }
 
 /** Returns undefined if the store lacks the optional `returnFamily()`, in which case there is nothing to test. */
-async function returned({ store }: FactContext, key: JobKey, how: FamilyReturn) {
-  return store.returnFamily?.(keyOf(key), how);
+async function requeueWithChildren({ store }: FactContext, key: JobKey, options: FamilyReturn) {
+  return store.returnFamily?.(keyOf(key), options);
 }
 
 function byId(children: ReadonlyArray<{ readonly id: string }>): unknown[] {

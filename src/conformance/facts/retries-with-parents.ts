@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import {
-  aFamily,
+  aParentAndChild,
   assertHas,
   assertUnchanged,
   jobOf,
@@ -15,9 +15,9 @@ import { dateOf } from '../../core/basics/time.ts';
 import { failed, interrupted, keyOf, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-export const waitingAgain = group('Retries of jobs with parents', [
+export const retriesWithParents = group('Retries of jobs with parents', [
   fact('a job goes on when its interrupted parent was retried and succeeded', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, interrupted(parent));
     await on.store.retry(keyOf(parent), {});
 
@@ -40,7 +40,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
   }),
 
   fact('a retry that was put off and waits for parents is due at its instant, also after them', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await on.store.cancel(child, {});
     const at = on.clock.now() + 60_000_000;
     assert.equal(await on.store.retry(child, { at }), 'awaiting');
@@ -68,7 +68,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
   }),
 
   fact('a job that waits stays as it is when its parent is retried', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, interrupted(parent));
     on.clock.advance(5000);
 
@@ -76,7 +76,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
   }),
 
   fact('a retried job whose parent is interrupted waits for it', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await on.store.cancel(child, {});
     await settled(on, interrupted(parent));
 
@@ -84,7 +84,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
   }),
 
   fact('a retried job whose parents have succeeded is queued', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, succeeded(parent));
     await settled(on, failed(await startOf(on, child)));
 
@@ -94,7 +94,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
 
   (['failed', 'cancelled'] as const).map(state =>
     fact(`a job whose parent is ${state} is not retried`, async on => {
-      const [parent, child] = await aFamily(on);
+      const [parent, child] = await aParentAndChild(on);
       if (state === 'cancelled') {
         await on.store.cancel(keyOf(parent), {});
       }
@@ -108,7 +108,7 @@ export const waitingAgain = group('Retries of jobs with parents', [
   ),
 
   fact('jobs that were cancelled with their parent do not come back with its retry', async on => {
-    const [parent, child] = await aFamily(on);
+    const [parent, child] = await aParentAndChild(on);
     await settled(on, failed(parent));
     await on.store.retry(keyOf(parent), {});
     await settled(on, succeeded(await startOf(on, parent)));

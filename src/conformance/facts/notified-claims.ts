@@ -11,7 +11,7 @@ function aLane(given: Partial<DueLane> = {}): DueLane {
 }
 
 /** A notification may be late or refer to jobs that are gone. It tells a claim where to look, never what to start. */
-export const toldClaims = group('Claims that are told where jobs are', [
+export const notifiedClaims = group('Claims that are told where jobs are', [
   fact('a claim gives what is due where it was told, the most urgent first', async ({ store }) => {
     const [low, high, report] = [
       aSubmission({ queue: 'mails' }),

@@ -5,32 +5,36 @@ import { aJobIn, settled, settlements, started, storedRecurring, submitted } fro
 import { aFiring, aRecurringJob, keyOf, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-type Move = readonly [what: string, kind: StoreHint['kind'], act: (on: FactContext) => Promise<() => Promise<unknown>>];
+type Transition = readonly [
+  what: string,
+  kind: StoreHint['kind'],
+  act: (on: FactContext) => Promise<() => Promise<unknown>>,
+];
 
 /**
  * Transitions that must notify executors. Each does its setup before the listener subscribes, and returns the call that
  * triggers the notification.
  */
-const moves: readonly Move[] = [
+const transitions: readonly Transition[] = [
   ['new jobs', 'due', async on => () => submitted(on)],
-  ['a retry', 'due', async on => heardAfter(await aJobIn(on, 'failed'), key => on.store.retry(key, {}))],
+  ['a retry', 'due', async on => deferred(await aJobIn(on, 'failed'), key => on.store.retry(key, {}))],
   [
     'a job that is run now',
     'due',
     async on =>
-      heardAfter(await submitted(on, { notBefore: new Date('2031-01-01') }), key => on.store.runNow(keyOf(key))),
+      deferred(await submitted(on, { notBefore: new Date('2031-01-01') }), key => on.store.runNow(keyOf(key))),
   ],
-  ['a release', 'due', async on => heardAfter(await started(on), attempt => on.store.release([attempt]))],
+  ['a release', 'due', async on => deferred(await started(on), attempt => on.store.release([attempt]))],
   [
     'a recovery that queues a job',
     'due',
     async on =>
-      heardAfter(await started(on), attempt => on.store.recover([attempt], { requeue: 'always', reason: 'shutdown' })),
+      deferred(await started(on), attempt => on.store.recover([attempt], { requeue: 'always', reason: 'shutdown' })),
   ],
   [
     'a reschedule',
     'due',
-    async on => heardAfter(await started(on), attempt => settled(on, settlements.rescheduled(attempt))),
+    async on => deferred(await started(on), attempt => settled(on, settlements.rescheduled(attempt))),
   ],
   [
     'a job whose parents have succeeded',
@@ -47,12 +51,12 @@ const moves: readonly Move[] = [
     'a fire',
     'due',
     async on =>
-      heardAfter(await storedRecurring(on, on.clock.now()), job => on.recurring.fire(aFiring(job, on.clock.now()))),
+      deferred(await storedRecurring(on, on.clock.now()), job => on.recurring.fire(aFiring(job, on.clock.now()))),
   ],
   [
     'a job that is made by hand',
     'due',
-    async on => heardAfter(await storedRecurring(on, null), job => on.recurring.runRecurringNow(keyOf(job))),
+    async on => deferred(await storedRecurring(on, null), job => on.recurring.runRecurringNow(keyOf(job))),
   ],
   ['a new recurring job', 'recurring', async on => () => storedRecurring(on, on.clock.now())],
   ['replaced recurring jobs', 'recurring', async on => () => on.recurring.replaceRecurring('', [aRecurringJob(null)])],
@@ -60,16 +64,16 @@ const moves: readonly Move[] = [
     'a recurring job that is resumed',
     'recurring',
     async on =>
-      heardAfter(await storedRecurring(on, on.clock.now()), job =>
+      deferred(await storedRecurring(on, on.clock.now()), job =>
         on.recurring.resumeRecurring(keyOf(job), { cron: job.cron, timeZone: job.timeZone, next: null }),
       ),
   ],
   [
     'a cancel that a running job has to obey',
     'cancel',
-    async on => heardAfter(await started(on), attempt => on.store.cancel(keyOf(attempt), {})),
+    async on => deferred(await started(on), attempt => on.store.cancel(keyOf(attempt), {})),
   ],
-  ['a job that ends below a cap', 'room', belowCap((on, attempt) => settled(on, succeeded(attempt)))],
+  ['a job that ends below a cap', 'room', belowLimit((on, attempt) => settled(on, succeeded(attempt)))],
   [
     'a job that was started by its key and ends below a cap',
     'room',
@@ -79,11 +83,11 @@ const moves: readonly Move[] = [
       return () => settled(on, succeeded(attempt));
     },
   ],
-  ['a job that is released below a cap', 'room', belowCap((on, attempt) => on.store.release([attempt]))],
+  ['a job that is released below a cap', 'room', belowLimit((on, attempt) => on.store.release([attempt]))],
   [
     'a job that is recovered below a cap',
     'room',
-    belowCap((on, attempt) => on.store.recover([attempt], { requeue: 'never', reason: 'shutdown' })),
+    belowLimit((on, attempt) => on.store.recover([attempt], { requeue: 'never', reason: 'shutdown' })),
   ],
 ];
 
@@ -102,11 +106,11 @@ export const capabilities = group('Capabilities and hints', [
     assert.notEqual(store.capabilities.wakeUp, 'none');
   }),
 
-  moves.map(([what, kind, act]) =>
+  transitions.map(([what, kind, act]) =>
     fact(`a store that wakes executors tells a listener of ${what}`, wakes, async on => {
-      const heard = await hintsOf(on, await act(on));
+      const received = await hintsOf(on, await act(on));
 
-      const kinds = heard.map(hint => hint.kind);
+      const kinds = received.map(hint => hint.kind);
       assert.ok(kinds.includes(kind), `heard ${kinds.join(', ') || 'nothing'}`);
     }),
   ),
@@ -114,9 +118,9 @@ export const capabilities = group('Capabilities and hints', [
   fact('a hint of a cancel names the job, with its scope', wakes, async on => {
     const attempt = await started(on, { scope: 'tenant' });
 
-    const heard = await hintsOf(on, () => on.store.cancel(keyOf(attempt), {}));
+    const received = await hintsOf(on, () => on.store.cancel(keyOf(attempt), {}));
 
-    const cancels = heard.filter(({ kind }) => kind === 'cancel');
+    const cancels = received.filter(({ kind }) => kind === 'cancel');
     assert.deepEqual(cancels, [{ kind: 'cancel', key: keyOf(attempt) }]);
   }),
 
@@ -127,7 +131,7 @@ export const capabilities = group('Capabilities and hints', [
     const before = count;
 
     await submitted(on);
-    await aWhile();
+    await yieldToEventLoop();
 
     assert.equal(count, before);
   }),
@@ -139,37 +143,37 @@ export const capabilities = group('Capabilities and hints', [
     await stopFirst();
 
     await submitted(on);
-    await aWhile();
+    await yieldToEventLoop();
     await stopSecond();
 
     assert.ok(count > 0, 'the second listener heard nothing');
   }),
 ]);
 
-function belowCap(end: (on: FactContext, attempt: Attempt) => Promise<unknown>): Move[2] {
+function belowLimit(end: (on: FactContext, attempt: Attempt) => Promise<unknown>): Transition[2] {
   return async on => {
     await on.queues.setQueueLimit('mails', 1, null);
-    return heardAfter(await started(on, { queue: 'mails' }), attempt => end(on, attempt));
+    return deferred(await started(on, { queue: 'mails' }), attempt => end(on, attempt));
   };
 }
 
 async function hintsOf({ store }: FactContext, act: () => Promise<unknown>): Promise<StoreHint[]> {
-  const heard: StoreHint[] = [];
-  const stop = store.subscribe(hint => heard.push(hint));
+  const received: StoreHint[] = [];
+  const stop = store.subscribe(hint => received.push(hint));
   await act();
-  await aWhile();
+  await yieldToEventLoop();
   await stop();
 
-  return heard;
+  return received;
 }
 
 /** In-process notifications arrive almost immediately, so 20 event loop iterations are enough. */
-async function aWhile(): Promise<void> {
+async function yieldToEventLoop(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) {
     await new Promise(resolve => setImmediate(resolve));
   }
 }
 
-function heardAfter<T>(made: T, act: (made: T) => Promise<unknown>): () => Promise<unknown> {
-  return () => act(made);
+function deferred<T>(subject: T, act: (subject: T) => Promise<unknown>): () => Promise<unknown> {
+  return () => act(subject);
 }

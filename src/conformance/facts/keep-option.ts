@@ -6,7 +6,7 @@ import { fact, group } from '../fact.ts';
 const plain = { resultRef: null };
 const needs = { needs: ['keep'] } as const;
 
-export const keeping = group('What remains of a success', [
+export const keepOption = group('What remains of a success', [
   fact('nothing remains of a job that says so, and its identity is free', needs, async on => {
     const attempt = await started(on, { keep: 'nothing' });
 

@@ -37,11 +37,14 @@ export function complete(
 }
 
 /** Maps the items sequentially. */
-export async function inTurn<T, R>(items: readonly T[], call: (item: T, index: number) => Promise<R>): Promise<R[]> {
-  const answers: R[] = [];
+export async function mapSequentially<T, R>(
+  items: readonly T[],
+  call: (item: T, index: number) => Promise<R>,
+): Promise<R[]> {
+  const results: R[] = [];
   for (const [index, item] of items.entries()) {
-    answers.push(await call(item, index));
+    results.push(await call(item, index));
   }
 
-  return answers;
+  return results;
 }

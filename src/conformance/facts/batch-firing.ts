@@ -6,7 +6,7 @@ import { fact, group, type FactContext } from '../fact.ts';
 
 const hour = 3_600_000_000;
 
-export const firingTogether = group('Firing several at once', [
+export const batchFiring = group('Firing several at once', [
   fact('several are fired at once, and each is won or lost by itself', async on => {
     const { clock } = on;
     const jobs = [
@@ -19,7 +19,7 @@ export const firingTogether = group('Firing several at once', [
     await on.recurring.pauseRecurring(keyOf(jobs[3]!));
     const several = { ...aFiring(jobs[1]!, clock.now() - hour), occurrences: [clock.now() - hour, clock.now()] };
 
-    const answers = await firedAtOnce(on, [
+    const answers = await fireBatch(on, [
       aFiring(jobs[0]!, clock.now()),
       several,
       aFiring(jobs[2]!, clock.now() - hour),
@@ -57,10 +57,10 @@ export const firingTogether = group('Firing several at once', [
     const busy = await storedRecurring(on, clock.now() - hour, { overlap: 'skip' });
     const idle = await storedRecurring(on, clock.now(), { overlap: 'skip' });
     const queueing = await storedRecurring(on, clock.now() - hour);
-    await firedAtOnce(on, [aFiring(busy, clock.now() - hour), aFiring(queueing, clock.now() - hour)]);
+    await fireBatch(on, [aFiring(busy, clock.now() - hour), aFiring(queueing, clock.now() - hour)]);
 
     assert.deepEqual(
-      await firedAtOnce(
+      await fireBatch(
         on,
         [busy, idle, queueing].map(job => aFiring(job, clock.now())),
       ),
@@ -74,7 +74,7 @@ export const firingTogether = group('Firing several at once', [
 ]);
 
 /** Uses the optional `fireAll()` if the store has it, otherwise one `fire()` call per firing. */
-async function firedAtOnce({ recurring }: FactContext, firings: readonly Firing[]): Promise<FireAnswer[]> {
+async function fireBatch({ recurring }: FactContext, firings: readonly Firing[]): Promise<FireAnswer[]> {
   if (recurring.fireAll !== undefined) {
     return recurring.fireAll(firings);
   }

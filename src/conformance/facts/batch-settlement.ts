@@ -14,7 +14,7 @@ import {
 import { aClaim, failed, keyOf, rescheduled, someSubmissions, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 
-export const settlingGroups = group('Settling in groups', [
+export const batchSettlement = group('Settling in groups', [
   fact('a job is not rescheduled beyond its starts: that is refused, and nothing is written', async on => {
     const attempt = await started(on, { maxAttempts: 1 });
 
@@ -111,7 +111,7 @@ export const settlingGroups = group('Settling in groups', [
   }),
 ]);
 
-export const settlingAtOnce = group('Settling at once', [
+export const concurrentSettlement = group('Settling at once', [
   fact(
     'of a cancel and a success at once the storage decides: cancelled without a result, or succeeded with one',
     async on => {
