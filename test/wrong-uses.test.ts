@@ -196,7 +196,7 @@ forEachDriver(driver => {
     throw new Error('It was taken.');
   }
 
-  test.each(misspelt)('a misspelt option of %s is refused by name, before any SQL: %s', async (_, option, call) => {
+  test.each(misspelt)('a misspelt option of %s is rejected by name, before any SQL: %s', async (_, option, call) => {
     const error = await refusal(call);
 
     expect(error).toBeInstanceOf(InvalidOptionError);
@@ -218,7 +218,7 @@ forEachDriver(driver => {
     ['what is no host', hosts],
     ['what is no filter', filters],
   ])('%s', (_, uses) => {
-    test.each(uses)('%s is refused before any SQL, as %s', async (_, option, call) => {
+    test.each(uses)('%s is rejected before any SQL, as %s', async (_, option, call) => {
       const error = await refusal(call);
 
       expect(error).toBeInstanceOf(InvalidOptionError);
@@ -227,14 +227,14 @@ forEachDriver(driver => {
     });
   });
 
-  test.each(numbers)('%s is refused where it is no number that it can be', async (option, call) => {
+  test.each(numbers)('%s is rejected when it is not a valid number', async (option, call) => {
     // A factor may be huge: the delay ends at its cap.
     for (const value of absurd.filter(value => option !== 'retry.factor' || value !== 1e300)) {
       expect(await refusal(call(value))).toMatchObject({ code: 'INVALID_OPTION', option });
     }
   });
 
-  test('a misspelt option of an outgoing message is refused by name', async () => {
+  test('a misspelt option of an outgoing message is rejected by name', async () => {
     const add = host.unitOfWork.execute(async (unit: { outbox: { add(...args: unknown[]): void } }) => {
       unit.outbox.add(message, { sendbefore: new Date() });
     });
@@ -242,7 +242,7 @@ forEachDriver(driver => {
     await expect(add).rejects.toMatchObject({ code: 'INVALID_MESSAGE', field: 'sendbefore' });
   });
 
-  test('a second submission that is no part of a list is refused, and none is stored', async () => {
+  test('a second submission passed outside an array is rejected, and none is stored', async () => {
     const [first, second] = [sendMail.create({}), sendMail.create({})];
     const { jobs, unitOfWork, orm } = host;
     type UntypedUnit = { stage(...submissions: unknown[]): unknown };
@@ -258,11 +258,11 @@ forEachDriver(driver => {
     expect(await host.admin.list()).toMatchObject({ jobs: [] });
   });
 
-  test('options that hold nothing are as good as none', async () => {
+  test('empty options are the same as no options', async () => {
     expect(await host.scope.cancel('a', { reason: undefined })).toBe('not_found');
   });
 
-  test('calls on a database without tables say which command makes them', async () => {
+  test('calls on a database without tables name the command that creates them', async () => {
     const orm = await createOrm(driver, jobEntities, { createSchema: false });
     const { jobs, unitOfWork, scope } = hostOn(orm, new Jobs({ orm }));
 

@@ -91,7 +91,7 @@ forEachDriver(driver => {
       expect(storage.run(own, () => orm.em.getContext().id)).toBe(own.id);
     });
 
-    test('a further ORM with the option can be used in handlers and units of work', async () => {
+    test('an additional ORM with the option can be used in handlers and units of work', async () => {
       const main = await createOrm(driver, jobEntities, { contextName: 'main' });
       const withFurther = new Jobs({ orm: main, context: [orm.em] });
       const currentId = async () => orm.em.getContext().id;

@@ -35,7 +35,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
 
   const allSent = () => until(async () => (await world.jobs.outbox.counts()).pending === 0);
 
-  test('a message becomes a job with its id, its content and what was said of it', async () => {
+  test('a message becomes a job with its id, content and metadata', async () => {
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       correlationId: 'c-1',
       baggage: 'tenant=acme',
@@ -67,7 +67,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(second!.opts.telemetry).toBeUndefined();
   });
 
-  test('a message that is sent again makes no second job', async () => {
+  test('a resent message creates no second job', async () => {
     const transport = bullmq({ queue });
     await world.add(ids(3));
     let calls = 0;
@@ -102,7 +102,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(new Set(handled).size).toBe(50);
   });
 
-  test('while Redis is away, messages wait without a failure, and no more than a batch waits in its client', async () => {
+  test('while Redis is down, messages wait without a failure, and its client buffers at most one batch', async () => {
     let calls = 0;
     const counted = { addBulk: (...given: Parameters<typeof queue.addBulk>) => (calls++, queue.addBulk(...given)) };
     await world.add(ids(1, 'before'));
@@ -135,7 +135,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(world.log.of('relay_failed')).toEqual([]);
   });
 
-  test('an outage is no failure of the only pending message', async () => {
+  test('an outage counts no failure for the only pending message', async () => {
     await world.add(ids(1));
     await server.crash();
     await world.relay({ transport: bullmq({ queue }), timeout: 100, maxFailures: 1 }).start();
@@ -146,7 +146,7 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     expect(await world.message('m-1')).toMatchObject({ state: 'sent', failureCount: 0 });
   });
 
-  test('it needs a queue', () => {
+  test('the transport requires a queue', () => {
     expect(() => bullmq({ queue: 'billing' as never })).toThrow('`queue` must be a BullMQ `Queue`');
     expect(() => bullmq({ queue, attempts: 3 } as never)).toThrow('`attempts`');
   });

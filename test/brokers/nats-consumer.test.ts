@@ -183,7 +183,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     expect(handled).toEqual(['a-2', 'a-1']);
   });
 
-  test('handles each message once beside a competing consumer, which may overtake it', async () => {
+  test('handles each message once alongside a competing consumer, which may overtake it', async () => {
     await addDurable({ max_batch: 1 });
     let release = () => {};
     const released = new Promise<void>(resolve => (release = resolve));
@@ -236,7 +236,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await eventually(async () => (await jobs.inbox.list()).messages.length === 1);
   });
 
-  test('logs and lists a message whose last delivery it gives back in a stop', async () => {
+  test('logs and lists a message whose last delivery it requeues during a stop', async () => {
     await addDurable({ max_deliver: 1 });
     failing.add('a-1');
     await publish(['a-1', 'a-2'], 'a');
@@ -277,13 +277,13 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     expect(log.troubles).toEqual([]);
   });
 
-  test('refuses a max_expires below what the client can ask for', async () => {
+  test("rejects a max_expires below the client's minimum", async () => {
     await addDurable({ max_expires: nanos(500) });
 
     await expect(consume()).rejects.toThrow('`max_expires` is unset or at least 1 s');
   });
 
-  test.each(['consumer', 'stream'])('says that its %s was deleted, and resumes when it is back', async deleted => {
+  test.each(['consumer', 'stream'])('reports that its %s was deleted, and resumes when it is back', async deleted => {
     await addDurable();
     await consume();
     await (deleted === 'stream' ? manager.streams.delete('events') : manager.consumers.delete('events', 'billing'));

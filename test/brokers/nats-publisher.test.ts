@@ -99,7 +99,7 @@ describeWith('nats-server', programs !== null)('publishing to NATS', () => {
     expect(await publish('admin', ['forwarded'])).toEqual(['events:1']);
   });
 
-  test('a user who may not look streams up still gets an answer for each message', async () => {
+  test('a user without stream lookup permission still gets a result for each message', async () => {
     await subscribe('mail.heard');
 
     const answers = await publish('publish-only', ['mail.heard', 'mail.unheard']);

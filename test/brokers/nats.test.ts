@@ -69,7 +69,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     return consumer;
   };
 
-  test('a message arrives with its id, its document and what was said of it', async () => {
+  test('a message arrives with its id, content and metadata', async () => {
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       correlationId: 'c-1',
       traceParent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
@@ -88,7 +88,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect((await world.message('order-1:placed')).receipt).toBe('events:1');
   });
 
-  test('a message that is sent again is stored once, and ids that differ only in spaces are two', async () => {
+  test('a resent message is stored once, and ids that differ only in spaces are distinct', async () => {
     await world.add([{ id: 'a' }, { id: ' a' }, { id: 'ü\n' }]);
     let calls = 0;
     const forgetful = {
@@ -105,7 +105,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(await count()).toBe(3);
   });
 
-  test('a message that no stream takes is not sent, and the others of its batch are', async () => {
+  test('a message that matches no stream is not sent, and the rest of its batch is', async () => {
     await world.add([{ id: 'lost' }], { destination: 'nobody' });
     await world.add([{ id: 'spaced' }], { destination: 'order placed' });
     await world.add([{ id: 'big', content: 'x'.repeat(20_000) }]);
@@ -140,7 +140,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(handled).toHaveLength(51);
   });
 
-  test('baggage goes through the server to the callback', async () => {
+  test('baggage propagates through the server to the callback', async () => {
     const recording = new Recording();
     const jobs = new Jobs({ orm: world.orm, logger: log, notifications: false, telemetry: openTelemetry() });
     const tenants: unknown[] = [];
@@ -154,7 +154,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(tenants).toEqual(['acme']);
   });
 
-  test('a trace goes through the server to whoever handles the message', async () => {
+  test('a trace propagates through the server to the consumer', async () => {
     const recording = new Recording();
     const jobs = new Jobs({ orm: world.orm, logger: log, notifications: false, telemetry: openTelemetry() });
     consumers.push(await broker.consume(jobs, { stream: 'events', durable: 'billing' }, async () => {}));
@@ -167,7 +167,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(place).toEqual({ parent: undefined, links: ['00f067aa0ba902b7'] });
   });
 
-  test('a message whose handling fails comes again later, and one that never can be handled does not', async () => {
+  test('a failed message is redelivered later, and a permanently failed one is not', async () => {
     const tries: string[] = [];
     await consume(id => {
       tries.push(id);
@@ -183,7 +183,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(tries.sort()).toEqual(['bad', 'slow', 'slow']);
   });
 
-  test('the server keeps a message back until its next try', async () => {
+  test('the server delays a message until its next retry', async () => {
     world.clock.advance(Date.now() - world.clock.now() / 1000);
     const tries: number[] = [];
     await consume(() => {
@@ -199,7 +199,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(tries[1]! - tries[0]!).toBeGreaterThan(900);
   });
 
-  test('a callback may take longer than the server waits for an acknowledgement, and so may those that wait for it', async () => {
+  test('running and queued callbacks can take longer than ack_wait', async () => {
     const handled: string[] = [];
     let end = () => {};
     await consume(
@@ -223,7 +223,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(handled).toEqual(['m-1', 'm-2']);
   });
 
-  test('messages of others are read by a function', async () => {
+  test('messages from other producers are parsed by a custom function', async () => {
     const handled: string[] = [];
     const read = (delivery: JsMsg) => {
       return { id: String(delivery.seq), name: 'legacy', version: '1', content: delivery.string() };
@@ -235,7 +235,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(handled).toEqual(['1']);
   });
 
-  test('a stop waits for the running callbacks, and gives the rest back', async () => {
+  test('a stop waits for the running callbacks, and requeues the rest', async () => {
     let end = () => {};
     const began = new Promise<void>(resolve => {
       void consume(
@@ -258,7 +258,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     await until(() => handled.length === 4);
   });
 
-  test('a consumer needs its stream, and one that acknowledges each message', async () => {
+  test('a consumer requires its stream and explicit acknowledgements', async () => {
     await expect(consume(() => {}, { stream: 'missing' })).rejects.toThrow('stream not found');
     await expect(consume(() => {}, { durable: 'missing' })).rejects.toThrow('consumer not found');
     await manager.consumers.add('events', { durable_name: 'careless', ack_policy: 'all' });
@@ -267,7 +267,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect(() => nats({ connection: server.url as never })).toThrow("such as `{ servers: 'nats://host:4222' }`");
   });
 
-  test('a server that dies loses no message, and both sides find it again', async () => {
+  test('a server crash loses no message, and both sides reconnect', async () => {
     const handled = new Set<string>();
     await consume(id => void handled.add(id));
     await world.relay({ transport: broker, retry: { base: 10 } }).start();

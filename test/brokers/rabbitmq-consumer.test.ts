@@ -179,7 +179,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
-    test('handles each message once beside a competing consumer', async () => {
+    test('handles each message once alongside a competing consumer', async () => {
       await declare(type);
       const flaky = failOnce(id => id.endsWith('7'));
       await Promise.all([consume(flaky), consume(flaky)]);
@@ -238,7 +238,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(handled).toEqual(['a:0', 'a:1']);
   });
 
-  test('fetches no more than `prefetch` while none of them waits, and takes a backlog for no problem', async () => {
+  test('fetches no more than `prefetch` while no message waits, and does not report a backlog as a problem', async () => {
     await declare('classic');
     await publish(unkeyed(1100, 'plain'));
     const ready: number[] = [];
@@ -292,7 +292,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.of('consumer_disconnected')).toEqual([]);
   });
 
-  test('takes a refused receipt for a fault of that message, not for an outage', async () => {
+  test('treats a rejected receipt as a failure of that message, not as an outage', async () => {
     await declare('quorum');
     await sql(`create trigger refuse before insert on durable_inbox_message when new.message_id = 'a:0'
       begin select raise(abort, 'refused'); end`);

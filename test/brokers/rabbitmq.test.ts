@@ -95,7 +95,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     expect(await waiting('billing')).toBe(0);
   });
 
-  test('a message arrives with its id, its document and what was said of it', async () => {
+  test('a message arrives with its id, content and metadata', async () => {
     await world.add([{ id: 'order-1:placed', content: '{"cents":90071992547409931}' }], {
       correlationId: 'c-1',
       baggage: 'tenant=acme',
@@ -118,7 +118,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     );
   });
 
-  test('a message that no queue takes is not sent, and the others of its batch are', async () => {
+  test('an unroutable message is not sent, and the rest of its batch is', async () => {
     await world.add([{ id: 'lost' }], { destination: 'nobody' });
     await world.add([{ id: 'ü'.repeat(200) }, { id: 'two' }]);
     await world.add([{ id: 'far' }], { destination: 'ü'.repeat(200) });
@@ -134,7 +134,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     expect(await waiting('billing')).toBe(2);
   });
 
-  test('a missing exchange is no fault of the messages: they wait for it', async () => {
+  test('a missing exchange counts no failures: the messages wait for it', async () => {
     await world.add(ids(3));
     const transport = rabbitmq({ url: server.url, exchange: 'later', logger: log });
     await world.relay({ transport }).start();
@@ -161,7 +161,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     expect(handled).toHaveLength(51);
   });
 
-  test('a trace goes through the server to whoever handles the message', async () => {
+  test('a trace propagates through the server to the consumer', async () => {
     const recording = new Recording();
     const jobs = new Jobs({ orm: world.orm, logger: log, notifications: false, telemetry: openTelemetry() });
     consumers.push(await broker.consume(jobs, { queue: 'billing' }, async () => {}));
@@ -174,7 +174,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     expect(place).toEqual({ parent: undefined, links: ['00f067aa0ba902b7'] });
   });
 
-  test('a message whose handling fails comes again, and one that never can be handled goes to the dead letters', async () => {
+  test('a failed message is redelivered, and a permanently failed one is dead-lettered', async () => {
     const tries: string[] = [];
     await consume(id => {
       tries.push(id);
@@ -193,7 +193,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     await until(() => tries.filter(id => id === 'slow').length === 2);
   });
 
-  test('messages of others are read by a function', async () => {
+  test('messages from other producers are parsed by a custom function', async () => {
     const handled: string[] = [];
     const read = ({ properties, content }: ConsumeMessage) => {
       return { id: String(properties.messageId), name: 'legacy', version: '1', content: content.toString() };
@@ -227,7 +227,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     await until(async () => (await waiting('billing')) === 4);
   });
 
-  test('a consumer needs its queue', async () => {
+  test('a consumer requires its queue', async () => {
     await expect(consume(() => {}, { queue: 'missing' })).rejects.toThrow("no queue 'missing'");
     await expect(consume(() => {}, { prefetch: 0 })).rejects.toMatchObject({
       code: 'INVALID_OPTION',
@@ -235,7 +235,7 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     });
   });
 
-  test('a server that dies loses no message, and both sides find it again', async () => {
+  test('a server crash loses no message, and both sides reconnect', async () => {
     const handled = new Set<string>();
     await consume(id => void handled.add(id));
     await world.relay({ transport: broker, retry: { base: 10 } }).start();

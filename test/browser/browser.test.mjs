@@ -154,7 +154,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
 });
 
 for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 360], ['dark', 360]]) {
-  test(`no page keeps anybody out: ${colorScheme}, ${width} px`, options, () =>
+  test(`every page fits and passes the accessibility checks: ${colorScheme}, ${width} px`, options, () =>
     visit(
       sites.shop,
       async (page, open) => {
@@ -174,7 +174,7 @@ for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 3
   );
 } // prettier-ignore
 
-test('an age shows its instant to the keyboard', options, () =>
+test('a relative time shows its timestamp on keyboard focus', options, () =>
   visit(sites.shop, async (page, open) => {
     await open('page=failed');
     const age = page.locator('td time').first();
@@ -186,7 +186,7 @@ test('an age shows its instant to the keyboard', options, () =>
   }),
 );
 
-test('hostile text stays text, and takes no more room than there is', options, () =>
+test('hostile text is not interpreted and does not overflow the layout', options, () =>
   visit(sites.hostile, async (page, open) => {
     await open('page=jobs');
     const jobs = await page.locator('td a.id').evaluateAll(all => all.map(link => link.search.slice(1)));

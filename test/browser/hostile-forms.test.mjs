@@ -105,7 +105,7 @@ sendsBack('id and consumer of a received message', async ({ page, open, jobs }) 
 });
 
 function sendsBack(what, use, context) {
-  test(`hostile text comes back as it was: ${what}`, options, async t => {
+  test(`hostile text survives a form round trip: ${what}`, options, async t => {
     const { address, jobs, orm } = await openEmptySite(t);
     await visit(address, (page, open) => use({ page, open, jobs, orm, own: jobs.scope(text) }), context);
   });

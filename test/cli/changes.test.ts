@@ -18,7 +18,7 @@ beforeEach(async () => {
   await on.jobs.submit(aSubmission({ id: 'report', definition: buildReport }));
 });
 
-test('a single job runs again without a question, and the audit trail says who did it', async () => {
+test('a single job is retried without a prompt, and the audit trail records the actor', async () => {
   expect(await operator.types('resurrect', 'a')).toEqual({ code: 0, out: 'shop\n✓ a is queued\n', err: '' });
 
   expect(await stateOf('a')).toBe('queued');
@@ -26,7 +26,7 @@ test('a single job runs again without a question, and the audit trail says who d
   expect(entries).toMatchObject([{ actor: 'ann@alpha (command line)', action: 'resurrect', answer: 'queued' }]);
 });
 
-test('what a job needs instead is said, and the exit code is 1', async () => {
+test('an inapplicable action names the alternative and exits with 1', async () => {
   expect(await operator.types('retry', 'a')).toMatchObject({
     code: 1,
     out: 'shop\n✗ a has no attempts left: use `resurrect` to retry it with new attempts\n',
@@ -38,7 +38,7 @@ test('what a job needs instead is said, and the exit code is 1', async () => {
   expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });
 
-test('a list becomes an action by changing its first word', async () => {
+test('an action command takes the same filter as list', async () => {
   const filter = ['--state', 'failed', '--name', 'mail.send', '--since', '1d'];
   expect((await operator.types('list', ...filter)).out).toContain('3 jobs');
 
@@ -51,7 +51,7 @@ test('a list becomes an action by changing its first word', async () => {
   expect(await on.jobs.admin.counts()).toMatchObject({ byState: { queued: 4, failed: 0 } });
 });
 
-test('a limit is kept', async () => {
+test('a limit is respected', async () => {
   await operator.types('purge', '--state', 'failed', '--limit', '2', '--yes', '--database', 'shop');
 
   expect(await on.jobs.admin.counts()).toMatchObject({ byState: { failed: 1 } });
@@ -71,7 +71,7 @@ test('jobs without a bulk call are changed one by one', async () => {
 test.each([
   ['run-now', 'report', () => on.jobs.repair('report', { queue: 'other' })],
   ['mark-succeeded', 'a', () => on.jobs.resurrect('a', { queue: 'other' }).then(() => failAgain('a'))],
-])('%s leaves a job alone that has left the filter since it was listed', async (command, id, leave) => {
+])('%s skips a job that has left the filter since it was listed', async (command, id, leave) => {
   let isConfirmed = false;
   const list: typeof on.jobs.admin.list = async (...given) => {
     const page = await on.jobs.admin.list(...given);
@@ -107,7 +107,7 @@ test('with --json, stdout is one document', async () => {
   });
 });
 
-test('Ctrl+C ends it after a batch, and it says how far it came', async () => {
+test('Ctrl+C stops after the current batch and reports the progress', async () => {
   const ctrlC = new AbortController();
   const onWrite = (text: string) => void (text.includes('would be retried') && ctrlC.abort());
   const operator = new Operator(on, { interrupted: ctrlC.signal, onWrite });
@@ -117,7 +117,7 @@ test('Ctrl+C ends it after a batch, and it says how far it came', async () => {
   expect(out).toMatch(/3 jobs queued\. Stopped by Ctrl\+C/);
 });
 
-test('Ctrl+C while it still counts changes nothing', async () => {
+test('Ctrl+C during the count changes nothing', async () => {
   const operator = new Operator(on, { interrupted: AbortSignal.abort() });
 
   expect(await operator.types('resurrect', '--state', 'failed', '--yes')).toMatchObject({ code: 2 });
@@ -131,7 +131,7 @@ test.each([
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
   [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
   [['retry', '--since', 'yesterday'], 'Invalid --since "yesterday". Use a duration'],
-])('%j is refused', async (args, message) => {
+])('%j is rejected', async (args, message) => {
   const { code, err } = await operator.types(...args);
 
   expect(code).toBe(2);
@@ -139,7 +139,7 @@ test.each([
   expect(await on.jobs.admin.counts()).toMatchObject({ byState: { failed: 3, queued: 1 } });
 });
 
-test('an id that several scopes have needs the scope', async () => {
+test('an id that exists in several scopes requires the scope', async () => {
   await on.jobs.submit(aSubmission({ id: 'report', scope: 'acme' }));
 
   expect(await operator.types('cancel', 'report')).toMatchObject({ code: 2 });

@@ -46,7 +46,7 @@ async function visit(place: object, options: readonly string[], work: (url: stri
 
 const form = { 'content-type': 'application/x-www-form-urlencoded', 'sec-fetch-site': 'same-origin' };
 
-test('the dashboard is there for whoever has the address, and under no other name', async () => {
+test('the dashboard is served only at its secret path and under its own host name', async () => {
   await on.jobs.submit(aSubmission({ id: 'a-job' }));
 
   await visit({}, [], async url => {
@@ -58,7 +58,7 @@ test('the dashboard is there for whoever has the address, and under no other nam
   });
 });
 
-test('it changes jobs of your own database, and of a shared one only with --act', async () => {
+test('the dashboard changes jobs in a local database, and in a shared one only with --act', async () => {
   const pause = 'action=pause-queue&queue=mail';
   const isPaused = async () => (await on.jobs.queues.list()).some(({ isPaused }) => isPaused);
 

@@ -14,7 +14,7 @@ forEachDriver(driver => {
     return JSON.parse((await operator.types('doctor', '--json')).out).checks;
   }
 
-  test('every check can look, and finds a new database in order', async () => {
+  test('doctor runs every check and finds nothing in a new database', async () => {
     // The clock of tests is years ahead.
     const others = (await checks()).filter(({ check }) => check !== 'clocks');
 
@@ -22,7 +22,7 @@ forEachDriver(driver => {
     expect(others.filter(({ skipped }) => skipped !== null)).toEqual([]);
   });
 
-  test('it names a missing index and a missing column, and nothing else', async () => {
+  test('doctor reports a missing index and a missing column, and nothing else', async () => {
     await on.orm.em.fork().execute('drop index durable_job_claim');
     await on.orm.em.fork().execute('alter table durable_job drop column trace_state');
 
@@ -36,7 +36,7 @@ forEachDriver(driver => {
     await on.orm.em.fork().execute('alter table durable_job add column trace_state varchar(512)');
   });
 
-  test('it names jobs that nobody runs', async () => {
+  test('doctor reports jobs that no executor handles', async () => {
     await on.orm.em.fork().execute('delete from durable_executor');
     await on.jobs.submit(aSubmission({ definition: buildReport }));
 

@@ -8,14 +8,14 @@ import { Operator } from './support/operator.ts';
 const on = useJobs('sqlite');
 const operator = new Operator(on);
 
-test('status is 0 while nothing needs anybody', async () => {
+test('status exits with 0 when nothing needs attention', async () => {
   expect(await operator.types('status')).toMatchObject({ code: 0, err: '' });
   expect((await operator.types('status')).out).toMatch(
     /^shop · 16 executors · .*\nNo problems\. No jobs are waiting\.\n$/,
   );
 });
 
-test('status says what failed and where to go on, and ends with 1', async () => {
+test('status reports failures and the next step, and exits with 1', async () => {
   for (const id of ['a', 'b']) {
     await failJob(on, aSubmission({ id }), { error: `Error: connect ECONNREFUSED 10.0.0.7:${id.length}` });
   }
@@ -28,7 +28,7 @@ test('status says what failed and where to go on, and ends with 1', async () => 
   expect({ status, count: failed[0].count }).toEqual({ status: 'needs_you', count: 2 });
 });
 
-test('status has what the queues have', async () => {
+test('status shows the queue counts', async () => {
   await on.jobs.submit([aSubmission(), aSubmission({ queue: 'mail' }), aSubmission({ queue: 'mail' })]);
   await on.jobs.queues.pause('mail', { actor: 'ben' });
   on.clock.advance(240_000);
@@ -39,7 +39,7 @@ test('status has what the queues have', async () => {
   expect(out).toMatch(/default +1 +4 min +– +–\n/);
 });
 
-test('an id is found in any scope, and other text in what jobs have', async () => {
+test('an id is found in any scope, and other text is searched for in the jobs', async () => {
   await on.jobs.submit([
     aSubmission({ id: 'one', scope: 'acme' }),
     aSubmission({ id: 'two', metadata: { city: 'Bonn' } }),
@@ -50,7 +50,7 @@ test('an id is found in any scope, and other text in what jobs have', async () =
   expect(await operator.types('find', 'nix')).toMatchObject({ code: 1, out: 'shop · no matching jobs\n' });
 });
 
-test('show says why, and hides secrets wherever they stand', async () => {
+test("show explains a job's state, and redacts secrets everywhere", async () => {
   const payload = { orderId: 77, apiKey: 'sk-12345678', big: 1 };
   await failJob(on, aSubmission({ id: 'a', payload }), { error: 'Error: sk-12345678 was refused\n    at charge' });
   const { code, out } = await operator.types('show', 'a');
@@ -68,7 +68,7 @@ test('show says why, and hides secrets wherever they stand', async () => {
   });
 });
 
-test('no advice names a function', async () => {
+test('CLI advice never names an API function', async () => {
   await on.jobs.submit([
     aSubmission({ id: 'paused', queue: 'mail' }),
     aSubmission({ id: 'later', notBefore: new Date('2031-01-01T00:00:00Z') }),
@@ -86,7 +86,7 @@ test('no advice names a function', async () => {
   }
 });
 
-test('a list is cut to the width of a terminal, and never in a pipe', async () => {
+test('a list is truncated to the terminal width, and never in a pipe', async () => {
   const error = `Error: ${'long '.repeat(50)}end`;
   await failJob(on, aSubmission({ id: 'a' }), { error });
 
@@ -108,7 +108,7 @@ test('docs/command-line.md has every command, and no other', () => {
   expect(documented).toEqual(commands.map(({ name }) => name));
 });
 
-test('help has every command, and each command has its own', async () => {
+test('help lists every command, and each command has its own help', async () => {
   const { code, out } = await operator.types('--help');
 
   expect(code).toBe(0);
@@ -132,7 +132,7 @@ test.each([
   [['list', 'a'], 'To find a job, use `find`.'],
   [['show'], 'Missing argument: job ID.'],
   [['list', '--metadata', 'Bonn'], 'Invalid --metadata "Bonn". Use KEY=VALUE.'],
-])('%j is refused with what was meant', async (args, message) => {
+])('%j is rejected with a suggestion', async (args, message) => {
   const { code, out, err } = await operator.types(...args);
 
   expect({ code, out }).toEqual({ code: 2, out: '' });
@@ -154,7 +154,7 @@ test.each([
   [['recurring'], ['recurring']],
   [['messages'], ['counts', 'outgoing', 'received']],
   [['doctor'], ['versions', 'checks']],
-])('%j --json answers one document that scripts rely on', async (command, fields) => {
+])('%j --json prints one document with a stable shape', async (command, fields) => {
   await on.jobs.submit(aSubmission({ id: 'a' }));
   const { out, err } = await operator.types(...command, '--json');
 

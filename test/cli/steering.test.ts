@@ -12,7 +12,7 @@ beforeEach(async () => {
   }
 });
 
-test('a queue is paused, limited and resumed, and the audit trail says who did it', async () => {
+test('a queue is paused, limited and resumed, and the audit trail records the actor', async () => {
   await on.jobs.submit([aSubmission({ queue: 'mail' }), aSubmission({ queue: 'mail' })]);
 
   expect((await operator.types('pause', 'mail')).out).toContain('✓ mail is paused. 2 queued, 0 running.');
@@ -27,7 +27,7 @@ test('a queue is paused, limited and resumed, and the audit trail says who did i
   expect(await on.jobs.queues.list()).toMatchObject([{ name: 'mail', isPaused: false, maxRunning: null }]);
 });
 
-test('a queue without jobs is probably misspelt', async () => {
+test('a queue without jobs is reported as probably misspelt', async () => {
   await on.jobs.submit(aSubmission({ queue: 'billing' }));
 
   expect((await operator.types('pause', 'biling')).err).toContain('This queue has no jobs. Did you mean billing?');
@@ -46,12 +46,12 @@ test.each([
   [['limit', 'mail', '2', '3']],
   [['pause']],
   [['pause', 'a', 'b']],
-])('%j is refused', async args => {
+])('%j is rejected', async args => {
   expect(await operator.types(...args)).toMatchObject({ code: 2, out: '' });
   expect(await on.jobs.queues.list()).toEqual([]);
 });
 
-test('recurring jobs are listed and steered in whatever scope they are', async () => {
+test('recurring jobs are listed and controlled in any scope', async () => {
   const acme = on.jobs.scope('acme').recurring;
   await acme.upsert('nightly', { cron: '0 3 * * *', job: sendMail.create({}, { id: 'x', scope: 'acme' }) });
 
@@ -68,7 +68,7 @@ test('recurring jobs are listed and steered in whatever scope they are', async (
   expect(await operator.types('recurring', 'run', 'nightly')).toMatchObject({ code: 1 });
 });
 
-test('messages that wait for a person are listed, resent and discarded', async () => {
+test('messages in review are listed, resent and discarded', async () => {
   await on.orm.em.fork().transactional(async em => {
     for (const id of ['m1', 'm2', 'm3']) {
       await on.jobs.outbox.add(em, aMessage({ id }), { destination: 'billing' });

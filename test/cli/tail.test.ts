@@ -13,7 +13,7 @@ function reader(what: string) {
   return new Operator(on, { interrupted: enough.signal, onWrite, isShared: true });
 }
 
-test('tail tells of new and ended jobs, and of what operators do, each once', async () => {
+test('tail prints new jobs, finished jobs and operator actions, each once', async () => {
   const tailing = reader('last').types('tail');
   await on.jobs.submit(aSubmission({ id: 'first' }));
   await failJob(on, aSubmission({ id: 'second' }), { error: 'Error: no route to host' });

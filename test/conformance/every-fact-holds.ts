@@ -21,7 +21,7 @@ export function everyFactHolds(open: () => OpenHarness | Promise<OpenHarness>, i
     });
   }
 
-  test('no other fact is left out', () => {
+  test('no other conformance test is skipped', () => {
     const missing = facts.flatMap(({ needs }) => needs).filter(need => !harness.abilities.includes(need));
 
     expect([...new Set(missing)]).toEqual(inability === undefined ? [] : [inability]);

@@ -4,8 +4,8 @@ import { memoryHarness } from './memory-harness.ts';
 
 const reads = 'an unknown job is not found by a cancel';
 
-describe('examining a store without a test runner', () => {
-  test('a call that never resolves fails its fact by the time limit, and the report names it', async () => {
+describe('checking a store without a test runner', () => {
+  test('a call that never resolves fails its conformance test at the time limit, and the report names it', async () => {
     const harness = broken(store => (store.cancel = () => new Promise(() => {})));
 
     const results = await runFacts(harness, { only: reads, timeLimit: 20 });
@@ -13,7 +13,7 @@ describe('examining a store without a test runner', () => {
     expect(report(harness, results)).toMatch(/^FAILS {5}an unknown job.*\n.*timed out after 20 ms.*\n\n.*0 of 1 facts/);
   });
 
-  test('what a store throws is reported with its stack', async () => {
+  test('an error thrown by a store is reported with its stack', async () => {
     const harness = broken(store => (store.cancel = async () => (undefined as unknown as { a: never }).a));
 
     expect(report(harness, await runFacts(harness, { only: reads }))).toMatch(
@@ -21,13 +21,13 @@ describe('examining a store without a test runner', () => {
     );
   });
 
-  test('of plain values the report says which was expected', async () => {
+  test('the report shows the expected value for plain values', async () => {
     const harness = broken(store => (store.cancel = async () => 'finished'));
 
     expect(report(harness, await runFacts(harness, { only: reads }))).toContain('expected "not_found", got "finished"');
   });
 
-  test('a text or a time limit that means nothing is refused', async () => {
+  test('an invalid filter or time limit is rejected', async () => {
     const harness = memoryHarness();
 
     for (const only of ['canccel', /canccel/]) {
@@ -40,7 +40,7 @@ describe('examining a store without a test runner', () => {
     }
   });
 
-  test('a store that wakes nobody is not examined for it', async () => {
+  test('a store without notifications is not tested for them', async () => {
     const harness = { ...memoryHarness(), abilities: [] };
 
     const results = await runFacts(harness, { only: 'a store that wakes executors' });
@@ -49,7 +49,7 @@ describe('examining a store without a test runner', () => {
     expect(report(harness, results)).toMatch(/lacks wakeUp[^]*: 0 of \d+ facts hold, 0 fail/);
   });
 
-  test('a store that ignores where a page goes on is told so, for it never comes to an end', async () => {
+  test('a store that ignores the page cursor fails instead of paging for ever', async () => {
     const harness = broken(store => {
       const list = store.list.bind(store);
       store.list = (filter, { limit }) => list(filter, { after: null, limit });

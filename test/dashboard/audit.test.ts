@@ -5,7 +5,7 @@ import { textOf, Visitor } from './support/visitor.ts';
 const on = useJobs('sqlite');
 const visitor = new Visitor(on);
 
-test('who did what to which job is told, by person and by job', async () => {
+test('the audit page lists actions by actor and by job', async () => {
   await on.jobs.submit([aSubmission({ id: 'order-1' }), aSubmission({ id: 'order-2' })]);
   await on.jobs.cancel('order-1', { actor: 'ann', reason: 'wrong order' });
   await on.jobs.cancel('order-2', { actor: 'ben' });

@@ -17,7 +17,7 @@ forEachDriver(driver => {
     on.clock.advance(1000);
   });
 
-  test('a preview counts the few jobs of a queue beside a long one', async () => {
+  test('a preview counts the few jobs of a queue next to a long one', async () => {
     const { text } = await visitor.get({ page: 'bulk', do: 'bulk-cancel', view: 'waiting', queue: 'mail' });
 
     expect(textOf(text)).toContain('Cancel 2 jobs?');
@@ -32,7 +32,7 @@ forEachDriver(driver => {
     expect(textOf(text)).toContain('Delete 2 jobs?');
   });
 
-  test('a preview counts a ticked job', async () => {
+  test('a preview counts a selected job', async () => {
     const { text } = await visitor.post({ page: 'jobs' }, { action: 'bulk-cancel', job: '["","mail-1"]' });
 
     expect(textOf(text)).toContain('Cancel 1 job?');

@@ -22,10 +22,10 @@ forEachDriver(driver => {
   };
   const statesOf = async () => (await on.jobs.admin.counts()).byState;
 
-  describe('all that match', () => {
+  describe('all matching jobs', () => {
     const address = { page: 'bulk', do: 'bulk-retry', view: 'failed' };
 
-    test('are shown first, and jobs that fail afterwards aren’t swept along', async () => {
+    test("are previewed first, and jobs that fail afterwards aren't included", async () => {
       for (const id of ['a', 'b']) await failJob(on, aSubmission({ id }));
       on.clock.advance(1000);
       const preview = await visitor.get(address);
@@ -61,7 +61,7 @@ forEachDriver(driver => {
       { within: 'constructor' },
       { before: '1.2.2030' },
       { from: '2030-13-45' },
-    ])('are none where %j can’t be read', async filter => {
+    ])("are not changed if the filter %j can't be parsed", async filter => {
       await failJob(on, aSubmission());
       const purge = { ...address, do: 'bulk-purge', ...filter };
 
@@ -75,7 +75,7 @@ forEachDriver(driver => {
       expect((await statesOf()).failed).toBe(1);
     });
 
-    test('a text are those of the list, not those that have it in a secret', async () => {
+    test('of a text search are those in the list, not those with the text in a secret', async () => {
       await failJob(on, aSubmission({ id: 'listed', payload: { orderId: '77' } }));
       await failJob(on, aSubmission({ id: 'other', payload: { card: '55007712' } }));
       on.clock.advance(1000);
@@ -88,7 +88,7 @@ forEachDriver(driver => {
       expect([(await on.jobs.get('listed'))!.state, (await on.jobs.get('other'))!.state]).toEqual(['queued', 'failed']);
     });
 
-    test('a text go on behind the first five hundred', async () => {
+    test('of a text search continue past the first five hundred', async () => {
       await on.jobs.submit(Array.from({ length: 503 }, (_, n) => aSubmission({ id: `order-${n}` })));
       on.clock.advance(1000);
       const cancel = { page: 'bulk', do: 'bulk-cancel', view: 'waiting', text: 'order' };
@@ -102,7 +102,7 @@ forEachDriver(driver => {
       expect(await statesOf()).toMatchObject({ cancelled: 503, queued: 1 });
     });
 
-    test('and can’t run again are no success', async () => {
+    test('are not reported as a success if none can be retried', async () => {
       const parent = aSubmission();
       await on.jobs.submit([parent, aSubmission({ after: [parent] })]);
       await failJob(on, parent);
@@ -129,7 +129,7 @@ forEachDriver(driver => {
       expect(textOf((await visitor.get(cancel)).text)).toContain('Cancel 1 job?');
     });
 
-    test('are asked about again if they are too many to be named, and have become more', async () => {
+    test('need a new confirmation if they are too many to list and their number has grown', async () => {
       await failJob(on, aSubmission({ id: 'a' }));
       await on.jobs.submit(someSubmissions(501));
       on.clock.advance(1000);
@@ -143,7 +143,7 @@ forEachDriver(driver => {
       expect((await statesOf()).queued).toBe(502);
     });
 
-    test('may be those without a scope, where an empty field means all scopes', async () => {
+    test('can be the unscoped ones, although an empty field means all scopes', async () => {
       for (const scope of ['', 'acme']) await failJob(on, aSubmission({ scope }));
       on.clock.advance(1000);
 
@@ -151,7 +151,7 @@ forEachDriver(driver => {
       expect(textOf((await visitor.get({ ...address, scope: '', unscoped: 'yes' })).text)).toContain('Retry 1 job?');
     });
 
-    test('go on after a thousand', async () => {
+    test('continue past the first thousand', async () => {
       await on.jobs.submit(someSubmissions(1003));
       on.clock.advance(1000);
       const cancel = { page: 'bulk', do: 'bulk-cancel', view: 'waiting' };
@@ -163,7 +163,7 @@ forEachDriver(driver => {
     });
   });
 
-  describe.each(['ticked', 'found by a text'])('a job that was %s, and has moved on since the preview,', how => {
+  describe.each(['ticked', 'found by a text'])('a job that was %s, and has changed since the preview,', how => {
     async function previewed(action: string, view: string): Promise<() => Promise<Answer>> {
       on.clock.advance(1000);
       const address = { page: 'bulk', do: action, view, queue: 'default', text: 'order' };
@@ -175,7 +175,7 @@ forEachDriver(driver => {
       return () => visitor.post(address, { ...formOf(preview), typed: '1' });
     }
 
-    test('isn’t deleted when it has ended anew', async () => {
+    test("isn't deleted when it has finished again", async () => {
       const job = aSubmission({ id: 'order-1' });
       await failJob(on, job);
       const confirm = await previewed('bulk-purge', 'failed');
@@ -208,8 +208,8 @@ forEachDriver(driver => {
     });
   });
 
-  describe('those that were ticked', () => {
-    test('are asked about, and then changed in their own scopes only', async () => {
+  describe('selected jobs', () => {
+    test('are confirmed, and then changed in their own scopes only', async () => {
       for (const scope of ['acme', 'globex']) await failJob(on, aSubmission({ id: 'a', scope }));
       await failJob(on, aSubmission({ id: 'b', scope: 'acme' }), { outcome: 'interrupted', reason: 'shutdown' });
       const ticked = { action: 'bulk-retry', job: ['["acme","a"]', '["acme","b"]'] };
@@ -227,7 +227,7 @@ forEachDriver(driver => {
       ]);
     });
 
-    test('may have moved on meanwhile', async () => {
+    test('are reported if their state no longer allows the action', async () => {
       await on.jobs.submit(aSubmission({ id: 'a' }));
       await on.store.claim(aClaim());
 
@@ -236,7 +236,7 @@ forEachDriver(driver => {
     });
 
     test.each<Record<string, string>>([{}, { job: 'a' }, { job: '[1,2]' }, { until: 'tomorrow' }])(
-      '%j is refused',
+      '%j is rejected',
       async form => {
         expect((await visitor.post({}, { action: 'bulk-retry', ...form })).status).toBe(400);
       },

@@ -15,7 +15,7 @@ async function textWith(...given: ReadonlyArray<Parameters<typeof anExecutor>[0]
   return textOf((await visitor.get({ page: 'executors' })).text);
 }
 
-test('an executor says what it serves', async () => {
+test('an executor is shown with what it serves', async () => {
   const text = await textWith({
     metadata: {
       definitions: [sendMail, buildReport].map(({ name, version }) => ({ name, version })),
@@ -35,7 +35,7 @@ test.each([
   ['another handler', [{ metadata: { definitions: mail } }], 'Add a handler for this job to an executor'],
   ['another version', [{ metadata: { definitions: report('1') } }], 'Handlers exist for version 1 only: add one for version 2'],
   ['another queue', [{ metadata: { definitions: report('2'), queues: ['reports'] } }], 'don’t process queue default : add it to their queues'],
-] as const)('jobs that nobody runs are named with what to do: %s', async (_, executors, wayOut) => {
+] as const)('jobs that no executor handles are listed with the fix: %s', async (_, executors, wayOut) => {
   await on.jobs.submit(aSubmission({ definition: buildReport }));
 
   const text = await textWith(...executors);

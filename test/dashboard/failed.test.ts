@@ -25,14 +25,14 @@ async function addressOf(
   return Object.fromEntries(new URLSearchParams(href!.replaceAll('&#38;', '&')));
 }
 
-test('jobs that failed alike are one row, the largest group first', async () => {
+test('jobs with similar errors are one row, the largest group first', async () => {
   await failSome();
 
   const text = textOf((await visitor.get({ page: 'failed' })).text);
   expect(text).toMatch(/no answer for .* 3 now .*no such card .* 1 now/);
 });
 
-test('a group runs again after a preview, and nothing else does', async () => {
+test('a group is retried after a preview, and no other job is', async () => {
   await failSome();
   const address = await addressOf('Retry all');
   expect(textOf((await visitor.get(address)).text)).toContain('Retry 3 jobs?');
@@ -58,7 +58,7 @@ test('a group is deleted when its number was typed', async () => {
   expect((await on.jobs.admin.counts()).total).toBe(1);
 });
 
-test('people who see some scopes only see the groups of one at a time', async () => {
+test('users limited to some scopes see the groups of one scope at a time', async () => {
   await failSome();
   const eve: DashboardAccess = { actor: 'eve', may: 'read', scopes: ['globex', 'acme'] };
   const textFor = async (query: Record<string, string>) =>
@@ -69,7 +69,7 @@ test('people who see some scopes only see the groups of one at a time', async ()
   expect((await visitor.get({ page: 'failed', scope: '' }, eve)).status).toBe(404);
 });
 
-test('the groups of tonight leave out what failed before, and so do their buttons', async () => {
+test('a time filter excludes earlier failures from the groups and from their actions', async () => {
   await failSome();
   on.clock.advance(13 * 3_600_000);
   await failJob(on, aSubmission({ id: 'order-5' }), { error: 'Error: no answer for order-5 after 30 s' });
@@ -79,7 +79,7 @@ test('the groups of tonight leave out what failed before, and so do their button
   expect(textOf((await visitor.get(await addressOf('Retry all', tonight))).text)).toContain('Retry 1 job?');
 });
 
-test('of more jobs than are looked at, no number is exact, and earlier ones are a click away', async () => {
+test('past the scan limit, counts are shown as inexact, with a link to earlier jobs', async () => {
   await insertMany(on.orm, 'old', 1003, { state: 'failed', name: `case when i <= 3 then 'rare' else 'common' end` });
   await on.orm.em.fork().execute('update durable_job set finished_at = finished_at * 1000');
 
@@ -87,7 +87,7 @@ test('of more jobs than are looked at, no number is exact, and earlier ones are 
   expect(textOf((await visitor.get(await addressOf('Search further'))).text)).toContain('rare@1 3 ');
 });
 
-test('a search that has given up doesn’t say that no job has failed', async () => {
+test("a search that hit its scan limit doesn't claim that no job has failed", async () => {
   await insertMany(on.orm, 'foreign', 3000, { state: 'failed' });
   await on.jobs.submit(Array.from({ length: 2001 }, () => aSubmission({ scope: 'acme' })));
 
@@ -97,7 +97,7 @@ test('a search that has given up doesn’t say that no job has failed', async ()
   expect(text).not.toContain('No failed jobs');
 });
 
-test('the pages of a group are full although other errors stand between its jobs', async () => {
+test('the pages of a group are full even if jobs with other errors lie between its jobs', async () => {
   await insertMany(on.orm, 'job', 500, { state: 'failed' });
   await on.orm.em.fork().execute(`update durable_job set last_error = 'rare' where created_at % 100 = 0`);
   const group = (await on.jobs.deadLetters.groups()).groups[1]!.id;

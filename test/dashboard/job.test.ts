@@ -25,7 +25,7 @@ forEachDriver(driver => {
     return to === null ? textOf(text) : textOf((await visitor.get(Object.fromEntries(new URLSearchParams(to)))).text);
   };
 
-  test('a job that was cancelled with its parent leads there, and offers nothing that would be refused', async () => {
+  test('a job cancelled with its parent links to it, and offers no action that would be rejected', async () => {
     const parent = aSubmission();
     await on.jobs.submit([parent, aSubmission({ id: 'order-1', after: [parent] })]);
     await failJob(on, parent);
@@ -34,13 +34,13 @@ forEachDriver(driver => {
     expect(await read()).not.toMatch(/Retry\b(?!:)|Edit…/);
   });
 
-  test('who edits a scheduled job is told that it keeps its time', async () => {
+  test('the edit form of a scheduled job says that it keeps its time', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1', notBefore: new Date('2030-01-04T00:00:00Z') }));
 
     expect(textOf((await visitor.get({ ...at, page: 'edit' })).text)).toContain('The job remains due in 3 d .');
   });
 
-  test('a form that comes back untouched changes neither payload nor queue', async () => {
+  test('an unmodified form changes neither payload nor queue', async () => {
     const stored = '{\r\n"amount": 1,\r\n"card": "4111"}';
     await failJob(on, charge.createFromJson(stored, { id: 'order-1', queue: ' q ' }));
 
@@ -49,7 +49,7 @@ forEachDriver(driver => {
     expect(await on.jobs.get('order-1')).toMatchObject({ state: 'queued', isRepaired: false, queue: ' q ' });
   });
 
-  test('a placeholder that somebody has altered is not stored as the value', async () => {
+  test('an altered secret placeholder is not stored as the value', async () => {
     await failJob(on, charge.createFromJson(payload, { id: 'order-1' }));
 
     expect(await send({ action: 'repair', payload: '{"amount":1,"card":"‹hidden /card/number›"}' })).toContain(
@@ -85,7 +85,7 @@ forEachDriver(driver => {
       );
     });
 
-    test('it runs, which is told with the name of its executor to who may know executors', async () => {
+    test("it is running, with its executor's name for users who may see executors", async () => {
       await on.jobs.submit(aSubmission({ id: 'order-1' }));
       await on.store.claim(aClaim({ executorId: 'executor-1' }));
 
@@ -104,7 +104,7 @@ forEachDriver(driver => {
   });
 
   describe('a failed job', () => {
-    test('runs again with those that were cancelled because of it', async () => {
+    test('is retried together with the jobs that were cancelled because of it', async () => {
       const parent = aSubmission({ id: 'order-1' });
       await on.jobs.submit([parent, aSubmission({ id: 'child', after: [parent] })]);
       await failJob(on, parent);
@@ -115,7 +115,7 @@ forEachDriver(driver => {
       expect((await on.jobs.get('order-1'))!.changedBy).toBe('ann');
     });
 
-    test('runs again with the attempts that it has left, if that is wanted', async () => {
+    test('is retried with its remaining attempts on request', async () => {
       await failJob(on, aSubmission({ id: 'order-1', maxAttempts: 3 }), { reason: 'permanent_error' });
 
       expect(await read()).toContain('Use only the 2 remaining attempts');
@@ -123,14 +123,14 @@ forEachDriver(driver => {
       expect((await on.jobs.get('order-1'))!.attemptLimit).toBe(3);
     });
 
-    test('counts as succeeded when its work was done', async () => {
+    test('can be marked as succeeded', async () => {
       await failJob(on, aSubmission({ id: 'order-1' }));
 
       expect(await send({ action: 'mark-succeeded' })).toContain('The job was marked as succeeded.');
       expect(await stateOf()).toBe('succeeded');
     });
 
-    test('is deleted only when that was confirmed', async () => {
+    test('is deleted only after confirmation', async () => {
       await failJob(on, aSubmission({ id: 'order-1' }));
 
       expect(await send({ action: 'purge' })).toContain('The job wasn’t deleted');
@@ -139,7 +139,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('an interrupted job asks whether its work was done, if there is somebody who may answer', async () => {
+  test('an interrupted job asks whether its work was done, if the user may decide that', async () => {
     await failJob(on, aSubmission({ id: 'order-1' }), { outcome: 'interrupted', reason: 'lease_lapsed' });
     const question = /Was the work completed\? Yes, mark as succeeded No, retry/;
 
@@ -149,7 +149,7 @@ forEachDriver(driver => {
     );
   });
 
-  test('actions that don’t fit the state are told with the reason, to those who have the right', async () => {
+  test('unavailable actions are explained to users who have the permission', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1' }));
     await on.store.claim(aClaim());
 
@@ -167,7 +167,7 @@ forEachDriver(driver => {
     expect((await on.jobs.get('order-1'))!.cancelReason).toBe('wrong order');
   });
 
-  test('everything that people did to a job is told', async () => {
+  test('every operator action on a job is shown', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1' }));
     await send({ action: 'cancel', reason: 'password=hunter2' });
     on.clock.advance(1000);
@@ -194,7 +194,7 @@ forEachDriver(driver => {
       expect(textOf(text)).toContain('{ "amount": 9007199254740993, "card": "‹hidden /card›" }');
     });
 
-    test('that comes back as it was isn’t changed, whatever a browser does to its lines', async () => {
+    test("that is submitted unmodified isn't changed, whatever a browser does to its line endings", async () => {
       await failed();
       const edited = (await formOf()).replaceAll('\n', '\r\n');
 
@@ -210,7 +210,7 @@ forEachDriver(driver => {
       });
     });
 
-    test('is edited around its secrets', async () => {
+    test('can be edited without revealing or losing its secrets', async () => {
       await failed();
       await send({ action: 'repair', payload: (await formOf()).replace('9007199254740993', '12.50') });
 
@@ -222,7 +222,7 @@ forEachDriver(driver => {
       ['{"amount":-5,"card":"‹hidden /card›"}', 'amount'],
       ['{"amount":5', 'Invalid JSON'],
       ['{"amount":5,"card":"x","note":"‹hidden /card›"}', 'can’t be moved'],
-    ])('%s is refused, and stays in the form', async (edited, said) => {
+    ])('%s is rejected, and stays in the form', async (edited, said) => {
       await failed();
       const { status, text } = await visitor.post(at, { action: 'repair', payload: edited });
 
@@ -253,7 +253,7 @@ forEachDriver(driver => {
       expect((await on.jobs.admin.counts()).total).toBe(2);
     });
 
-    test('that is saved after somebody has cancelled the job doesn’t bring it back unasked', async () => {
+    test("that is saved after the job was cancelled doesn't requeue it", async () => {
       await on.jobs.submit(charge.createFromJson(payload, { id: 'order-1' }));
       const [, revision] = /name="revision" value="(\d+)"/.exec((await visitor.get({ ...at, page: 'edit' })).text)!;
       await on.jobs.cancel('order-1');
@@ -262,7 +262,7 @@ forEachDriver(driver => {
       expect(await stateOf()).toBe('cancelled');
     });
 
-    test('of a job for tomorrow is edited, and the job waits on', async () => {
+    test('of a job scheduled for tomorrow is edited, and the job keeps waiting', async () => {
       const notBefore = new Date('2030-01-02T00:00:00Z');
       await on.jobs.submit(charge.createFromJson(payload, { id: 'order-1', notBefore }));
 
@@ -277,7 +277,7 @@ forEachDriver(driver => {
       ['payload', '{"amount":-5,"card":"x"}', 'The payload must match the schema of its definition (amount: '],
       ['priority', '1.5', 'The priority must be'],
       ['queue', 'q'.repeat(256), 'The queue must'],
-    ])('a wrong %s is told at its field', async (name, value, said) => {
+    ])('an invalid %s is reported at its field', async (name, value, said) => {
       await failed();
 
       const { text } = await visitor.post(at, { action: 'repair', [name]: value });
@@ -289,7 +289,7 @@ forEachDriver(driver => {
     });
 
     test.each<Record<string, string>>([{ priority: '1.5' }, { priority: 'high' }, { queue: 'q'.repeat(256) }])(
-      'a waiting job stays as it was beside %j',
+      'a waiting job is unchanged by %j',
       async wrong => {
         await on.jobs.submit(charge.createFromJson(payload, { id: 'order-1' }));
 
@@ -306,7 +306,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('only links that lead somewhere are shown', async () => {
+  test('only relative and HTTP links are shown', async () => {
     await on.jobs.submit(aSubmission({ id: 'order-1' }));
     const hrefs = [
       '/orders/1',

@@ -46,7 +46,7 @@ forEachDriver(driver => {
       expect(await idsOn(query)).toBe(ids);
     });
 
-    test('goes on page by page, and finds each job once', async () => {
+    test('is paged, and lists each job once', async () => {
       await on.jobs.submit(someSubmissions(120));
       const seen: string[] = [];
       let link: string | undefined = '?page=jobs';
@@ -60,7 +60,7 @@ forEachDriver(driver => {
       expect([seen.length, new Set(seen).size]).toEqual([120, 120]);
     });
 
-    test('says how many jobs came since, and only when it is asked again', async () => {
+    test('shows how many jobs were added since, only when it is refreshed', async () => {
       await on.jobs.submit(aSubmission());
       const since = new Date(on.clock.now() / 1000).toISOString();
       on.clock.advance(1000);
@@ -70,7 +70,7 @@ forEachDriver(driver => {
       expect(textOf((await visitor.get({ page: 'jobs', since })).text)).toContain('2 new jobs · Refresh');
     });
 
-    test('of somebody with two scopes has one at a time, and never another one', async () => {
+    test('shows a user with two scopes one at a time, and never another scope', async () => {
       for (const scope of ['acme', 'globex', 'initech']) {
         await on.jobs.submit(aSubmission({ id: `of-${scope}`, scope }));
       }
@@ -84,20 +84,20 @@ forEachDriver(driver => {
       expect((await visitor.get({ page: 'jobs', scope: 'initech' }, access)).status).toBe(404);
     });
 
-    test('teaches whoever has no jobs', async () => {
+    test('shows how to submit a job when it is empty', async () => {
       expect(textOf((await visitor.get({ page: 'jobs' })).text)).toContain('await jobs.submit(');
     });
   });
 
   describe('the search box', () => {
-    test('opens the job with an id, in whatever scope it is', async () => {
+    test('opens a job by its id, in any scope', async () => {
       await on.jobs.submit(aSubmission({ id: 'order-1', scope: 'acme' }));
 
       const { headers } = await visitor.get({ page: 'jobs', find: ' order-1 ' });
       expect(headers.get('location')).toBe('?page=job&scope=acme&id=order-1');
     });
 
-    test('looks for all else', async () => {
+    test('runs a text search for anything else', async () => {
       await on.jobs.submit([aSubmission({ id: 'a', scope: 'acme' }), aSubmission({ id: 'a', scope: 'globex' })]);
 
       expect((await visitor.get({ page: 'jobs', find: 'no route & host' })).headers.get('location')).toBe(
@@ -109,7 +109,7 @@ forEachDriver(driver => {
       ).toContain('scope=acme');
     });
 
-    test('takes a number for one of an order, not of a line of code', async () => {
+    test('matches a number in labels, but not a line number in a stack', async () => {
       await failJob(on, aSubmission({ id: 'a' }), { error: 'Error: no\n    at pay (pay.ts:77:1)' });
       await on.jobs.submit(aSubmission({ id: 'b', metadata: { orderId: '77' } }));
 
@@ -121,11 +121,11 @@ forEachDriver(driver => {
       [{ text: 'Order #77' }, 'Try 77 order #77 ORDER #77'],
       [{ text: 'econnrefused' }, 'Try ECONNREFUSED'],
       [{ name: 'card.charge@2' }, 'Try card.charge'],
-    ])('offers other spellings of %j, which finds nothing', async (query, offer) => {
+    ])('suggests other spellings of %j, which finds nothing', async (query, offer) => {
       expect(textOf((await visitor.get({ page: 'jobs', ...query })).text)).toContain(offer);
     });
 
-    test('doesn’t look into payloads that are hidden whole', async () => {
+    test("doesn't search payloads that are entirely hidden", async () => {
       await on.jobs.submit(someSubmissions(60, { payload: { note: 'hunter' } }));
 
       const { text } = await new Visitor(on, { redact: 'all' }).get({ page: 'jobs', text: 'hunter' });
@@ -133,7 +133,7 @@ forEachDriver(driver => {
       expect(text).not.toContain('Next page');
     });
 
-    test('tells nobody a secret by finding it', async () => {
+    test("doesn't reveal a secret by matching it", async () => {
       await on.jobs.submit(aSubmission({ id: 'a', payload: { note: 'hunter', password: 'hunter2' } }));
 
       expect(await idsOn({ text: 'hunter' })).toBe('a');

@@ -17,7 +17,7 @@ async function textOfView(view: string): Promise<string> {
   return textOf((await visitor.get({ page: 'messages', view })).text);
 }
 
-test('an outgoing message waits, and can be given up', async () => {
+test('a pending outgoing message is listed, and can be discarded', async () => {
   expect(await textOfView('waiting')).toContain('order-1:placed order.placed@1 · to shop Due');
 
   const { headers } = await visitor.post({ page: 'messages', view: 'waiting' }, { action: 'discard-message', id: message.id });

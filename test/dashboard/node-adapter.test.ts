@@ -40,7 +40,7 @@ const send = (query: string, form: Record<string, string>) =>
     body: new URLSearchParams(form),
   });
 
-describe('a server of Node', () => {
+describe('a Node server', () => {
   const form = { action: 'retry', note: 'ä & b' };
   const bodies: ReadonlyArray<readonly [string, (request: Incoming) => Promise<void>]> = [
     ['that leaves the body alone', async () => {}],
@@ -53,7 +53,7 @@ describe('a server of Node', () => {
     ['whose parser passed by, and left an empty object', async request => void (request.body = {})],
   ];
 
-  test.each(bodies)('%s gets an answer to a form', async (_, parse) => {
+  test.each(bodies)('%s responds to a form', async (_, parse) => {
     await failJob(on, aSubmission({ id: 'a%2F?&=b' }));
     before = parse;
 
@@ -62,7 +62,7 @@ describe('a server of Node', () => {
     expect([status, headers.get('location')]).toEqual([303, '?page=job&scope=&id=a%252F%3F%26%3Db&told=retry.queued']);
   });
 
-  test('refuses a form above 4 MB without waiting for its end', async () => {
+  test('rejects a form above 4 MB without waiting for its end', async () => {
     await failJob(on, aSubmission({ id: 'order-1' }));
     const request = httpRequest(address('?page=job&scope=&id=order-1'), {
       method: 'POST',
@@ -78,12 +78,12 @@ describe('a server of Node', () => {
     request.destroy();
   });
 
-  test('answers whatever goes wrong', async () => {
+  test('responds to every error', async () => {
     before = async (_, response) => void response.writeHead(200);
     expect((await fetch(address(''), { headers: { connection: 'close' } })).status).toBe(200);
   });
 
-  test('shows nothing without an access', async () => {
+  test('responds with 403 when access is null', async () => {
     access = null;
 
     expect((await fetch(address(''), { headers: { connection: 'close' } })).status).toBe(403);

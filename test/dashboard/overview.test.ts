@@ -14,11 +14,11 @@ async function textOfPage(of = visitor): Promise<string> {
   return textOf((await of.get()).text);
 }
 
-test('it is the first page, and says when everything is all right', async () => {
+test('the overview is the first page, and says when everything is healthy', async () => {
   expect(await textOfPage()).toContain('No problems found');
 });
 
-test('failed jobs are told by what went wrong, with a link to them', async () => {
+test('failed jobs are grouped by error, with a link to them', async () => {
   for (const [index, host] of ['10.0.0.7', '10.0.0.8'].entries()) {
     await failJob(on, aSubmission({ id: `order-${index}` }), { error: `Error: connect ${host}` });
   }
@@ -32,14 +32,14 @@ test('failed jobs are told by what went wrong, with a link to them', async () =>
   expect(listed).not.toContain('order-2');
 }); // prettier-ignore
 
-test('failures of another day need nobody any more', async () => {
+test('failures from an earlier day no longer need attention', async () => {
   await failJob(on, aSubmission());
   on.clock.advance(86_400_001);
 
   expect(await textOfPage()).toContain('No problems found');
 });
 
-test('jobs that nobody runs, and executors that are silent, come first', async () => {
+test('unserved jobs and silent executors come first', async () => {
   await on.orm.em.fork().execute('delete from durable_executor');
   await on.jobs.submit(aSubmission({ definition: buildReport }));
   expect(await textOfPage()).toContain('No executor is active, and 1 job is waiting.');
@@ -51,7 +51,7 @@ test('jobs that nobody runs, and executors that are silent, come first', async (
   expect(await textOfPage()).toMatch(/Executor billing is unresponsive: its lease expired 3 min ago.*No executor handles report.build@2 : 1 job is waiting/); // prettier-ignore
 });
 
-test('a received message that has failed for good needs somebody, for a day', async () => {
+test('a dead-lettered incoming message needs attention for a day', async () => {
   await on.jobs.unitOfWork.consume({ id: 'payment-1', name: 'paid', version: '1', content: '{}' }, 'billing', () => {
     throw new PermanentError('no such order');
   });
@@ -61,7 +61,7 @@ test('a received message that has failed for good needs somebody, for a day', as
   expect(await textOfPage()).toContain('No problems found');
 });
 
-test('a queue is late when it waits for longer than it may', async () => {
+test('a queue is late when its lag exceeds the limit', async () => {
   await on.jobs.submit(aSubmission());
   on.clock.advance(240_000);
 

@@ -14,7 +14,7 @@ forEachDriver(driver => {
     return textOf((await visitor.get({ page: 'queues' })).text);
   }
 
-  test('a queue says what is due, since when, what runs and what is scheduled', async () => {
+  test('a queue shows its due jobs, their lag, and its running and scheduled jobs', async () => {
     await on.jobs.submit([aSubmission(), aSubmission(), aSubmission()]);
     await on.jobs.submit(aSubmission({ notBefore: new Date('2030-01-02T00:00:00Z') }));
     await on.store.claim(aClaim({ limit: 1 }));
@@ -23,7 +23,7 @@ forEachDriver(driver => {
     expect(await textOfQueues()).toContain('default 2 4 min 1 1 Pause');
   });
 
-  test('a queue is paused and goes on, and says who did it', async () => {
+  test('a queue is paused and resumed, and shows the actor', async () => {
     const { headers } = await visitor.post({ page: 'queues' }, { action: 'pause-queue', queue: 'mail' });
     expect(headers.get('location')).toBe('?page=queues&told=pause-queue.done');
     expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
@@ -32,7 +32,7 @@ forEachDriver(driver => {
     expect(await on.jobs.queues.list()).toMatchObject([{ name: 'mail', isPaused: false, changedBy: 'ann' }]);
   });
 
-  test('a queue that has nothing to do can be paused, too', async () => {
+  test('an empty queue can be paused too', async () => {
     const definitions = [{ queue: 'letters', name: 'letter.send', version: '1', ...noCounts(), started: 1 }];
     await on.store.writeStatistics?.({ since: on.clock.now(), executorId: 'executor-1', definitions });
     on.clock.advance(1000);
@@ -64,7 +64,7 @@ forEachDriver(driver => {
     expect((await pause(' ')).status).toBe(400);
   });
 
-  test('a cap is set and removed, and is told when it holds jobs back', async () => {
+  test('a concurrency limit is set and removed, and is flagged when it holds jobs back', async () => {
     await on.jobs.submit([aSubmission(), aSubmission()]);
     await on.store.claim(aClaim({ limit: 1 }));
     const cap = (to: string) => visitor.post({ page: 'queues' }, { action: 'limit-queue', queue: 'default', cap: to });
@@ -78,7 +78,7 @@ forEachDriver(driver => {
     expect(await on.jobs.queues.list()).toMatchObject([{ maxRunning: null }]);
   });
 
-  test('of hundreds of queues the overview has the fullest, and their own page has them all', async () => {
+  test('of hundreds of queues, the overview shows the fullest and the queues page shows all', async () => {
     const queues = [...Array.from({ length: 201 }, (_, n) => `q${n + 100}`), 'q300'];
     await on.jobs.submit(queues.map(queue => aSubmission({ queue })));
 
@@ -87,7 +87,7 @@ forEachDriver(driver => {
     expect(textOf((await visitor.get({ page: 'queues', from: 'q300' })).text).match(/q\d+/g)).toEqual(['q300']);
   });
 
-  test('pages that are open share what they read, and who opens one reads anew', async () => {
+  test('open pages share their queries, and a newly opened page reads fresh data', async () => {
     const open = () => visitor.get({ page: 'queues', since: 'then' });
     await textOfQueues();
     await on.jobs.submit(aSubmission({ definition: buildReport }));

@@ -18,7 +18,7 @@ async function textOfPage(): Promise<string> {
   return textOf((await visitor.get({ page: 'recurring' })).text);
 }
 
-test('the next five dates stand in the zone of the schedule, and as instants', async () => {
+test("the next five occurrences are shown in the schedule's time zone and as timestamps", async () => {
   const text = await textOfPage();
 
   expect(text).toContain('in 2 h · Tue 1 Jan 03:00');
@@ -26,7 +26,7 @@ test('the next five dates stand in the zone of the schedule, and as instants', a
   expect(text).toContain('no runs yet');
 });
 
-test('a run at once leads to its job, which is the last result from then on', async () => {
+test('a manual run redirects to its job, which then is the last result', async () => {
   const { headers } = await visitor.post({ page: 'recurring' }, { action: 'run-recurring', ...ofNightly });
   const [job] = (await on.jobs.admin.list()).jobs;
 
@@ -34,7 +34,7 @@ test('a run at once leads to its job, which is the last result from then on', as
   expect(await textOfPage()).toContain('queued');
 });
 
-test('a recurring job is paused and goes on', async () => {
+test('a recurring job is paused and resumed', async () => {
   await visitor.post({ page: 'recurring' }, { action: 'pause-recurring', ...ofNightly });
   expect(await textOfPage()).toMatch(/paused .*Resume/);
 
@@ -42,13 +42,13 @@ test('a recurring job is paused and goes on', async () => {
   expect(await textOfPage()).toContain('in 2 h');
 });
 
-test('one that was removed meanwhile is said to be gone', async () => {
+test('a recurring job that was removed meanwhile is reported as gone', async () => {
   const { headers } = await visitor.post({}, { action: 'run-recurring', scope: 'acme', id: 'other' });
 
   expect(headers.get('location')).toBe('?page=recurring&told=run-recurring.gone');
 });
 
-test('people who see some scopes only see their recurring jobs', async () => {
+test('users limited to some scopes see only their recurring jobs', async () => {
   const textFor = async (scope: string) =>
     textOf((await visitor.get({ page: 'recurring' }, { actor: 'eve', may: 'read', scopes: [scope] })).text);
 

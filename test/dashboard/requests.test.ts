@@ -8,7 +8,7 @@ import { everything, textOf, Visitor } from './support/visitor.ts';
 const on = useJobs('sqlite');
 const visitor = new Visitor(on);
 
-describe('without an access', () => {
+describe('without access', () => {
   const wrong = [
     null,
     {},
@@ -23,7 +23,7 @@ describe('without an access', () => {
     { ...everything, formFields: { token: 1 } },
   ] as unknown as DashboardAccess[];
 
-  test.each(wrong)('%j opens nothing', async access => {
+  test.each(wrong)('%j is denied', async access => {
     await on.jobs.submit(aSubmission({ id: 'order-1' }));
 
     const answers = [
@@ -38,7 +38,7 @@ describe('without an access', () => {
   });
 });
 
-test('an access that was forgotten opens nothing', async () => {
+test('a request with the access argument omitted is denied', async () => {
   const request = new Request('https://shop.example.org/admin/jobs');
   const { status } = await (createDashboard({ jobs: on.jobs }).fetch as (request: Request) => Promise<Response>)(
     request,
@@ -48,7 +48,7 @@ test('an access that was forgotten opens nothing', async () => {
 });
 
 describe('every page', () => {
-  test('allows its own script and styles only, and is kept nowhere', async () => {
+  test('allows only its own script and styles, and is not cached', async () => {
     const { headers, text } = await visitor.get();
     const [, nonce] = /script-src 'nonce-([^']+)'/.exec(headers.get('content-security-policy')!)!;
 
@@ -67,7 +67,7 @@ describe('every page', () => {
     expect((await visitor.get()).headers.get('content-security-policy')).not.toContain(nonce);
   });
 
-  test('names files that are there, and may be kept', async () => {
+  test('references assets that exist and are cacheable', async () => {
     const { text } = await visitor.get();
     const assets = [...text.matchAll(/"\?asset=([^&]+)&/g)].map(([, name]) => name!);
 
@@ -79,7 +79,7 @@ describe('every page', () => {
     expect((await visitor.get({ asset: '__proto__' })).status).toBe(404);
   });
 
-  test('links to nothing but queries, so that it may stand at any address', async () => {
+  test('links only to query strings, so that it can be mounted at any path', async () => {
     await on.jobs.submit(aSubmission());
     const { text } = await visitor.get();
 
@@ -111,7 +111,7 @@ describe('a form', () => {
   });
 });
 
-test('what isn’t there is said on a page', async () => {
+test('a missing resource gets a not-found page', async () => {
   const { status, text } = await visitor.get({ page: 'constructor' });
 
   expect(status).toBe(404);
@@ -130,14 +130,14 @@ test.each<[Record<string, string>, string]>([
   expect(textOf(text)).toContain(message);
 });
 
-test('an open transaction of the request is named', async () => {
+test('a transaction opened for the request is reported as the cause of the error', async () => {
   const { status, text } = await on.orm.em.fork().transactional(() => visitor.get());
 
   expect(status).toBe(500);
   expect(textOf(text)).toContain('The application has opened a transaction for this request');
 });
 
-test('a search that took too long can be narrowed where it was made', async () => {
+test('a search that timed out can be narrowed on the same page', async () => {
   const list = () => Promise.reject(new QueryTooSlowError('admin.list()'));
   const jobs = { ...on.jobs, scope: () => ({}), admin: { list } } as never;
 
@@ -146,7 +146,7 @@ test('a search that took too long can be narrowed where it was made', async () =
   expect(textOf(text)).toMatch(/Queue billing ✕ Text x ✕.*The search timed out/);
 });
 
-test('a failure is told to the log, not to the page', async () => {
+test('an internal error is logged, not shown on the page', async () => {
   const logged: unknown[] = [];
   const logger = { info: () => {}, warn: () => {}, error: (fields: object) => void logged.push(fields) };
   const error = new Error('select secret from');
@@ -158,7 +158,7 @@ test('a failure is told to the log, not to the page', async () => {
   expect(logged).toEqual([{ event: 'dashboard_failed', error }]);
 });
 
-test.each([{}, { jobs: {} }, { jobs: on, titel: 'x' }])('wrong options are refused: %#', options => {
+test.each([{}, { jobs: {} }, { jobs: on, titel: 'x' }])('invalid options are rejected: %#', options => {
   expect(() => createDashboard(options as never)).toThrow(expect.objectContaining({ code: 'INVALID_OPTION' }));
 });
 
@@ -193,7 +193,7 @@ describe('a form', () => {
     expect(await cancelWith(4)).toMatchObject({ status: 303, state: 'cancelled' });
   });
 
-  test('above 4 MB is refused, and the rest of it is not read', async () => {
+  test('above 4 MB is rejected, and the rest of it is not read', async () => {
     const { text, ...others } = await cancelWith(50);
 
     expect(others).toMatchObject({ status: 400, read: 5, state: 'queued' });

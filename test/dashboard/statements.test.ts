@@ -32,7 +32,7 @@ forEachDriver(driver => {
     ['the audit trail', { page: 'audit' }, 2],
   ];
 
-  test('numbers that executors store once a minute aren’t read again every few seconds', async () => {
+  test("statistics that executors store once a minute aren't reread every few seconds", async () => {
     const definitions = [{ queue: 'mail', name: 'mail.send', version: '1', ...noCounts(), started: 1 }];
     await on.store.writeStatistics!({ since: on.clock.now(), executorId: 'executor-1', definitions });
     const readsOf = async (ms: number) => {
@@ -45,7 +45,7 @@ forEachDriver(driver => {
     expect([await readsOf(1000), await readsOf(29_999), await readsOf(1)]).toEqual([1, 0, 1]);
   });
 
-  test('a backlog of thousands is counted every two seconds, and a pause shows at once', async () => {
+  test('a backlog of thousands is counted every two seconds, and a pause shows immediately', async () => {
     const queuesAfter = async (ms: number) => {
       on.clock.advance(ms);
       return textOf((await new Visitor(on).get({ page: 'queues' })).text);
@@ -68,14 +68,14 @@ forEachDriver(driver => {
     expect(await Promise.all(Array.from({ length: 10 }, open))).toEqual(Array(10).fill(200));
   }
 
-  test('ten overviews at once cost what one costs', async () => {
+  test('ten concurrent overviews cost as much as one', async () => {
     await openTenAtOnce('page=overview');
 
     expect(statements.filter(text => text.includes('max_running'))).toHaveLength(1);
   });
 
   if (driver === 'postgresql') {
-    test('ten searches at once take two of the application’s connections', async () => {
+    test("ten concurrent searches use two of the application's connections", async () => {
       await Promise.all(Array.from({ length: 5 }, () => on.orm.em.fork().execute('select 1')));
       await openTenAtOnce('page=jobs&text=order');
 

@@ -14,6 +14,6 @@ test('the list of guarantees names tests', () => {
   expect(proofs.length).toBeGreaterThan(40);
 });
 
-test.each(proofs)('the test that it names is there: $title', ({ file, title }) => {
+test.each(proofs)('the named test exists: $title', ({ file, title }) => {
   expect(fs.readFileSync(file, 'utf8')).toContain(title);
 });

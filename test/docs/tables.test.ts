@@ -18,7 +18,7 @@ test('docs/errors.md has every error and its code', () => {
   expect(listed.sort()).toEqual(classes.map(([, name, code]) => [name, code]).sort());
 });
 
-test('docs/events.md has every event and every entry of the log', () => {
+test('docs/events.md has every event and every log entry', () => {
   const source = sources.join('\n');
   const [, fields] = /interface EventFields \{\n(.*?)\n\}/s.exec(source)!;
   const events = [...fields!.matchAll(/^ {2}readonly (\w+):/gm)].map(([, name]) => name!);

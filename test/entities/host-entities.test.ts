@@ -22,7 +22,7 @@ forEachDriver(driver => {
   beforeAll(async () => void (orm = await createOrm(driver, [hostJob, ...jobEntities])));
   afterAll(() => dropOrm(orm));
 
-  test('an entity `Job` and a table `job` of the host live beside the library’s', async () => {
+  test("the application's own `Job` entity and `job` table coexist with the library's", async () => {
     const em = orm.em.fork();
     em.persist(em.create(Job, { id: 'job-1', salary: 4711 }));
     await em.flush();

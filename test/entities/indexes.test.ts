@@ -188,7 +188,7 @@ forEachDriver(driver => {
   });
   afterAll(() => dropOrm(orm));
 
-  test('there are these indexes and no others', async () => {
+  test('exactly the expected indexes exist', async () => {
     const names = (await definitions(orm, driver)).map(({ name }) => name);
 
     expect(names).toEqual(indexes.map(({ name }) => name).sort());

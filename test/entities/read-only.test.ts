@@ -84,7 +84,7 @@ forEachDriver(driver => {
   });
   afterAll(() => dropOrm(orm));
 
-  test('the host finds jobs by their class', async () => {
+  test('the application can query jobs by their entity class', async () => {
     const [found] = await orm.em.fork().find(Job, { state: 'queued', nextRunAt: { $lte: 1_790_000_000_000_000 } });
 
     expect(found).toBeInstanceOf(Job);
@@ -92,7 +92,7 @@ forEachDriver(driver => {
   });
 
   test.each(entities)(
-    'a flush passes over a changed row of $table and writes what else changed',
+    'a flush skips a changed row of $table and writes the other changes',
     async ({ table, entity, key, change }) => {
       const em = orm.em.fork();
       const before = await orm.em.execute(`select * from ${table}`);
@@ -106,7 +106,7 @@ forEachDriver(driver => {
     },
   );
 
-  test.each(entities)('a flush passes over a new row of $table', async ({ table, entity, key }) => {
+  test.each(entities)('a flush skips a new row of $table', async ({ table, entity, key }) => {
     const em = orm.em.fork();
     const stored = await em.findOneOrFail(entity, { [key]: { $ne: '' } });
     em.persist(Object.assign(new entity(), stored, { [key]: 'forged' }));

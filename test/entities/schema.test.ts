@@ -84,7 +84,7 @@ forEachDriver(driver => {
 
 if (drivers.includes('postgresql')) {
   test.each(['jobs', 'Mixed Case', 'public'])(
-    'on postgresql everything is in the host’s `schema` %p and the diff is empty',
+    "on postgresql everything is in the application's `schema` %p and the diff is empty",
     async schema => {
       orm = await createOrm('postgresql', jobEntities, { schema });
 

@@ -15,7 +15,7 @@ if (drivers.includes('postgresql')) {
   test.each([
     { title: 'each tenant has job tables of its own', schema: '*', places: tenants },
     { title: 'all tenants share them', schema: 'jobs', places: ['jobs'] },
-    { title: 'nothing is said about them', schema: undefined, places: ['public'] },
+    { title: 'the entities have no schema of their own', schema: undefined, places: ['public'] },
   ])('with a schema for each tenant, no schema diff drops tables when $title', async ({ schema, places }) => {
     orm = await createOrm(
       'postgresql',

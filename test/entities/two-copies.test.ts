@@ -26,7 +26,7 @@ if (mikroOrmMajor === 7) {
     await dropOrm(orm);
   });
 } else {
-  test('MikroORM 6 refuses entities of another copy before it makes a schema', async () => {
+  test('MikroORM 6 rejects entities of another copy before it creates a schema', async () => {
     const own = await entitiesOfAnotherCopy();
 
     await expect(createOrm('sqlite', [...own, ...jobEntities])).rejects.toThrow("(reading 'className')");

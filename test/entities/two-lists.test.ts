@@ -13,20 +13,20 @@ afterEach(() => dropOrm(orm));
 
 test.each([
   {
-    title: 'the built application has them, the CLI not',
+    title: 'the built application has the entities, the CLI does not',
     entities: complete,
     entitiesTs: without,
     lacking: 'entitiesTs',
   },
   {
-    title: 'the CLI has them, the built application not',
+    title: 'the CLI has the entities, the built application does not',
     entities: without,
     entitiesTs: complete,
     lacking: 'entities',
   },
-  { title: 'both have them', entities: complete, entitiesTs: complete },
+  { title: 'both have the entities', entities: complete, entitiesTs: complete },
   { title: 'there is one list', entities: complete, entitiesTs: [] },
-])('$title: that is logged when it loses tables', async ({ entities, entitiesTs, lacking }) => {
+])('$title: a warning is logged if tables would be dropped', async ({ entities, entitiesTs, lacking }) => {
   const log = new Log();
   orm = await createOrm('sqlite', entities, { entitiesTs, preferTs: lacking === 'entities' });
 

@@ -25,7 +25,7 @@ forEachDriver(driver => {
   });
   afterAll(() => dropOrm(orm));
 
-  test.each(Object.entries(texts))('a payload with %s comes back byte for byte', async (_, payload) => {
+  test.each(Object.entries(texts))('a payload with %s round-trips byte for byte', async (_, payload) => {
     await insert(orm, 'durable_job', aJob({ payload, payload_override: payload, metadata: payload }));
     await insert(orm, 'durable_outbox_message', anOutboxMessage({ document: payload }));
     await insert(orm, 'durable_recurring_job', aRecurringJob({ payload, metadata: payload }));
@@ -40,32 +40,35 @@ forEachDriver(driver => {
     expect(await em.findOneOrFail(RecurringJob, { id: 'nightly' })).toMatchObject({ payload, metadata: payload });
   });
 
-  test.each([2 ** 31, 1_790_000_000_123_457, latest])('the instant %d comes back as that number', async instant => {
-    await insert(
-      orm,
-      'durable_job',
-      aJob({ created_at: instant, next_run_at: instant, initial_not_before: instant, retry_until: instant }),
-    );
-    await insert(orm, 'durable_executor', anExecutor({ lease_until: instant }));
-    await insert(orm, 'durable_recurring_job', aRecurringJob({ next_fire_at: instant, last_fire_at: instant }));
+  test.each([2 ** 31, 1_790_000_000_123_457, latest])(
+    'the timestamp %d round-trips as the same number',
+    async instant => {
+      await insert(
+        orm,
+        'durable_job',
+        aJob({ created_at: instant, next_run_at: instant, initial_not_before: instant, retry_until: instant }),
+      );
+      await insert(orm, 'durable_executor', anExecutor({ lease_until: instant }));
+      await insert(orm, 'durable_recurring_job', aRecurringJob({ next_fire_at: instant, last_fire_at: instant }));
 
-    const em = orm.em.fork();
-    expect(await em.findOneOrFail(Job, { createdAt: instant })).toMatchObject({
-      createdAt: instant,
-      nextRunAt: instant,
-      initialNotBefore: instant,
-      retryUntil: instant,
-    });
-    expect(await em.findOneOrFail(JobExecutor, { leaseUntil: { $gte: instant } })).toMatchObject({
-      leaseUntil: instant,
-    });
-    expect(await em.findOneOrFail(RecurringJob, { nextFireAt: instant })).toMatchObject({
-      nextFireAt: instant,
-      lastFireAt: instant,
-    });
-  });
+      const em = orm.em.fork();
+      expect(await em.findOneOrFail(Job, { createdAt: instant })).toMatchObject({
+        createdAt: instant,
+        nextRunAt: instant,
+        initialNotBefore: instant,
+        retryUntil: instant,
+      });
+      expect(await em.findOneOrFail(JobExecutor, { leaseUntil: { $gte: instant } })).toMatchObject({
+        leaseUntil: instant,
+      });
+      expect(await em.findOneOrFail(RecurringJob, { nextFireAt: instant })).toMatchObject({
+        nextFireAt: instant,
+        lastFireAt: instant,
+      });
+    },
+  );
 
-  test('`paused` is a boolean to the host, and one condition in SQL on every database', async () => {
+  test('`paused` is a boolean on the entity, and the same SQL condition on every database', async () => {
     await insert(orm, 'durable_job_queue', aQueue({ name: 'parameter', paused: true }));
     await insert(orm, 'durable_job_queue', aQueue({ name: 'open', paused: false }));
     await orm.em.execute(`insert into durable_job_queue (name, paused, updated_at) values ('literal', true, 1)`);
@@ -80,7 +83,7 @@ forEachDriver(driver => {
     ]);
   });
 
-  test('instants are exact up to 2255', () => {
+  test('timestamps are exact up to 2255', () => {
     expect(Number.isSafeInteger(latest)).toBe(true);
   });
 });

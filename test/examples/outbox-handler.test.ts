@@ -22,7 +22,7 @@ forEachDriver(driver => {
     });
     afterAll(() => place.drop());
 
-    test('writes what its page says', async () => {
+    test('prints the output that its page shows', async () => {
       expect(await outputOf(place.args)).toBe(expectedOutput);
     });
 
@@ -34,7 +34,7 @@ forEachDriver(driver => {
       expect(await outputOf(place.args)).toBe(expectedOutput);
     });
 
-    test('begins anew with --fresh', async () => {
+    test('starts over with --fresh', async () => {
       const child = spawnNode(program, [...place.args, '--fresh']);
 
       expect(await child.exited).toEqual({ code: 0, signal: null });

@@ -22,12 +22,12 @@ afterAll(() => {
   platform.closeAllConnections();
 });
 
-test.each([400, 401, 403, 404, 409, 422])('%d is for a person', async status => {
+test.each([400, 401, 403, 404, 409, 422])('%d needs an operator', async status => {
   answer = { status };
   await expect(client.submit('key', '{}')).rejects.toBeInstanceOf(PermanentError);
 });
 
-test.each([408, 429, 500, 502, 503])('after %d the submission is repeated', async status => {
+test.each([408, 429, 500, 502, 503])('after %d the submission is retried', async status => {
   answer = { status };
   const error: unknown = await client.submit('key', '{}').catch((error: unknown) => error);
 
@@ -36,7 +36,7 @@ test.each([408, 429, 500, 502, 503])('after %d the submission is repeated', asyn
   expect(error).not.toBeInstanceOf(RetryAfterError);
 });
 
-test('a busy platform says in seconds, or by a date, when to come again', async () => {
+test("a busy platform's Retry-After is read as seconds or as a date", async () => {
   answer = { status: 429, headers: { 'retry-after': '90' } };
   await expect(client.submit('key', '{}')).rejects.toMatchObject({ code: 'RETRY_AFTER', after: 90_000 });
 
@@ -47,12 +47,12 @@ test('a busy platform says in seconds, or by a date, when to come again', async 
 test.each([
   ['the task of another key', { id: 'task-1', key: 'other', result: null }],
   ['no task', { key: 'key' }],
-])('%s is for a person', async (_, body) => {
+])('%s needs an operator', async (_, body) => {
   answer = { status: 200, body: JSON.stringify(body) };
   await expect(client.submit('key', '{}')).rejects.toBeInstanceOf(PermanentError);
 });
 
-test('a request is never sent on to another place', async () => {
+test('a redirect is never followed', async () => {
   answer = { status: 307, headers: { location: '/elsewhere' } };
   await expect(client.submit('key', '{}')).rejects.toBeInstanceOf(PermanentError);
 

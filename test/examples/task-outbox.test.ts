@@ -60,7 +60,7 @@ forEachDriver(driver => {
       expect(await place.look(rowsIn)).toEqual(before);
     });
 
-    test('the time for a task begins when the platform has it', async () => {
+    test("a task's timeout starts when the platform receives it", async () => {
       const id = newId();
       await store(place, submitTask.create({ operation: id, source: 'a.txt', timeoutMs: 1 }, { id }));
 
@@ -101,7 +101,7 @@ forEachDriver(driver => {
       expect(task).toMatchObject({ key: `outbox-task-${id}`, request });
     });
 
-    test('a refused operation waits for a person, who can have it sent again', async () => {
+    test('a refused operation waits for an operator, who can resend it', async () => {
       const id = newId();
       await store(place, submitTask.create({ operation: id, source: 'a.txt' }, { id }));
 
@@ -117,7 +117,7 @@ forEachDriver(driver => {
       await allowing.stop();
     });
 
-    test('a key that the platform knows with another request waits for a person', async () => {
+    test('a key that the platform knows with a different request waits for an operator', async () => {
       const id = newId();
       await store(place, submitTask.create({ operation: id, source: 'a.txt' }, { id }));
 
@@ -127,7 +127,7 @@ forEachDriver(driver => {
       await stop();
     });
 
-    test('when its budget is used up without an answer, an operation is not confirmed', async () => {
+    test('an operation is not confirmed when its retry budget runs out without a response', async () => {
       const [impatient, late] = [newId(), newId()];
       const retry = { base: '10ms' } as const;
       await store(

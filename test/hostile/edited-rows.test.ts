@@ -28,7 +28,7 @@ forEachDriver(driver => {
   const edit = (table: string, column: string, text: string | null, id: string) =>
     world.orm.em.getConnection().execute(`update ${table} set ${column} = ? where id = ?`, [text, id]);
 
-  test('a job whose row was edited by mistake is set aside, told of and mended; the others run', async () => {
+  test('a job with a corrupted row is set aside, reported and repaired; the others run', async () => {
     const ids = mistakes.map((_, index) => `edited-${index}`);
     await world.jobs.submit(ids.map(id => mail.create({}, { id, priority: 1 })));
     await world.jobs.submit(mail.create({}, { id: 'other' }));
@@ -58,7 +58,7 @@ forEachDriver(driver => {
     await until(async () => (await world.jobs.admin.counts({ states: ['succeeded'] })).total === ids.length);
   });
 
-  test('a recurring job whose row was edited by mistake is told of and mended; the others fire', async () => {
+  test('a recurring job with a corrupted row is reported and repaired; the others fire', async () => {
     const minutely = { cron: '* * * * *', job: mail.create({}) };
     await world.jobs.recurring.replaceAll({ a: minutely, b: minutely, other: minutely });
     await edit('durable_recurring_job', 'metadata', '{', 'a');

@@ -14,8 +14,8 @@ const written = [
   ...writtenValues,
 ];
 
-describe('before anything is sent', () => {
-  test.each([...refusedValues, ...lostValues])('%s is refused, as the payload that it is', (_, value) => {
+describe('before any SQL', () => {
+  test.each([...refusedValues, ...lostValues])('%s is rejected as an invalid payload', (_, value) => {
     const create = () => taking.create(value);
 
     expect(create).toThrow(InvalidSubmissionError);
@@ -23,7 +23,7 @@ describe('before anything is sent', () => {
   });
 
   test.each(brokenJsonTexts.map(text => [JSON.stringify(text).slice(0, 60), text] as const))(
-    'the text %s is refused, as it is no JSON',
+    'the text %s is rejected as invalid JSON',
     (_, text) => {
       expect(() => taking.createFromJson(text)).toThrow(
         expect.objectContaining({ code: 'INVALID_SUBMISSION', field: 'payload', rule: 'be a valid JSON string' }),
@@ -31,7 +31,7 @@ describe('before anything is sent', () => {
     },
   );
 
-  test.each(writtenValues)('%s is written as JSON has it', (_, value, json) => {
+  test.each(writtenValues)('%s is serialised by the rules of JSON', (_, value, json) => {
     expect(taking.create(value).payload).toBe(json);
   });
 });
@@ -41,7 +41,7 @@ forEachStore(kind => {
   beforeAll(async () => void (host = await openHost(kind)));
   afterAll(() => host.close());
 
-  test('a payload comes to its handler as it was: deeply equal, and its text byte for byte', async () => {
+  test('a payload reaches its handler unchanged: deeply equal, and its text byte for byte', async () => {
     const submissions = [
       ...written.map(([, value], index) => taking.create(value, { id: `value-${index}` })),
       ...jsonTexts.map((text, index) => taking.createFromJson(text, { id: `text-${index}` })),
@@ -74,7 +74,7 @@ forEachStore(kind => {
     expect(misread).toEqual([]);
   });
 
-  test('texts that are equal as JSON, and not byte for byte, are different requests', async () => {
+  test('payloads that are equal as JSON but not byte for byte are different requests', async () => {
     const pairs = [
       ['1', '1.0'], ['1', '1e0'], ['0', '-0'], ['1e400', '1e500'], ['9007199254740992', '9007199254740993'], ['[1]', '[1 ]'],
       ['{"a":1,"b":2}', '{"b":2,"a":1}'], ['{"a":1}', '{"a":1,"a":1}'], ['"A"', '"\\u0041"'], ['"/"', '"\\/"'], ['"é"', '"e\\u0301"'],
@@ -92,7 +92,7 @@ forEachStore(kind => {
     }
   });
 
-  test('what was done once gives what JSON makes of it, at once and later; what is no JSON fails its job', async () => {
+  test('job.once() returns the JSON round trip of its result, first and later; a non-JSON result fails the job', async () => {
     const done = new Map<number, unknown>();
     const lost = lostValues.map(([title, value]) => [title, value, JSON.stringify(value)] as const);
     const small = [...written, ...lost].filter(([, , json]) => json.length < 10_000);

@@ -30,7 +30,7 @@ const placed = texts.map((text, index) => ({
   payload: ownMember(text, [text, ownMember('nested', text)]),
 }));
 
-test('the table has hundreds of texts, in many categories, and none that is not well-formed', () => {
+test('the corpus has hundreds of well-formed strings in many categories', () => {
   expect(Object.keys(storableTexts).length).toBeGreaterThan(25);
   expect(texts.length).toBeGreaterThan(600);
   expect(texts.filter(text => text.includes('\0') || !text.isWellFormed())).toEqual([]);
@@ -42,7 +42,7 @@ forEachStore(kind => {
   beforeAll(async () => void (host = await openHost(kind)));
   afterAll(() => host.close());
 
-  test('each text is its own scope, queue, name, version, unique key, label and payload, and comes back code unit for code unit', async () => {
+  test('each string round-trips exactly as a scope, queue, name, version, unique key, label and payload', async () => {
     const submissions = placed.map(({ payload, id, ...options }, index) => {
       return definitions[index]!.create(payload, { ...options, id: id.replaceAll(' ', '-') });
     });
@@ -67,7 +67,7 @@ forEachStore(kind => {
     }
   });
 
-  test('its handler is given exactly that, and progress, results and what was done once come back in the same way', async () => {
+  test('each string reaches the handler exactly, and round-trips as progress, result and job.once() result', async () => {
     const given: unknown[] = [];
     const done: unknown[] = [];
     const handlers = definitions.map((definition, index) => {
@@ -108,7 +108,7 @@ forEachStore(kind => {
     }
   });
 
-  test('each text is a unique key of its own: no case, no form, no trailing space is folded', async () => {
+  test('each string is a distinct unique key: case, normalisation form and trailing spaces are not folded', async () => {
     const keys = texts.filter(text => text !== '' && text.length <= 255);
     const submissions = (prefix: string) =>
       keys.map((uniqueKey, index) => keyed.create(0, { id: `${prefix}-${index}`, scope: 'keys', uniqueKey }));
@@ -122,7 +122,7 @@ forEachStore(kind => {
     );
   });
 
-  test('a recurring job keeps each of them for the jobs that it makes', async () => {
+  test('a recurring job passes each string on to the jobs that it creates', async () => {
     await host.jobs.store.register({ id: 'starter', name: 'n', host: 'h', leaseUntil: null, metadata: {} });
     for (const { scope, queue, name, version, index } of everyFifth(
       texts.map((_, index) => ({ ...said(index), index })),
@@ -141,7 +141,7 @@ forEachStore(kind => {
     }
   });
 
-  test('as the message of an error, the reason of a cancel and the name of an operator it comes back whole', async () => {
+  test('each string round-trips as an error message, a cancel reason and an actor', async () => {
     const control = host.jobs.scope('people');
     await inBatches(
       texts.map((_, index) => failing.create(index, { id: `f-${index}`, scope: 'people' })),
@@ -170,7 +170,7 @@ forEachStore(kind => {
     }
   });
 
-  test('queues are paused and capped by their exact names, and only those', async () => {
+  test('queues are paused and limited by their exact names only', async () => {
     const queues = texts.filter(text => text !== '' && text.length <= 255).slice(0, 150);
     for (const queue of queues) await host.jobs.queues.limit(queue, 3, { actor: queue });
 
@@ -184,7 +184,7 @@ forEachStore(kind => {
   test.each([
     ...unstorableTexts.map(text => [JSON.stringify(text).slice(0, 30), text] as const),
     ...(noTexts as ReadonlyArray<readonly [string, string]>),
-  ])('%s is refused by name wherever a text is asked for, before anything is sent', async (_, text) => {
+  ])('%s is rejected by name wherever a string is expected, before any SQL', async (_, text) => {
     const control = host.jobs.scope('');
     const unused = host.jobs.handler(refused, () => {});
     const create = (options: object) => () => void refused.create(0, { id: 'a', ...options });
@@ -230,7 +230,7 @@ forEachStore(kind => {
     expect(host.statements.slice(sentBefore)).toEqual([]);
   });
 
-  test('a label whose name no column holds is refused', () => {
+  test('a label with an unstorable name is rejected', () => {
     for (const text of unstorableTexts) {
       expect(() => refused.create(0, { metadata: ownMember(text, 'x') })).toThrow(
         expect.objectContaining({ field: 'metadata', message: expect.stringContaining('well-formed key') }),
@@ -238,7 +238,7 @@ forEachStore(kind => {
     }
   });
 
-  test('what no column holds is replaced visibly in errors and progress, and is no result and no key', async () => {
+  test('unstorable characters are replaced visibly in errors and progress, and rejected in results and keys', async () => {
     const control = host.jobs.scope('odd');
     const keyErrors: unknown[] = [];
     await host.jobs.submit(

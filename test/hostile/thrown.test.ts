@@ -49,7 +49,7 @@ forEachStore(kind => {
   });
 
   test.each(definitions.map(definition => [definition.name, definition] as const))(
-    'whatever %s throws is recorded readably on job and attempt, told of, and ends nothing else',
+    'any value that %s throws is stored readably on job and attempt, is reported, and affects nothing else',
     async (way, definition) => {
       const control = host.jobs.scope(way);
       const things = way === 'the handler' ? thrownThings : smallThings;
@@ -91,7 +91,7 @@ forEachStore(kind => {
     },
   );
 
-  test('whatever is thrown, a job that has starts left is queued for its next one', async () => {
+  test('a job with attempts left is requeued, whatever is thrown', async () => {
     await host.jobs.submit(smallThings.map((_, index) => retried.create(index, { id: `retried-${index}` })));
     const handler = host.jobs.handler(retried, ({ payload }) => {
       throw smallThings[payload]![1]();
@@ -108,7 +108,7 @@ forEachStore(kind => {
     }
   });
 
-  test('what can be no progress is refused by name, and the handler goes on if it likes', async () => {
+  test('invalid progress is rejected by name, and the handler can continue', async () => {
     const refusals: Array<[title: string, option: string, refused: string | undefined]> = [];
     await host.jobs.submit(plain.create(0, { id: 'progress' }));
     const handler = host.jobs.handler(plain, job => {
@@ -136,7 +136,7 @@ forEachStore(kind => {
   });
 
   test.each(['returned', 'returned by a transaction'])(
-    'what is %s and can be no reference fails its job visibly, once',
+    'a result that is %s and not a valid reference fails its job visibly, once',
     async way => {
       const scope = way;
       await host.jobs.submit(oddResults.map((_, index) => returning.create(index, { id: `job-${index}`, scope })));

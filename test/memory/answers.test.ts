@@ -11,7 +11,7 @@ async function aRunningJob({ jobs }: MemoryStores) {
   return (await jobs.tryStart(key, 'e1'))!;
 }
 
-test('whoever holds an answer can change nothing through it, nor through what was submitted', async () => {
+test('mutating a result or a submitted object does not change the store', async () => {
   const stores = memoryStores(new ManualClock());
   const attempt = await aRunningJob(stores);
   const submission = sendMail.create({ to: 'ada' }, { id: 'nightly' });
@@ -41,7 +41,7 @@ test('whoever holds an answer can change nothing through it, nor through what wa
   expect(JSON.stringify(await read())).toBe(before);
 });
 
-test('an answer stays as it was when it was given', async () => {
+test('a result is a snapshot that later changes do not affect', async () => {
   const stores = memoryStores(new ManualClock());
   const attempt = await aRunningJob(stores);
   const running = await stores.jobs.get(key);
@@ -52,7 +52,7 @@ test('an answer stays as it was when it was given', async () => {
   expect(await stores.jobs.get(key)).toMatchObject({ state: 'succeeded', revision: 3 });
 });
 
-test('a call that throws in its middle has written nothing', async () => {
+test('a call that throws midway writes nothing', async () => {
   const stores = memoryStores(new ManualClock());
   const attempt = await aRunningJob(stores);
   const before = await stores.jobs.get(key);

@@ -21,8 +21,8 @@ test('a service that stages jobs can be tested with it, whatever stands in for i
   expect(await jobs.stage(em, sendMail.create({ to: 'ada' }, { id: 'm1' }))).toMatchObject({ created: false });
 });
 
-describe('an executor on memory', () => {
-  test('runs what is submitted, and its result and attempt can be read', async () => {
+describe('an in-memory executor', () => {
+  test('runs submitted jobs, and their result and attempt can be read', async () => {
     const received: unknown[] = [];
     const handler = jobs.handler(sendMail, job => {
       received.push(job.payload, job.em);
@@ -41,7 +41,7 @@ describe('an executor on memory', () => {
     ]);
   });
 
-  test('tries a failed job again when its time has come, and no oftener than allowed', async () => {
+  test('retries a failed job when it is due, and no more often than allowed', async () => {
     const handler = jobs.handler(sendMail, () => {
       throw new Error('mailbox busy');
     });
@@ -62,7 +62,7 @@ describe('an executor on memory', () => {
     expect(await jobs.scope('').retry('m1')).toBe('no_starts_left');
   });
 
-  test('tells a running handler of a cancel, and the job ends cancelled whatever it returns', async () => {
+  test('aborts a running handler on a cancel, and the job ends cancelled whatever it returns', async () => {
     const handler = jobs.handler(sendMail, async job => {
       await new Promise(resolve => job.signal.addEventListener('abort', resolve));
       return 'mail/1';
@@ -78,7 +78,7 @@ describe('an executor on memory', () => {
     expect(await jobs.scope('').get('m1')).toMatchObject({ cancelReason: 'not needed', resultRef: null });
   });
 
-  test('refuses a second job.transactional() inside of the first', async () => {
+  test('rejects a second job.transactional() inside the first', async () => {
     let refusal: unknown;
     const handler = jobs.handler(sendMail, job =>
       job.transactional(async () => {
@@ -150,7 +150,7 @@ describe('an executor on memory', () => {
     });
   });
 
-  test('runs no more of a capped queue at once than the cap allows', async () => {
+  test("respects a queue's concurrency limit", async () => {
     let running = 0;
     let most = 0;
     const handler = jobs.handler(sendMail, async () => {
@@ -172,7 +172,7 @@ describe('an executor on memory', () => {
 });
 
 describe('job.transactional()', () => {
-  test('settles the attempt after its work, with what the work returned', async () => {
+  test("settles the attempt after its callback, with the callback's result", async () => {
     const handler = jobs.handler(sendMail, job => job.transactional(async () => 'mail/1').then(() => {}));
 
     await whileRunning(jobs, [handler], async () => {
@@ -183,7 +183,7 @@ describe('job.transactional()', () => {
     expect(await jobs.scope('').get('m1')).toMatchObject({ resultRef: 'mail/1' });
   });
 
-  test('takes nothing back that its work did before it failed', async () => {
+  test('does not undo what its callback did before it failed', async () => {
     const written: string[] = [];
     const handler = jobs.handler(sendMail, job =>
       job.transactional(async () => {
@@ -201,7 +201,7 @@ describe('job.transactional()', () => {
   });
 });
 
-test('it says what is queued, and why a job waits', async () => {
+test('MemoryJobs reports queued jobs and why a job waits', async () => {
   await jobs.submit(['m1', 'm2'].map(id => sendMail.create({ to: 'ada' }, { id })));
 
   expect(await jobs.admin.lanes()).toMatchObject([{ name: 'mail.send', due: 2, scheduled: 0 }]);
@@ -209,7 +209,7 @@ test('it says what is queued, and why a job waits', async () => {
   expect(await jobs.scope('').whyWaiting('m2')).toMatchObject({ reason: 'not_served', missing: 'executor' });
 });
 
-test('the same request is the same job, another one under its identity a conflict that stores nothing', async () => {
+test('the same request returns the same job, and a different one with its identity is a conflict that stores nothing', async () => {
   const submission = sendMail.create({ to: 'ada' }, { id: 'm1' });
   await jobs.submit(submission);
 
@@ -220,7 +220,7 @@ test('the same request is the same job, another one under its identity a conflic
   expect(await jobs.scope('').get('m2')).toBeNull();
 });
 
-test('nothing is durable: what one MemoryJobs holds, the next one has never heard of', async () => {
+test("nothing is durable: a new MemoryJobs has none of another's jobs", async () => {
   await jobs.submit(sendMail.create({ to: 'ada' }, { id: 'm1' }));
   await jobs.queues.pause('default');
 

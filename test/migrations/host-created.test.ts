@@ -14,7 +14,7 @@ afterEach(async () => {
 });
 
 forEachDriver(driver => {
-  test('the host’s `migration:create` writes the tables, and is done with that', async () => {
+  test("the application's `migration:create` writes the tables, and then finds no further changes", async () => {
     orm = await hostWithFolder(driver, folder);
 
     const { code, diff } = await createMigration(orm);
@@ -27,7 +27,7 @@ forEachDriver(driver => {
     expect((await createMigration(orm)).fileName).toBe('');
   });
 
-  test('without a snapshot as well', async () => {
+  test('`migration:create` also works without a snapshot', async () => {
     orm = await hostWithFolder(driver, folder, { migrations: { path: folder, snapshot: false, silent: true } });
 
     const { diff } = await createMigration(orm);
@@ -38,7 +38,7 @@ forEachDriver(driver => {
 });
 
 if (drivers.includes('postgresql')) {
-  test('on postgresql with the host’s `schema` option as well', async () => {
+  test("on postgresql `migration:create` also works with the application's `schema` option", async () => {
     orm = await hostWithFolder('postgresql', folder, { schema: 'jobs' });
 
     const { diff } = await createMigration(orm);

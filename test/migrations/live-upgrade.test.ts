@@ -81,7 +81,7 @@ describe('on postgresql', () => {
       expect(await schemaDiff(orm)).toBe('');
     });
 
-    test('the application goes on while a long reader holds up the migration', async () => {
+    test('the application keeps working while a long reader blocks the migration', async () => {
       await startApplication('postgresql');
       const orm = await migrating();
       const reader = await transactionWith('select 1 from durable_job');

@@ -3,7 +3,7 @@ import { jobMigrations } from '../../migrations/index.ts';
 import { drivers } from '../support/orm.ts';
 import { spawnNode } from '../support/child.ts';
 
-test.each(drivers)('on %s migrations re-exported from the host’s folder run like its own', async driver => {
+test.each(drivers)("on %s migrations re-exported from the application's folder run like its own", async driver => {
   const child = spawnNode('test/migrations/re-exporting-host/main.ts', [driver]);
   const { code } = await child.exited;
 

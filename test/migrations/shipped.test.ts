@@ -31,7 +31,7 @@ let orm: TestOrm;
 afterEach(() => dropOrm(orm));
 
 forEachDriver(driver => {
-  test('the shipped migrations make what the entities describe, to the letter', async () => {
+  test('the shipped migrations create exactly the schema that the entities describe', async () => {
     orm = await hostWithList(driver);
     const generated = await createOrm(driver, jobEntities);
 
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     await dropOrm(generated);
   });
 
-  test('after them neither `schema:update` nor `migration:create` finds anything to do', async () => {
+  test('after the shipped migrations, neither `schema:update` nor `migration:create` finds a change', async () => {
     orm = await hostWithList(driver);
     expect(await needsMigration(orm)).toBe(true);
 
@@ -55,7 +55,7 @@ forEachDriver(driver => {
     { name: 'EntityCaseNamingStrategy', namingStrategy: EntityCaseNamingStrategy },
     { name: 'MongoNamingStrategy', namingStrategy: MongoNamingStrategy },
     { name: 'a strategy that names everything', namingStrategy: ShoutingNamingStrategy },
-  ])('nor with $name', async ({ namingStrategy }) => {
+  ])('no schema change is found with $name either', async ({ namingStrategy }) => {
     orm = await hostWithList(driver, { namingStrategy });
 
     await orm.migrator.up();
@@ -95,7 +95,7 @@ forEachDriver(driver => {
     });
   }
 
-  test('they run once', async () => {
+  test('the shipped migrations run once', async () => {
     orm = await hostWithList(driver);
     const first = await orm.migrator.up();
 
@@ -103,7 +103,7 @@ forEachDriver(driver => {
     expect(await orm.migrator.up()).toEqual([]);
   });
 
-  test('reverted, they leave nothing behind and can run again', async () => {
+  test('reverted migrations leave nothing behind and can run again', async () => {
     orm = await hostWithList(driver);
     await orm.migrator.up();
 
@@ -114,7 +114,7 @@ forEachDriver(driver => {
     expect(await schemaDiff(orm)).toBe('');
   });
 
-  test('where the tables are there already, they fail with the database’s error and change nothing', async () => {
+  test("if the tables already exist, the migrations fail with the database's error and change nothing", async () => {
     orm = await hostWithList(driver);
     await orm.schema.execute(await orm.schema.getCreateSchemaSQL({ wrap: false }));
     const before = await catalogOf(orm, driver);
@@ -126,7 +126,7 @@ forEachDriver(driver => {
   });
 });
 
-test('a migration’s name is its class’s, and in the order of the list', async () => {
+test("a migration's name is its class name, and the names sort in list order", async () => {
   orm = await hostWithList(drivers[0]!);
   const names = shipped.jobMigrations.map(({ name }) => name);
 
@@ -136,19 +136,22 @@ test('a migration’s name is its class’s, and in the order of the list', asyn
 });
 
 if (drivers.includes('postgresql')) {
-  test.each(['jobs', 'Mixed Case'])('the tables go to the host’s schema %p and come back from there', async schema => {
-    orm = await hostWithList('postgresql', { schema });
+  test.each(['jobs', 'Mixed Case'])(
+    "the tables are created in the application's schema %p and reverted there",
+    async schema => {
+      orm = await hostWithList('postgresql', { schema });
 
-    await orm.migrator.up();
+      await orm.migrator.up();
 
-    expect(await tables(orm, 'postgresql')).toEqual(Array(jobEntities.length).fill(schema));
-    expect(await schemaDiff(orm)).toBe('');
-    expect(await needsMigration(orm)).toBe(false);
-    await orm.migrator.down({ to: 0 });
-    expect(await tables(orm, 'postgresql')).toEqual([]);
-  });
+      expect(await tables(orm, 'postgresql')).toEqual(Array(jobEntities.length).fill(schema));
+      expect(await schemaDiff(orm)).toBe('');
+      expect(await needsMigration(orm)).toBe(false);
+      await orm.migrator.down({ to: 0 });
+      expect(await tables(orm, 'postgresql')).toEqual([]);
+    },
+  );
 
-  test('the tables go to the entities’ own schema before that', async () => {
+  test("the entities' own schema takes precedence over the application's", async () => {
     orm = await hostWithList('postgresql', { ...onMetadata(meta => (meta.schema = 'jobs')), schema: 'app' });
 
     await orm.migrator.up();

@@ -26,7 +26,7 @@ afterEach(async () => {
 });
 
 forEachDriver(driver => {
-  test.each(releases())('a database that %s made keeps its rows and gets the rest', async (_, release) => {
+  test.each(releases())('a database created by %s keeps its rows and gets the later migrations', async (_, release) => {
     const before = await inUse(driver, release);
     const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });
 
@@ -41,7 +41,7 @@ forEachDriver(driver => {
     await dropOrm(generated);
   });
 
-  test.each(releases())('the host’s own migration upgrades what %s made', async (_, release) => {
+  test.each(releases())("the application's own migration upgrades a database created by %s", async (_, release) => {
     const before = await inUse(driver, release);
     const orm = await hostOn(driver, dbNameOf(old), { path: folder });
 
@@ -54,7 +54,7 @@ forEachDriver(driver => {
     expect((await createMigration(orm)).fileName).toBe('');
   });
 
-  test.each(releases())('the later migrations are reverted to what %s made', async (_, release) => {
+  test.each(releases())('the later migrations revert to the schema of %s', async (_, release) => {
     const before = await inUse(driver, release);
     const catalog = await catalogOf(old, driver);
     const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });

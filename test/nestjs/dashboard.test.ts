@@ -99,7 +99,7 @@ test('the priority of a job with a large payload is saved behind the default bod
   await app.close();
 });
 
-test('the dashboard may be a controller that is made for each request', async () => {
+test('the dashboard can be a request-scoped controller', async () => {
   class PageOfRequest extends JobsPage {}
   Controller({ path: 'admin/jobs', scope: Scope.REQUEST })(PageOfRequest);
   const [app, ask] = await serve(PageOfRequest);
@@ -108,7 +108,7 @@ test('the dashboard may be a controller that is made for each request', async ()
   await app.close();
 });
 
-test('the dashboard is closed to whom the application refuses, in the words of its filters', async () => {
+test('the dashboard denies users whom the application rejects, through its exception filters', async () => {
   const [app, ask] = await serve(JobsPage);
   const refused = await ask('admin/jobs', undefined, '');
 

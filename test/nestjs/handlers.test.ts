@@ -66,7 +66,7 @@ test('a test drains the handlers of a module that was only compiled', async () =
   expect(await payments()).toContain('2');
 });
 
-test('a request-scoped provider is made for each attempt, and its request is the job', async () => {
+test('a request-scoped provider is created for each attempt, and its request is the job', async () => {
   class Receipts {
     static readonly made: Receipts[] = [];
     readonly request: unknown;
@@ -96,7 +96,7 @@ test('a request-scoped provider is made for each attempt, and its request is the
   expect(Receipts.made).toHaveLength(2);
 });
 
-test('what a transactional handler writes commits with the end of its job, or not at all', async () => {
+test("a transactional handler's writes commit with its job's completion, or not at all", async () => {
   class Books {
     readonly em: EntityManager;
     readonly seen: unknown[] = [];
@@ -127,7 +127,7 @@ test('what a transactional handler writes commits with the end of its job, or no
   expect(await payments()).not.toContain('bad');
 });
 
-test('a further ORM can be used in handlers, and has jobs of its own', async () => {
+test('an additional ORM can be used in handlers, and has its own jobs', async () => {
   const archive = defineJob()({ name: 'archive' });
   const audit = await createOrm('sqlite', jobEntities, { contextName: 'audit' });
 

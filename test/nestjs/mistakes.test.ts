@@ -19,7 +19,7 @@ decorate(Billing, 'charge', HandleJob(charge));
 
 class Cards extends Billing {}
 
-test('an application doesn’t start where a definition is handled twice, and says by whom', async () => {
+test('startup fails when a definition has two handlers, and names them', async () => {
   const module = await shop.compile({ providers: [Billing, Cards] });
 
   await expect(module.init()).rejects.toThrow(
@@ -27,26 +27,26 @@ test('an application doesn’t start where a definition is handled twice, and sa
   );
 });
 
-test('nor where something isn’t handled that has to be', async () => {
+test('startup fails when a required definition has no handler', async () => {
   const module = await shop.compile({ providers: [Billing] }, { definitions: [charge, receipt] });
 
   await expect(module.init()).rejects.toThrow('receipt.send@1');
 });
 
-test('nor where one module after the other imports the jobs', async () => {
+test('startup fails when `JobsModule.forRoot()` is imported twice', async () => {
   const twice = shop.compile({ imports: [JobsModule.forRoot({ executor: false })], providers: [Billing] });
 
   await expect(twice).rejects.toThrow('`JobsModule.forRoot()` must be imported only once per ORM');
 });
 
-test('who asks for handlers without the module is told so', async () => {
+test('requesting handlers without the module gives a descriptive error', async () => {
   const module = await Test.createTestingModule({ providers: [Billing] }).compile();
 
   expect(() => handlersOf(module)).toThrow('`JobsModule.forRoot()` must be imported in this application');
   expect(() => handlersOf(module, 'audit')).toThrow('with this `contextName`');
 });
 
-test('nor with an option that is wrong', async () => {
+test('startup fails with an invalid option', async () => {
   const wrong = async (options: object) => (await shop.compile({ providers: [Billing] }, options)).init();
 
   await expect(wrong({ executors: [] })).rejects.toThrow('Unknown option `executors`. Did you mean `executor`?');
@@ -57,7 +57,7 @@ test('nor with an option that is wrong', async () => {
   expect(() => HandleJob(charge)(Billing, 'charge', {})).toThrow('not a static one');
 });
 
-test('nor where messages should come from nowhere', async () => {
+test('startup fails when a message handler has no transport to consume from', async () => {
   class Refunds {
     async refunded(): Promise<void> {}
   }
@@ -67,7 +67,7 @@ test('nor where messages should come from nowhere', async () => {
   await expect(module.init()).rejects.toThrow('have a `consume()` method, which Refunds.refunded');
 });
 
-test('nor without the entities', async () => {
+test('startup fails without the entities', async () => {
   const orm = await createOrm('sqlite', [defineEntity({ name: 'Other', properties: { id: p.string().primary() } })]);
   const module = Test.createTestingModule({ imports: [ormModule(orm), JobsModule.forRoot()] });
 
@@ -75,7 +75,7 @@ test('nor without the entities', async () => {
   await dropOrm(orm);
 });
 
-test('an error that comes again and again is one line in Nest’s log', () => {
+test("a repeated error is one line in Nest's log", () => {
   const lines: unknown[] = [];
   const logger = { log: () => {}, warn: () => {}, error: (line: unknown) => void lines.push(line) };
   Logger.overrideLogger(logger);
@@ -89,7 +89,7 @@ test('an error that comes again and again is one line in Nest’s log', () => {
   ]);
 });
 
-test('it does start without the tables, says so, and can be closed', async () => {
+test('the application starts without the tables, logs that, and can be closed', async () => {
   const orm = await createOrm('sqlite', jobEntities, { createSchema: false });
   const module = await Test.createTestingModule({
     imports: [ormModule(orm), JobsModule.forRoot({ start: true, logger: shop.log })],
@@ -105,7 +105,7 @@ test('it does start without the tables, says so, and can be closed', async () =>
   await dropOrm(orm);
 });
 
-test('in a test, nothing starts unless it is told to', async () => {
+test('in a test, nothing starts unless requested', async () => {
   const before = shop.log.of('not_started').length;
   const module = await shop.compile({ providers: [Billing] });
   await module.init();

@@ -70,7 +70,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  test('a trace goes through the outbox, a relay and a broker to the jobs of whoever receives the message', async () => {
+  test("a trace propagates through the outbox, a relay and a broker to the consumer's jobs", async () => {
     const request = await recording.request('POST /payments', async span => {
       await orm.em.fork().transactional(em => jobs.outbox.add(em, paid, { destination: 'events' }));
       await jobs.unitOfWork.execute(async ({ outbox }) => {
@@ -99,7 +99,7 @@ forEachDriver(driver => {
     expect(placeOf(recording.one('stage refund')).parent).toBe(processed.spanContext().spanId);
   });
 
-  test('a message whose handling fails says so, and one that was handled before is no error', async () => {
+  test('a failed message\'s span has an error, and a duplicate\'s has none', async () => {
     const consume = (work: () => Promise<void>) => jobs.unitOfWork.consume(paid, 'billing', work);
     await jobs.unitOfWork.consume({ ...paid, id: 'm-3' }, 'billing', () => Promise.reject(new Error('no account')));
     await consume(async () => {});
@@ -156,7 +156,7 @@ forEachDriver(driver => {
     expect(seen).toEqual([entries, entries]);
   }); // prettier-ignore
 
-  test('baggage that does not fit is dropped by whole entries and logged once, and none is stored unasked', async () => {
+  test('oversize baggage is dropped by whole entries and logged once, and none is stored by default', async () => {
     const log = new Log();
     const logged = new Jobs({ orm, logger: log, notifications: false, telemetry: openTelemetry() });
     const off = new Jobs({ orm, logger: log, notifications: false, telemetry: openTelemetry({ baggage: false }) });

@@ -24,7 +24,7 @@ forEachDriver(driver => {
   });
   afterEach(() => dropOrm(orm));
 
-  test('metrics count what was added and what became of it, and gauges show what waits', async () => {
+  test('metrics count added jobs and their outcomes, and gauges show the backlog', async () => {
     // An SDK that is registered after `new Jobs()` is found, too.
     const recording = new Recording();
     const heard = new Heard(jobs.events);
@@ -73,7 +73,7 @@ forEachDriver(driver => {
     expect(after['mikro_orm_jobs.wait.duration']).toEqual([{ attributes: { ...system, 'messaging.destination.name': 'work' }, value: 2 }]);
   }); // prettier-ignore
 
-  test('without an SDK, and with one that throws, jobs run as ever', async () => {
+  test('jobs run normally without an SDK, and with one that throws', async () => {
     const heard = new Heard(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(work, () => 'done')], lease: false });
     await executor.start();

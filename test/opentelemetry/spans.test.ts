@@ -42,7 +42,7 @@ forEachDriver(driver => {
     await world.close();
   }); // prettier-ignore
 
-  test('a trace goes from a request to the last job that it caused, by links', async () => {
+  test('span links connect a request to the last job that it caused', async () => {
     const request = await recording.request('POST /orders', async span => {
       await world.orm.em.fork().transactional(em => jobs.stage(em, charge.create(secret, { id: 'a', scope: 'shop' })));
       return span.spanContext();
@@ -94,7 +94,7 @@ forEachDriver(driver => {
     });
   }); // prettier-ignore
 
-  test('with `continueTrace`, all of it is one trace, and the links remain', async () => {
+  test('with `continueTrace`, all spans share one trace, and the links remain', async () => {
     use({ continueTrace: true });
     const request = await recording.request('POST /orders', async span => {
       await jobs.submit(charge.create(secret));
@@ -108,7 +108,7 @@ forEachDriver(driver => {
     expect(charged.spanContext().traceId).toBe(request.traceId);
   });
 
-  test('each try has a span of its own, which says what went wrong and never a payload', async () => {
+  test('each attempt has its own span, which records the error and never a payload', async () => {
     await jobs.submit(charge.create(secret));
     const errors = [new Error('the bank is closed\nsecret'), await databaseError(), new PermanentError('declined')];
     await run([jobs.handler(charge, job => Promise.reject(errors[job.attempt - 1]!))], 3);
@@ -164,7 +164,7 @@ forEachDriver(driver => {
     expect(placeOf(recording.named('process tick')[0]!)).toEqual({ parent: undefined, links: [] });
   });
 
-  test('a handler that a stop cuts short, and a job that was taken from its handler, end their spans', async () => {
+  test('spans end for a handler interrupted by a stop and for an attempt that lost its job', async () => {
     await jobs.submit(charge.create(secret));
     const hangs = jobs.handler(charge, job => new Promise((_, reject) => job.signal.addEventListener('abort', () => reject(job.signal.reason as Error))));
     const executor = jobs.executor({ handlers: [hangs], lease: false, drainTimeout: 0 });
@@ -199,7 +199,7 @@ forEachDriver(driver => {
     expect(parents.filter(parent => parent !== submitted)).toEqual([charged]);
   }); // prettier-ignore
 
-  test('without a trace of their own, jobs have none; with a broken one, they run all the same', async () => {
+  test('jobs submitted outside a trace have none, and jobs with a broken trace context still run', async () => {
     const traceParent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
     const broken = [{ traceParent: '00-xyz-1-01' }, { traceParent: '' }, { traceParent: undefined as never }, { traceParent: 5 as never }];
     await jobs.submit(broken.map((context, index) => charge.create(secret, { id: `broken-${index}`, trace: context })));

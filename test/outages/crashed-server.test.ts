@@ -16,7 +16,7 @@ const ids = ['a', 'b', 'c'];
 const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
 if (drivers.includes('postgresql')) {
-  describe('a PostgreSQL server that crashes with its log in memory', () => {
+  describe('a PostgreSQL server that crashes with unflushed WAL', () => {
     let folder: string;
     let server: PostgresServer;
     let orm: TestOrm;
@@ -57,7 +57,7 @@ if (drivers.includes('postgresql')) {
       return all.map(job => [job!.state, job!.attemptCount]);
     }
 
-    test('knows each start, also of jobs that may run again, and their attempts go on', async () => {
+    test('keeps every claim, including those of requeueable jobs, and their attempts continue', async () => {
       const attempts = await claimed(id => ({ onInterrupt: 'requeue', keep: id === 'a' ? 'job' : 'everything' }));
 
       await crash();

@@ -39,7 +39,7 @@ forEachDriver(driver => {
       expect(unhandled).toEqual([]);
     });
 
-    test('for less than a lease costs nothing: what ended meanwhile is written, no attempt is spent, and the log says it once', async () => {
+    test('for less than a lease loses nothing: pending outcomes are written, no attempt is used, and it is logged once', async () => {
       const gate = latch();
       let running = 0;
       await world.jobs.submit(['a', 'b', 'c', 'later'].map(id => work.create({}, { id })));
@@ -89,7 +89,7 @@ forEachDriver(driver => {
       );
 
     if (!hangs) {
-      test('refuses a start with what it says itself, and that leaves nothing: the next start works', async () => {
+      test("fails start() with the driver's error and leaves no state, so the next start works", async () => {
         const ran = latch();
         await world.jobs.submit(work.create({}, { id: 'a' }));
         const executor = world.executor([world.jobs.handler(work, async () => ran.open())], { ...loops, lease: '10m' });

@@ -26,7 +26,7 @@ describe('on SQLite', () => {
     beforeEach(async () => void (world = await open()));
     afterEach(() => world.close());
 
-    test('a full disk refuses submits and stages with its own error, nothing of them is there, and they work when there is room', async () => {
+    test('a full disk fails submits and stages with its own error and stores nothing, and they work once space is free', async () => {
       const stored = await fill();
       const several = ['a', 'b', 'c'].map(id => work.create(large, { id }));
 
@@ -38,7 +38,7 @@ describe('on SQLite', () => {
       expect((await world.jobs.submit(several)).map(({ created }) => created)).toEqual([true, true, true]);
     });
 
-    test('an outcome that a full disk refuses is written when there is room, and costs no attempt', async () => {
+    test('an outcome rejected by a full disk is written once space is free, and uses no attempt', async () => {
       const gate = latch();
       let running = 0;
       const ids = ['a', 'b'];
@@ -71,7 +71,7 @@ describe('on SQLite', () => {
       expect(world.log.of('settle_recovered')).toHaveLength(1);
     });
 
-    test('a transaction that SQLite ends by itself, as it may when the disk is full, gives the only connection back', async () => {
+    test('a transaction that SQLite rolls back by itself, as it may on a full disk, releases the only connection', async () => {
       await execute(`create trigger refuse before insert on durable_job when new.id like 'bad%'
                      begin select raise(rollback, 'the database gives up'); end`);
       const bad = ['bad-1', 'bad-2'].map(id => work.create({}, { id }));

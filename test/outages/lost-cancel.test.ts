@@ -9,7 +9,7 @@ import { until } from '../support/until.ts';
 const long = defineJob<object>()({ name: 'long' });
 
 if (drivers.includes('postgresql') && mikroOrmMajor === 7) {
-  test('a process lives on when the connection breaks that cancels a statement of its handler', async () => {
+  test("the process survives an error on the connection that cancels a handler's statement", async () => {
     const broken = latch();
     class BreakingClient extends pg.Client {
       override query(...args: unknown[]): never {

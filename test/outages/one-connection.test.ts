@@ -13,7 +13,7 @@ const outer = defineJob<object>()({ name: 'outer' });
 const inner = defineJob<object>()({ name: 'inner' });
 
 forEachDriver(driver => {
-  test('with one connection for all, jobs run, report, stage, settle in their transactions and are controlled; nothing waits for ever', async () => {
+  test('with a single connection, jobs run, report progress, stage, settle transactionally and are controlled without deadlock', async () => {
     const orm = await createOrm(driver, entities, { pool: { min: 0, max: 1 } });
     const log = new Log();
     const jobs = new Jobs({ orm, logger: log, clock: systemClock });

@@ -14,7 +14,7 @@ forEachDriver(driver => {
       await outage.close();
     });
 
-    test('after the receiver took messages has them sent once: what became of them is written when it is back', async () => {
+    test('after the receiver accepted messages causes no resend: their outcomes are written when it is back', async () => {
       const { jobs } = outage.world;
       await jobs.unitOfWork.execute(async ({ outbox }) => ids(5).forEach(({ id }) => outbox.add(aMessage({ id }))));
       const [published, away] = [latch(), latch()];

@@ -47,7 +47,7 @@ if (drivers.includes('postgresql')) {
     }
 
     test.each([undefined, true])(
-      'nothing is heard, which is said once, and jobs are found by polling (preparedStatements: %s)',
+      'no notification arrives, which is logged once, and jobs are found by polling (preparedStatements: %s)',
       async preparedStatements => {
         const ran = await run({ preparedStatements }, '50ms', log => log.until('listen_deaf'));
 
@@ -55,7 +55,7 @@ if (drivers.includes('postgresql')) {
       },
     );
 
-    test('a connection string that goes around it has jobs start at once', async () => {
+    test('a connection string that bypasses the pooler makes jobs start immediately', async () => {
       const url = new URL(postgresUrl());
       url.pathname = `/${dbNameOf(direct)}`;
       const notifications = { connectionString: url.href };

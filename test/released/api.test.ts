@@ -63,7 +63,7 @@ describe.each(releases)('after %s', release => {
   });
 });
 
-test('a broken promise would be seen', () => {
+test('breaking API changes are detected', () => {
   expect(ofBreaks).toEqual([
     'Options.queues is gone',
     'State is no longer "failed"',

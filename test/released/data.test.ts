@@ -34,7 +34,7 @@ describe.each(releases)('a database of %s', release => {
     });
     afterAll(() => dropOrm(orm));
 
-    test('gets the later migrations, and then has the tables of today', async () => {
+    test('gets the later migrations, and then has the current schema', async () => {
       const before = [...kept(`${driver}.sql`).matchAll(/^\('(Migration\w+)'\)/gm)].map(([, name]) => name);
 
       expect([...before, ...ran]).toEqual(jobMigrations.map(({ name }) => name));
@@ -42,13 +42,13 @@ describe.each(releases)('a database of %s', release => {
       expect(await needsMigration(orm)).toBe(false);
     });
 
-    test('answers what it answered', async () => {
+    test('returns the same results as in that release', async () => {
       const today = await read(orm, library, scope);
 
       expect(comparable(today, answers)).toEqual(comparable(answers, answers));
     });
 
-    test('takes messages that are delivered again for what they were', async () => {
+    test('recognises redelivered messages', async () => {
       const deliver = async (id: string) => {
         const message = { id, name: 'order.placed', version: '1', content: JSON.stringify({ order: `${id} ü` }) };
         return (await jobs.unitOfWork.consume(message, 'shop', async () => {})).outcome;
@@ -60,7 +60,7 @@ describe.each(releases)('a database of %s', release => {
       expect(await deliver('dead')).toBe('dead_lettered');
     });
 
-    test('has the messages sent that nobody had sent, byte for byte, unless it is too late', async () => {
+    test('has its unsent messages sent byte for byte, unless they have expired', async () => {
       const stored = answers
         .filter(line => line.startsWith('OutboxMessage '))
         .map(line => valueOf(line) as Outgoing)
@@ -81,7 +81,7 @@ describe.each(releases)('a database of %s', release => {
       expect(messages.map(({ id }) => id)).toEqual(stored.filter(message => !isInTime(message)).map(({ id }) => id));
     });
 
-    test('has every job carried to its end', async () => {
+    test('has every job run to completion', async () => {
       const before = await jobsOf(jobs, scope);
       const unfinished = before.filter(({ state }) => [...activeStates, 'interrupted'].includes(state));
       const handled = new Map<string, unknown>();

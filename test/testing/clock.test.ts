@@ -10,7 +10,7 @@ const day = 86_400_000;
 forEachDriver(driver => {
   const shop = useShop(driver);
 
-  test('time stands still until it is moved, for all that these jobs store', async () => {
+  test('time is frozen until it is advanced, for every timestamp that this Jobs stores', async () => {
     const { jobs, kit } = shop;
     const start = kit.clock.now;
     const first = await jobs.submit(step.create({ label: 'a' }));
@@ -22,7 +22,7 @@ forEachDriver(driver => {
     expect(kit.clock.now).toEqual(second.job.nextRunAt);
   });
 
-  test('a kit that is made later begins with the time that it is, as do jobs whose clock was restored', async () => {
+  test('a later kit starts at the real time, as does a Jobs whose clock was restored', async () => {
     const { jobs, kit } = shop;
     const before = Date.now();
     kit.clock.advance('365d');
@@ -36,7 +36,7 @@ forEachDriver(driver => {
     expect(job.notBefore!.getTime() - before).toBeLessThan(day);
   });
 
-  test('other jobs on the same ORM keep their time', async () => {
+  test('another Jobs on the same ORM keeps its own time', async () => {
     const others = new Jobs({ orm: shop.orm, logger: shop.log, notifications: false });
     shop.kit.clock.advance('365d');
 
@@ -45,7 +45,7 @@ forEachDriver(driver => {
     expect(shop.kit.clock.now.getTime() - job.createdAt.getTime()).toBeGreaterThan(300 * day);
   });
 
-  test('the clock of the host is what a kit begins with', () => {
+  test("a kit starts from the application's clock", () => {
     const micros = Date.UTC(2031, 0, 1) * 1000;
     const jobs = new Jobs({ orm: shop.orm, clock: { now: () => micros }, notifications: false });
 
@@ -60,7 +60,7 @@ forEachDriver(driver => {
     ['set', new Date('1969-12-31')],
     ['set', new Date('2256-01-01')],
     ['set', '2030-01-01'],
-  ])('%s(%s) is refused and moves nothing', (method, value) => {
+  ])('%s(%s) is rejected and does not move the clock', (method, value) => {
     const { clock } = shop.kit;
     clock.set(new Date('2200-01-01'));
 
@@ -68,7 +68,7 @@ forEachDriver(driver => {
     expect(clock.now).toEqual(new Date('2200-01-01'));
   });
 
-  test('a kit is made of jobs, and of nothing else', () => {
+  test('a kit accepts only a Jobs instance', () => {
     expect(() => testJobs(shop.orm as never)).toThrow(InvalidOptionError);
     expect(() => testJobs(undefined as never)).toThrow(InvalidOptionError);
   });

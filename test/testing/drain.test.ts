@@ -33,7 +33,7 @@ forEachDriver(driver => {
     expect(result).toEqual({ succeeded: 4, failed: 0 });
   });
 
-  test('what a handler stages takes its turn by its priority, and what waited for a job follows it', async () => {
+  test('jobs staged by a handler run in priority order, and children run after their parent', async () => {
     const { jobs, kit } = shop;
     const last = step.create({ label: 'last' }, { priority: -1 });
     await jobs.submit([
@@ -55,7 +55,7 @@ forEachDriver(driver => {
     expect(result).toEqual({ succeeded: 5, failed: 0 });
   });
 
-  test('a job whose parents ended beside it, so that nobody looked at it, is run too', async () => {
+  test('a job left awaiting although its parents have finished is run too', async () => {
     const { jobs, kit } = shop;
     await shop.submit('parent');
     await kit.drain({ handlers: [shop.step()] });
@@ -100,7 +100,7 @@ forEachDriver(driver => {
     expect([second.rescheduled, second.errors, second.nextDueAt]).toEqual([0, [], null]);
   });
 
-  test('what ends otherwise is told with its reason', async () => {
+  test('other outcomes are reported with their reason', async () => {
     const { jobs, kit } = shop;
     const declined = new PermanentError('declined');
     await shop.submit('declined', 'snoozes', 'is-cancelled', 'answers', 'throws-cancelled');
@@ -130,7 +130,7 @@ forEachDriver(driver => {
     expect(result.nextDueAt).toEqual(new Date(kit.clock.now.getTime() + 3_600_000));
   });
 
-  test('with throwErrors the very error of a handler is thrown, once it is written, and nothing runs after it', async () => {
+  test("with throwErrors the handler's own error is thrown once it is stored, and nothing runs after it", async () => {
     const { jobs, kit } = shop;
     const declined = new PermanentError('declined');
     await shop.submit('a', 'b');
@@ -146,7 +146,7 @@ forEachDriver(driver => {
     expect((await jobs.scope('').get('a'))!.state).toBe('failed');
   });
 
-  test('a job that stages itself for ever ends in an error, and as many attempts as the limit do not', async () => {
+  test('a job that stages itself for ever ends in an error, but exactly `limit` attempts do not', async () => {
     const { jobs, kit } = shop;
     await shop.submit('again');
     const forever = [shop.step(async label => void (await jobs.submit(step.create({ label }))))];
@@ -204,58 +204,61 @@ forEachDriver(driver => {
     expect(await kit.drain({ handlers: [shop.step()] })).toEqual({ succeeded: 1, failed: 0 });
   });
 
-  test.each(['beside everything', 'in a transaction'])('a handler is given what an executor gives: %s', async where => {
-    const { jobs, kit } = shop;
-    const submission = charge.create(
-      { orderId: '7', due: '2026-12-01' },
-      { id: 'c', scope: 'acme', queue: 'bank', metadata: { by: 'ann' }, maxAttempts: 3 },
-    );
-    let given!: RunningJob<{ orderId: string; due: Date }, unknown>;
-    const handlers = [
-      jobs.handler(charge, async job => {
-        given = job;
-        job.progress(40, 'asking');
-        await job.em.insert(Entry, { id: '7', text: '' });
-        return 'charge/7';
-      }),
-    ];
+  test.each(['beside everything', 'in a transaction'])(
+    'a handler receives the same as in an executor: %s',
+    async where => {
+      const { jobs, kit } = shop;
+      const submission = charge.create(
+        { orderId: '7', due: '2026-12-01' },
+        { id: 'c', scope: 'acme', queue: 'bank', metadata: { by: 'ann' }, maxAttempts: 3 },
+      );
+      let given!: RunningJob<{ orderId: string; due: Date }, unknown>;
+      const handlers = [
+        jobs.handler(charge, async job => {
+          given = job;
+          job.progress(40, 'asking');
+          await job.em.insert(Entry, { id: '7', text: '' });
+          return 'charge/7';
+        }),
+      ];
 
-    let stored;
-    if (where === 'in a transaction') {
-      await shop.rolledBack(async em => {
-        await jobs.stage(em, submission);
-        await kit.drain({ em, handlers, throwErrors: true });
-        [stored] = await kit.staged(em, charge);
+      let stored;
+      if (where === 'in a transaction') {
+        await shop.rolledBack(async em => {
+          await jobs.stage(em, submission);
+          await kit.drain({ em, handlers, throwErrors: true });
+          [stored] = await kit.staged(em, charge);
+        });
+      } else {
+        await jobs.submit(submission);
+        await kit.drain({ handlers, throwErrors: true });
+        stored = await jobs.scope('acme').get('c');
+      }
+
+      expect(given).toMatchObject({
+        scope: 'acme',
+        id: 'c',
+        queue: 'bank',
+        payload: { orderId: '7', due: new Date('2026-12-01') },
+        payloadText: '{"orderId":"7","due":"2026-12-01"}',
+        attempt: 1,
+        maxAttempts: 3,
+        scheduledFor: kit.clock.now,
+        metadata: { by: 'ann' },
       });
-    } else {
-      await jobs.submit(submission);
-      await kit.drain({ handlers, throwErrors: true });
-      stored = await jobs.scope('acme').get('c');
-    }
+      expect(given.signal.aborted).toBe(false);
+      expect(stored).toMatchObject({
+        state: 'succeeded',
+        progress: 40,
+        progressMessage: 'asking',
+        resultRef: 'charge/7',
+        attemptCount: 1,
+        finishedAt: kit.clock.now,
+      });
+    },
+  );
 
-    expect(given).toMatchObject({
-      scope: 'acme',
-      id: 'c',
-      queue: 'bank',
-      payload: { orderId: '7', due: new Date('2026-12-01') },
-      payloadText: '{"orderId":"7","due":"2026-12-01"}',
-      attempt: 1,
-      maxAttempts: 3,
-      scheduledFor: kit.clock.now,
-      metadata: { by: 'ann' },
-    });
-    expect(given.signal.aborted).toBe(false);
-    expect(stored).toMatchObject({
-      state: 'succeeded',
-      progress: 40,
-      progressMessage: 'asking',
-      resultRef: 'charge/7',
-      attemptCount: 1,
-      finishedAt: kit.clock.now,
-    });
-  });
-
-  test('a time limit aborts the handler by the real time, and fails the attempt', async () => {
+  test('a timeout aborts the handler in real time, and fails the attempt', async () => {
     const { jobs, kit } = shop;
     await jobs.submit(step.create({ label: 'slow' }, { timeout: 1 }));
 
@@ -268,7 +271,7 @@ forEachDriver(driver => {
     expect(result).toMatchObject({ succeeded: 0, failed: 1, errors: [{ error: { why: 'timed_out' } }] });
   });
 
-  test('a cancel reaches the signal of the handler that runs', async () => {
+  test("a cancel aborts the running handler's signal", async () => {
     const { jobs, kit } = shop;
     await shop.submit('a');
     let began!: () => void;
@@ -300,7 +303,7 @@ forEachDriver(driver => {
     expect(await jobs.admin.executors()).toEqual([]);
   });
 
-  test('wrong options are refused before anything is run', async () => {
+  test('invalid options are rejected before anything runs', async () => {
     const { kit } = shop;
     await shop.submit('a');
     const handlers = [shop.step()];

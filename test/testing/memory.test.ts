@@ -4,7 +4,7 @@ import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { charge, step } from './shop.ts';
 
-test('jobs in memory are staged, drained and moved in time likewise', async () => {
+test('in-memory jobs can be staged, drained and advanced in time too', async () => {
   const jobs = new MemoryJobs({ logger: new Log() });
   const kit = testJobs(jobs);
   const ran: string[] = [];
@@ -30,7 +30,7 @@ test('jobs in memory are staged, drained and moved in time likewise', async () =
   expect(ran).toEqual(['urgent', 'fails once', 'fails once', 'later']);
 });
 
-test('what was staged is shown with its repaired payload', async () => {
+test('a staged job is shown with its repaired payload', async () => {
   const jobs = new MemoryJobs({ logger: new Log() });
   await jobs.submit(step.create({ label: 'wrong' }, { id: 'a' }));
   await jobs.scope('').cancel('a');
@@ -39,7 +39,7 @@ test('what was staged is shown with its repaired payload', async () => {
   expect(await testJobs(jobs).staged(undefined, step)).toMatchObject([{ payload: { label: 'right' } }]);
 });
 
-test('a cancel in memory reaches the signal of the handler that runs', async () => {
+test("a cancel in memory aborts the running handler's signal", async () => {
   const jobs = new MemoryJobs({ logger: new Log() });
   await jobs.submit(step.create({ label: 'a' }, { id: 'a' }));
 

@@ -12,7 +12,7 @@ import { charge, Entry, receipt, step, tables, useShop } from './shop.ts';
 forEachDriver(driver => {
   const shop = useShop(driver);
 
-  test('what was staged is seen before the commit, is run, and is gone with the rollback', async () => {
+  test('a staged job is visible before the commit, runs, and is removed by the rollback', async () => {
     const { jobs, kit } = shop;
     const handlers = [
       jobs.handler(charge, async job => {
@@ -47,7 +47,7 @@ forEachDriver(driver => {
     expect(shop.log.troubles).toEqual([]);
   });
 
-  test('nothing is told of a job that waited for one that ran there, as it is gone with the rollback', async () => {
+  test('no event is emitted for a child resolved in a transaction that is rolled back', async () => {
     const { jobs, kit } = shop;
     const told: string[] = [];
     const end = jobs.events.subscribe(({ event }) => void told.push(event));
@@ -62,7 +62,7 @@ forEachDriver(driver => {
     expect(told).toEqual([]);
   });
 
-  test('the keys of idempotent work are held there too, and are free after the rollback', async () => {
+  test('job.once() keys are held in the transaction, and are free after the rollback', async () => {
     const { jobs, kit } = shop;
     let calls = 0;
     const handlers = [jobs.handler(step, async job => void (await job.once('a', { ttl: '1d' }, async () => ++calls)))];
@@ -78,7 +78,7 @@ forEachDriver(driver => {
     expect(calls).toBe(2);
   });
 
-  test('a transaction that was begun by hand will do', async () => {
+  test('a transaction started with begin() works too', async () => {
     const { jobs, kit } = shop;
     const em = shop.orm.em.fork();
     await em.begin();
@@ -97,7 +97,7 @@ forEachDriver(driver => {
     expect(await shop.countsOf(...tables)).toEqual(tables.map(() => 0));
   });
 
-  test('handlers see what the test left unflushed, and each has a clean EntityManager that injected ones resolve to', async () => {
+  test("handlers see the test's unflushed changes, and each has a clean EntityManager that injected ones resolve to", async () => {
     const { jobs, kit } = shop;
     const seen: unknown[] = [];
 
@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect(seen).toEqual(['new', false, true]);
   });
 
-  test('what a handler flushed stays when it throws, and what it left unflushed is not written', async () => {
+  test('a handler that throws keeps its flushed writes, and its unflushed ones are not written', async () => {
     const { jobs, kit } = shop;
 
     await shop.rolledBack(async em => {
@@ -145,7 +145,7 @@ forEachDriver(driver => {
   });
 
   test.each(['beside everything', 'in a transaction'])(
-    'what a handler left unflushed is warned of, as in an executor: %s',
+    "a handler's unflushed changes cause a warning, as in an executor: %s",
     async where => {
       const { jobs, kit, log } = shop;
       const handlers = [
@@ -163,7 +163,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('a statement that fails in one handler spoils neither the others nor the transaction', async () => {
+  test('a statement that fails in one handler affects neither the others nor the transaction', async () => {
     const { jobs, kit } = shop;
 
     await shop.rolledBack(async em => {
@@ -181,7 +181,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('so it is when the handler catches the error, which takes the savepoint with it on PostgreSQL', async () => {
+  test('a failed statement that the handler catches affects nothing else, but rolls back its savepoint on PostgreSQL', async () => {
     const { jobs, kit } = shop;
 
     await shop.rolledBack(async em => {
@@ -203,7 +203,7 @@ forEachDriver(driver => {
   });
 
   test.each(['throws it', 'catches it'])(
-    'a statement that fails after transactional() takes nothing of that with it when the handler %s',
+    'a statement that fails after transactional() does not undo it when the handler %s',
     async reaction => {
       const { jobs, kit } = shop;
 
@@ -235,7 +235,7 @@ forEachDriver(driver => {
   );
 
   if (driver === 'postgresql' && mikroOrmMajor === 7) {
-    test('a time limit cancels the statement that transactional() waits for, and spoils nothing else', async () => {
+    test('a timeout cancels the statement that transactional() waits for, and affects nothing else', async () => {
       const { jobs, kit } = shop;
 
       await shop.rolledBack(async em => {
@@ -300,7 +300,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('transactional() inside a transaction of the handler is refused, as in an executor', async () => {
+  test("transactional() inside a handler's transaction is rejected, as in an executor", async () => {
     const { jobs, kit } = shop;
     const handlers = [
       jobs.handler(step, job => job.em.transactional(() => job.transactional(() => Promise.resolve()))),
@@ -319,7 +319,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('after a commit instead of a rollback everything is there', async () => {
+  test('everything is stored after a commit instead of a rollback', async () => {
     const { jobs, kit } = shop;
     await shop.orm.em.fork().transactional(async em => {
       await jobs.stage(em, [step.create({ label: 'a' }, { id: 'a' }), receipt.create({ orderId: '1' }, { id: 'r' })]);
@@ -330,7 +330,7 @@ forEachDriver(driver => {
     expect(await kit.staged(shop.orm.em.fork(), receipt)).toMatchObject([{ id: 'r', state: 'queued' }]);
   });
 
-  test('a drain needs to be told of the transaction that it is called in, and of no other', async () => {
+  test('a drain must be given the transaction that it is called in, and no other', async () => {
     const { jobs, kit, orm } = shop;
     const handlers = [shop.step()];
     const other = await createOrm(driver, jobEntities);

@@ -10,7 +10,7 @@ import { charge, step, useShop } from './shop.ts';
 forEachDriver(driver => {
   const shop = useShop(driver);
 
-  test.each([0, -1, 1.5, NaN, '5'])('a limit of %p is refused before anything is run', async limit => {
+  test.each([0, -1, 1.5, NaN, '5'])('a limit of %p is rejected before anything runs', async limit => {
     await shop.submit('a');
 
     const drained = (async () => shop.kit.drain({ handlers: [shop.step()], limit: limit as never }))();
@@ -19,7 +19,7 @@ forEachDriver(driver => {
     expect(shop.ran).toEqual([]);
   });
 
-  test('what is due later is no reason to complain of the limit', async () => {
+  test('jobs that are due later do not count against the limit', async () => {
     const { jobs, kit } = shop;
     await shop.submit('a');
     await jobs.submit(step.create({ label: 'later' }, { delay: '1h' }));
@@ -28,7 +28,7 @@ forEachDriver(driver => {
   });
 
   test.each(['returns', 'throws', 'settles in a transaction'])(
-    'an attempt that was ended by others is lost when its handler %s',
+    'an attempt that was ended elsewhere is lost when its handler %s',
     async ending => {
       const { jobs, kit } = shop;
       await shop.submit('a');
@@ -44,7 +44,7 @@ forEachDriver(driver => {
     },
   );
 
-  test('time may be moved by years while a handler runs, and nobody takes its executor for dead', async () => {
+  test('advancing time by years while a handler runs does not get its executor declared dead', async () => {
     const { jobs, kit } = shop;
     await shop.submit('a');
 
@@ -61,7 +61,7 @@ forEachDriver(driver => {
     expect(result).toEqual({ succeeded: 1, failed: 0 });
   });
 
-  test('once() inside a transaction of the handler is refused, as in an executor', async () => {
+  test("once() inside a handler's transaction is rejected, as in an executor", async () => {
     const { jobs, kit } = shop;
     await shop.submit('a');
     const once = jobs.handler(step, job =>
@@ -73,7 +73,7 @@ forEachDriver(driver => {
     expect(errors[0]!.error).toBeInstanceOf(AmbientTransactionError);
   });
 
-  test('a clock that is set to when the next job is due has reached it, to the microsecond', async () => {
+  test("setting the clock to the next job's due time reaches it, to the microsecond", async () => {
     const odd = Date.UTC(2031, 0, 1) * 1000 + 1;
     const jobs = new Jobs({ orm: shop.orm, clock: { now: () => odd }, logger: shop.log, notifications: false });
     const kit = testJobs(jobs);
@@ -86,7 +86,7 @@ forEachDriver(driver => {
     expect(await kit.drain({ handlers })).toEqual({ succeeded: 1, failed: 0 });
   });
 
-  test('what is answered is frozen, and a staged job has the stored text beside its payload', async () => {
+  test('results are frozen, and a staged job has both its payload and the stored text', async () => {
     const { jobs, kit } = shop;
     await jobs.submit(charge.createFromJson('{"due":"2026-12-01", "orderId":"1"}'));
     const [staged] = await kit.staged(shop.orm.em.fork() as never, charge);
@@ -100,7 +100,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test('a due job that another transaction holds is left alone, and is no endless one', async () => {
+    test('a due job locked by another transaction is skipped, and is not treated as an endless loop', async () => {
       const { kit, orm } = shop;
       await shop.submit('a');
       const holder = orm.em.fork();
@@ -115,7 +115,7 @@ forEachDriver(driver => {
   }
 });
 
-test('without a limit a drain gives up after a thousand attempts, and says so', async () => {
+test('without a limit a drain throws after a thousand attempts', async () => {
   const jobs = new MemoryJobs({ logger: new Log() });
   await jobs.submit(step.create({ label: 'again' }));
   const again = jobs.handler(step, async () => void (await jobs.submit(step.create({ label: 'again' }))));
@@ -126,7 +126,7 @@ test('without a limit a drain gives up after a thousand attempts, and says so', 
   expect(given).toMatchObject({ code: 'DRAIN_LIMIT', limit: 1000 });
 });
 
-test('recurring jobs are fired before a drain however many are due, in the instant in which they are', async () => {
+test('all due recurring jobs are fired before a drain, including those due at that exact time', async () => {
   const jobs = new MemoryJobs({ logger: new Log() });
   const kit = testJobs(jobs);
   kit.clock.set(new Date('2030-01-01T12:00:00Z'));

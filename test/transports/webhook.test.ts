@@ -47,7 +47,7 @@ const answering = (status: number, headers: http.OutgoingHttpHeaders = {}, body 
   answer = response => response.writeHead(status, headers).end(body);
 };
 
-test('it arrives as it was given, with a signature that receivers can verify', async () => {
+test('a webhook arrives unchanged, with a signature that receivers can verify', async () => {
   await send({ headers: { 'x-shop': 'one' } });
 
   const [{ headers, body }] = received as [Received];
@@ -64,14 +64,14 @@ test.each([
   [429, { 'retry-after': 'soon' }, { name: 'Error' }],
   [500, {}, { name: 'Error', message: 'The receiver of the webhook answered 500: sorry' }],
   [302, { location: 'http://127.0.0.1:1/' }, { name: 'Error' }],
-])('an answer of %i with %p is an error that the job understands', async (status, headers, expected) => {
+])('a response of %i with %p maps to the matching handler error', async (status, headers, expected) => {
   answering(status, headers, 'sorry');
 
   await expect(send()).rejects.toMatchObject(expected);
   expect(received).toHaveLength(1);
 });
 
-test('an endless answer is read no further than its beginning', async () => {
+test('only the beginning of an endless response is read', async () => {
   answer = response => {
     response.writeHead(500);
     const more = () => void response.write('x'.repeat(10_000), error => error ?? more());
@@ -94,7 +94,7 @@ test.each([
   [{ body: { event: 'paid' } }, 'body'],
   [{ timeout: 0 }, 'timeout'],
   [{ retries: 3 }, 'retries'],
-])('%p is refused before anything is sent', async (given, option) => {
+])('%p is rejected before anything is sent', async (given, option) => {
   const error: Error = await send(given as never).then(
     () => new Error('sent'),
     (refused: Error) => refused,
@@ -105,7 +105,7 @@ test.each([
   expect(received).toEqual([]);
 });
 
-test('a job sends it, again and again with one id, until the receiver has taken it', async () => {
+test('a job retries a webhook with the same id until the receiver accepts it', async () => {
   let tries = 0;
   answer = response => response.writeHead(++tries < 3 ? 500 : 204).end();
   const hook = defineJob<{ order: string }>()({ name: 'hook', retry: { base: 1, cap: 1 } });
@@ -178,7 +178,7 @@ test('credentials are in no error if they are quoted in an encoded form, or besi
   expect(error).not.toBeInstanceOf(SyntaxError);
 });
 
-test('a receiver that does not respond is given up after the timeout, or when the signal is aborted', async () => {
+test('a request without a response is aborted after the timeout, or when the signal is aborted', async () => {
   answer = () => {};
   await expect(send({ timeout: 20 })).rejects.toThrow('did not respond within 20 ms');
 

@@ -53,14 +53,14 @@ async function withJobs<T>(work: (jobs: Jobs) => Promise<T>): Promise<T> {
   }
 }
 
-test('a configuration in TypeScript is found, and what it prints stays out of the way', async () => {
+test("a TypeScript configuration is found, and its output does not mix with the command's", async () => {
   const { code, out, err } = await host.types('list', '--json');
 
   expect({ code, err }).toEqual({ code: 0, err: 'the application says hello\n' });
   expect(JSON.parse(out)).toMatchObject({ jobs: [{ id: 'a-job' }] });
 });
 
-test('the exit code says who has to do something', async () => {
+test('the exit code distinguishes problems, usage errors and setup errors', async () => {
   expect(await host.types('list')).toMatchObject({ code: 0 });
   expect(await host.types('show', 'nix')).toMatchObject({ code: 1 });
   expect(await host.types('list', '--state', 'nix')).toMatchObject({ code: 2, out: '' });
@@ -72,7 +72,7 @@ test('the exit code says who has to do something', async () => {
   expect(empty).toMatchObject({ code: 3, err: expect.stringContaining('npx mikro-orm migration:create') });
 });
 
-test('without @mikro-orm/cli, JavaScript is found, also one of several ORMs in CommonJS', async () => {
+test('without @mikro-orm/cli, a JavaScript configuration is found, including one of several ORMs in CommonJS', async () => {
   const production = new Host(
     {
       'package.json': manifest('commonjs'),
@@ -101,7 +101,7 @@ test('without @mikro-orm/cli, JavaScript is found, also one of several ORMs in C
   nothing.remove();
 });
 
-test('in a pipe there are no colours, and whoever has read enough ends it quietly', async () => {
+test('piped output has no colours, and a closed pipe ends the command quietly', async () => {
   expect((await host.types('status')).out).not.toContain('\u001b');
 
   // Far more than a pipe holds.
@@ -110,7 +110,7 @@ test('in a pipe there are no colours, and whoever has read enough ends it quietl
   expect({ out, err }).toEqual({ out: '{\n', err: 'the application says hello\n' });
 });
 
-test('Ctrl+C ends tail with 0', async () => {
+test('Ctrl+C exits tail with 0', async () => {
   const tail = host.starts('tail');
   await tail.said('Ctrl+C');
   tail.process.kill('SIGINT');
@@ -118,7 +118,7 @@ test('Ctrl+C ends tail with 0', async () => {
   expect(await tail.ended).toMatchObject({ code: 0, signal: null });
 });
 
-test('Ctrl+C ends a change between two batches, and what it says is true', async () => {
+test('Ctrl+C stops a change between two batches, and the reported count is correct', async () => {
   await withJobs(jobs => jobs.submit(someSubmissions(10_000, { definition: buildReport })));
   const change = host.starts('cancel', '--name', 'report.build', '--yes');
   await change.said('would be cancelled');
@@ -134,12 +134,12 @@ test('Ctrl+C ends a change between two batches, and what it says is true', async
 
 const program = 'test/cli/processes/programs/write-while-looking.ts';
 
-test('a command that only looks has a connection that cannot write', async () => {
+test('a read-only command uses a connection that cannot write', async () => {
   expect(await host.runs(program)).toMatchObject({ out: 'refused\n' });
 });
 
 if (drivers.includes('postgresql')) {
-  test('on PostgreSQL, too; and a server that is away is said so', async () => {
+  test('a read-only command cannot write on PostgreSQL either, and an unreachable server is reported', async () => {
     const orm = await createOrm('postgresql', jobEntities);
     const config = (url: string) => `
       import { defineConfig } from '@mikro-orm/postgresql';

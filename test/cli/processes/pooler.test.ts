@@ -6,7 +6,7 @@ import { createOrm, dbNameOf, drivers, dropOrm, postgresUrl, type TestOrm } from
 import { Host } from './support/host.ts';
 
 if (drivers.includes('postgresql')) {
-  describeWith('pgbouncer', PgBouncer.isInstalled)('behind a pooler that refuses settings of a connection', () => {
+  describeWith('pgbouncer', PgBouncer.isInstalled)('behind a pooler that rejects connection settings', () => {
     let bouncer: PgBouncer;
     let orm: TestOrm;
     let host: Host;
@@ -28,7 +28,7 @@ if (drivers.includes('postgresql')) {
       await bouncer.stop();
     });
 
-    test('a command that only looks cannot write either', async () => {
+    test('a read-only command cannot write either', async () => {
       expect(await host.runs('test/cli/processes/programs/write-while-looking.ts')).toMatchObject({ out: 'refused\n' });
     });
   });

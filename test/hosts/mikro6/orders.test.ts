@@ -66,7 +66,7 @@ test('the testing kit runs what was staged in a transaction that is rolled back'
   expect(await states()).toEqual([]);
 });
 
-test('jobs are submitted and run while a test stops the turns of Node', async () => {
+test('jobs are submitted and run under fake timers', async () => {
   const jobs = new Jobs({ orm });
   const executor = jobs.executor({ lease: false, handlers: [jobs.handler(sendReceipt, () => {})] });
   const stopped = jest.spyOn(timers, 'setImmediate').mockReturnValue(new Promise(() => {}));

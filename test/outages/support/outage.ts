@@ -23,7 +23,7 @@ export function outagesOf(driver: Driver): OutageKind[] {
   return driver === 'postgresql'
     ? [
         { title: 'refuses connections', open: onStatement => behindProxy('goAway', onStatement) },
-        { title: 'says nothing any more', open: onStatement => behindProxy('fallSilent', onStatement), hangs: true },
+        { title: 'stops responding', open: onStatement => behindProxy('fallSilent', onStatement), hangs: true },
         { title: 'comes back read-only', open: readOnly },
       ]
     : [
