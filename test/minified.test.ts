@@ -6,7 +6,7 @@ import { jobEntities } from '../src/entities/index.ts';
 import { spawnNode } from './support/child.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, postgresUrl } from './support/orm.ts';
 
-// Beside the packages, as SQLite's can't be bundled.
+// Next to the packages, since SQLite's can't be bundled.
 const folder = 'node_modules/.cache/minified';
 const options = ['--minify', '--platform=node', '--external=better-sqlite3', '--external=pg-native'];
 

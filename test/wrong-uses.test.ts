@@ -12,7 +12,7 @@ import { MemoryJobs } from '../src/memory/index.ts';
 import { sendMail } from './support/builders.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from './support/orm.ts';
 
-/** As JavaScript sees it: every argument may be anything. */
+/** Untyped, as for JavaScript callers. */
 type Untyped<T> = { readonly [K in keyof T]: (...args: unknown[]) => unknown };
 
 interface Host {
@@ -146,7 +146,7 @@ const filters: WrongUse[] = [
   ['a missed that is more', 'missed', ({ recurring }) => recurring.upsert('a', { ...daily, missed: { upTo: 1, from: 1 } })],
 ]; // prettier-ignore
 
-/** Each numeric option, with what none of them can be. */
+/** Each numeric option, with values that none of them accepts. */
 const numbers: [option: string, call: (value: unknown) => (host: Host) => unknown][] = [
   ...['concurrency', 'pollInterval', 'progressInterval', 'renewEvery', 'maintenanceInterval', 'drainTimeout', 'abortGrace', 'lease', 'clockSkew']
     .map((option): [string, (value: unknown) => (host: Host) => unknown] => [

@@ -182,7 +182,7 @@ forEachDriver(driver => {
     });
   });
 
-  // On SQLite nobody writes beside an open transaction.
+  // SQLite allows no other writer during an open transaction.
   if (driver === 'postgresql') {
     test('a retried job starts when its parent succeeds concurrently with the transaction', async () => {
       const parent = await aRunningJob(on, { id: 'parent' });
@@ -272,7 +272,7 @@ forEachDriver(driver => {
     });
   });
 
-  /** But for `missed`, which comes when the connection for notifications begins to listen, whenever that is. */
+  /** Excludes `missed`, which arrives whenever the LISTEN connection is established. */
   function hinted() {
     const all: StoreHint[] = [];
     return { all, stop: on.store.subscribe(hint => void (hint.kind !== 'missed' && all.push(hint))) };

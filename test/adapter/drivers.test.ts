@@ -61,7 +61,7 @@ describe('on postgresql', () => {
   });
 });
 
-/** How SQLite's errors and integers come to us. */
+/** How a SQLite driver returns errors and integers. */
 interface SqliteHost {
   readonly title: string;
   readonly driverOptions?: (dbName: string) => Promise<object>;
@@ -161,7 +161,7 @@ async function giveBigInts(orm: TestOrm): Promise<void> {
   database.defaultSafeIntegers(true);
 }
 
-/** As drivers do that pass on what SQLite says, and no more. */
+/** Simulates a driver whose errors have only SQLite's message. */
 function withoutCodes(dialect: object): object {
   const { createDriver } = dialect as { createDriver(): Driver };
   return Object.assign(dialect, {

@@ -27,7 +27,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  /** As an injected repository does, which knows the ORM only. */
+  /** Like an injected repository, this knows only the ORM. */
   async function write(id: string): Promise<void> {
     audit.em.persist(audit.em.create(Entry, { id }));
     await audit.em.flush();

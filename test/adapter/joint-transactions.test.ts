@@ -17,7 +17,7 @@ forEachDriver(driver => {
   let orm: TestOrm;
   let session: OwnSession;
   beforeEach(async () => {
-    // One connection: none is still connecting for a call that was given up when the ORM is closed.
+    // One connection, so that none is still connecting for an abandoned call when the ORM closes.
     orm = await createOrm(driver, jobEntities, { ...log.options, pool: { min: 0, max: 1 } } as OrmOptions);
     session = new OwnSession(new OwnConnections(orm.em as never, sqlDialectOf(orm.em as never), null), Math.random);
   });

@@ -24,7 +24,7 @@ test.each(['', ', also of an ORM that was closed and opened again'])(
       const failed = orm.em.fork().transactional(async em => {
         const [{ pid }] = await em.execute<[{ pid: number }]>('select pg_backend_pid() as pid');
         await other.em.execute('select pg_terminate_backend(?)', [pid]);
-        // The first statement meets the end of the connection; by then the pool has heard of it too.
+        // The first statement hits the lost connection; by then the pool has noticed it too.
         await em.execute('select 1');
       });
       await expect(failed).rejects.toThrow();

@@ -38,7 +38,7 @@ forEachDriver(driver => {
     return new Jobs({ orm, notifications: false, ...options } as never);
   }
 
-  /** Everything that is sent over and over, twice. */
+  /** Sends every frequently used statement twice. */
   async function useAll(jobs: Jobs, { em }: TestOrm = orm): Promise<void> {
     const executorId = randomUUID();
     await jobs.store.register(anExecutor({ id: executorId }));
@@ -57,7 +57,7 @@ forEachDriver(driver => {
     }
   }
 
-  /** Sends statements that are prepared; their plans grow old by the clock. */
+  /** Sends prepared statements, whose plans expire by the clock. */
   async function sessionAt(clock: ManualClock): Promise<OwnSession> {
     await jobsWith();
     const em = orm.em as never;
@@ -283,7 +283,7 @@ function isDiscard(query: string | { readonly text?: string }): boolean {
   return (typeof query === 'string' ? query : query.text) === 'discard plans';
 }
 
-/** What is prepared on the only connection. */
+/** The prepared statements on the only connection. */
 async function namesOf(orm: TestOrm): Promise<string[]> {
   if (orm.em.getPlatform().constructor.name.startsWith('Sqlite')) return [];
 
@@ -298,7 +298,7 @@ async function planOf(orm: TestOrm): Promise<string> {
   return JSON.stringify(rows);
 }
 
-/** Stands before the server like a pooler: it tells its clients of processes of its own making. */
+/** A proxy that acts like a pooler: it reports its own backend process ids to clients. */
 async function openPooler(): Promise<{ readonly url: string; close(): void }> {
   const url = new URL(postgresUrl());
   const { hostname, port } = url;

@@ -8,7 +8,7 @@ type Em = TestOrm['em'];
 
 const work = defineJob()({ name: 'work' });
 let orm: TestOrm;
-/** Stands for a second process. */
+/** Simulates a second process. */
 let other: TestOrm;
 afterEach(() => dropOrm(orm));
 

@@ -8,11 +8,11 @@ export interface Manifest {
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional: boolean }>>;
 }
 
-/** Each answers what breaks it, one line for each: the file, and what is wrong with it. */
+/** Each rule returns one line per violation: the file, and the problem. */
 export type Rule = (tree: SourceTree, manifest: Manifest) => string[];
 
 const maxLines = 300;
-/** Where time and chance are handed in. */
+/** The files that supply the real clock and randomness. */
 const pureFolders = ['core', 'control', 'adapter', 'executor', 'unit-of-work', 'memory', 'conformance', 'testing'].map(
   name => `src/${name}/`,
 );

@@ -10,7 +10,7 @@ export interface Import {
   readonly specifier: string;
   /** The imported file, or null for a package. */
   readonly target: string | null;
-  /** Whether nothing is left of it at run time. */
+  /** Whether the import is erased at run time. */
   readonly isTypeOnly: boolean;
 }
 
@@ -32,7 +32,7 @@ export function parse(file: string, text: string): ts.SourceFile {
   return known;
 }
 
-/** Every node of a file, comments not among them. */
+/** Every node of a file, excluding comments. */
 export function* nodesOf(node: ts.Node): Generator<ts.Node> {
   const children: ts.Node[] = [];
   ts.forEachChild(node, child => void children.push(child));

@@ -211,7 +211,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     );
     for (const { id } of ids(2)) say(id);
     await until(async () => (await billing()).num_ack_pending === 2);
-    // It would get what the server takes for lost.
+    // It would receive the messages that the server redelivers as lost.
     await consume(id => void handled.push(id));
     const began = performance.now();
     await until(() => performance.now() - began > 2500);

@@ -10,7 +10,7 @@ import { defineJob, jobEntities, Jobs, type Submission } from '../../src/index.t
 
 export const note = defineJob<unknown>()({ name: 'note' });
 
-/** A dashboard for one test. No executor runs, so nothing changes but what the test changes. */
+/** A dashboard for one test. No executor runs, so only the test changes the data. */
 export async function openEmptySite(test: TestContext): Promise<{ address: string; jobs: Jobs; orm: MikroORM }> {
   const orm = await MikroORM.init({
     dbName: ':memory:',

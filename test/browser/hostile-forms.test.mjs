@@ -1,4 +1,4 @@
-// Forms with hostile text send back what they got: the database says whether they did.
+// Forms with hostile text must submit it unchanged, which is checked in the database.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PermanentError } from '../../src/index.ts';

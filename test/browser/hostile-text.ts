@@ -1,7 +1,7 @@
 import type { MikroORM } from '@mikro-orm/core';
 import { defineJob, type Jobs } from '../../src/index.ts';
 
-/** Markup, script, quotes, template braces, a turned direction, and a long word. */
+/** Markup, script, quotes, template braces, a direction override, and a long word. */
 export const hostile = `"><img src=x onerror=alert(1)><script>alert(2)</script>'{{7*7}}\${7*7} javascript:alert(3) \u202Eevil\u202C </textarea> ${'w'.repeat(8192)}`;
 const shorter = hostile.slice(0, 120);
 
@@ -10,7 +10,7 @@ interface Column {
   readonly type: string;
 }
 
-/** What refers to other rows or is checked: only the library itself writes it. */
+/** Columns that reference other rows or have constraints, which only the library writes. */
 const internal =
   /^(id|message_id|scope|.*_id|.*_hash|.*_sha256|.*token|state|on_interrupt|missed|overlap|failure_reason|stop_code|action|answer|keep|retry_policy|numbers|template|trace_parent|cron|time_zone)$/;
 const documents: Readonly<Record<string, unknown>> = {
@@ -21,7 +21,7 @@ const documents: Readonly<Record<string, unknown>> = {
   'durable_executor.metadata': { definitions: [{ name: hostile, version: shorter }], queues: [hostile], concurrency: 2 },
 }; // prettier-ignore
 
-/** Puts it into every text column of every table, and into scopes and ids, where jobs keep it from their beginning. */
+/** Writes the text to every text column of every table. Scopes and ids get it when the jobs are created. */
 export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em'>): Promise<void> {
   const attack = defineJob<unknown>()({ name: 'attack' });
   const id = shorter.replace(/[^!-~]/g, '/');

@@ -1,4 +1,4 @@
-// Pages that look again by themselves. The browser's clock moves only when a test moves it.
+// Pages that refresh themselves. The browser's clock moves only when a test moves it.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { note, openEmptySite, start } from './empty-site.ts';
@@ -215,7 +215,7 @@ async function looksIn(page, ms) {
   return page.evaluate(async () => (await Promise.allSettled(window.looks.splice(0))).length);
 }
 
-/** A browser without a window takes all its tabs for visible. */
+/** A headless browser treats all of its tabs as visible. */
 function setHidden(page, isHidden) {
   return page.evaluate(value => {
     Object.defineProperty(document, 'hidden', { value, configurable: true });

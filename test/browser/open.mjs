@@ -5,7 +5,7 @@ import { chromium } from 'playwright-core';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
-/** Undefined: there is none. */
+/** Undefined if none is installed. */
 export const executablePath = [
   process.env.CHROMIUM_PATH,
   ...(process.env.PATH ?? '').split(path.delimiter).map(folder => path.join(folder, 'chromium')),
@@ -18,7 +18,7 @@ export function openBrowser() {
 
 const children = [];
 
-/** Starts `site.ts`, and answers its address. It runs until `closeSites()`. */
+/** Starts `site.ts` and returns its address. It runs until `closeSites()`. */
 export async function openSite(...args) {
   const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', 'test/browser/site.ts', ...args], {
     cwd: root,

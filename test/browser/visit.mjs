@@ -16,7 +16,7 @@ before(async () => {
 });
 after(() => browser?.close());
 
-/** Whatever the page complains about, or asks another host for, fails the test, unless it matches `expected`. */
+/** Page errors and requests to other hosts fail the test, unless they match `expected`. */
 export async function visit(address, use, { expected, ...context } = {}) {
   const problems = [];
   const visitor = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...context });

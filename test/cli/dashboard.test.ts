@@ -10,7 +10,7 @@ interface Got {
   readonly text: string;
 }
 
-/** As a browser asks, also with a `Host` of one's choice. */
+/** Sends a request like a browser, optionally with a custom `Host` header. */
 function request(url: string, headers: Readonly<Record<string, string>> = {}, body?: string): Promise<Got> {
   return new Promise((resolve, reject) => {
     const sent = http.request(url, { method: body === undefined ? 'GET' : 'POST', headers }, answer => {

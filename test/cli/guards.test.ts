@@ -22,7 +22,7 @@ test.each([
   ['a remote database', remote, ['shop'], 0],
   ['a tunnel', tunnel, ['y'], 2],
   ['a tunnel', tunnel, ['shop'], 0],
-])('many jobs on %s %j: answering %j ends with %i', async (_, place, answers, code) => {
+])('many jobs on %s %j: answering %j exits with %i', async (_, place, answers, code) => {
   const said = await new Operator(on, { ...place, answers }).types('cancel', '--name', 'mail.send');
 
   expect(said.code).toBe(code);
@@ -35,14 +35,14 @@ test.each([
   ['a remote database', remote, ['--yes'], 2],
   ['a remote database', remote, ['--yes', '--database', 'shop'], 0],
   ['a remote database', remote, ['--yes', '--database', 'staging'], 2],
-])('a script on %s %j with %j ends with %i', async (_, place, options, code) => {
+])('a script on %s %j with %j exits with %i', async (_, place, options, code) => {
   const said = await new Operator(on, place).types('cancel', '--name', 'mail.send', ...options);
 
   expect(said.code).toBe(code);
   expect(await left()).toBe(code === 0 ? 0 : 2);
 });
 
-test('a single job needs a yes on a shared database only', async () => {
+test('a single job requires confirmation only on a shared database', async () => {
   expect(await new Operator(on, remote).types('cancel', 'a')).toMatchObject({ code: 2 });
   expect(await new Operator(on, remote).types('cancel', 'a', '--yes')).toMatchObject({ code: 2 });
   expect(await new Operator(on, { ...remote, answers: ['y'] }).types('cancel', 'a')).toMatchObject({ code: 0 });
@@ -51,7 +51,7 @@ test('a single job needs a yes on a shared database only', async () => {
   expect(await new Operator(on).types('cancel', 'b')).toMatchObject({ code: 0 });
 });
 
-test('what deletes always needs the name', async () => {
+test('a deletion always requires the database name', async () => {
   await on.jobs.admin.cancelAll({}, { limit: 'all' });
   const purge = ['purge', '--state', 'cancelled'];
   const operator = (answers: readonly string[]) => new Operator(on, { answers });
@@ -69,7 +69,7 @@ test('the first line names the database', async () => {
   }
 });
 
-test('only what was there when it was asked is changed', async () => {
+test('only jobs that existed at the prompt are changed', async () => {
   on.clock.advance(60_000);
   await on.jobs.submit(aSubmission({ id: 'newer' }));
   on.clock.advance(-60_000);

@@ -8,7 +8,7 @@ import { Operator } from './support/operator.ts';
 
 const on = useJobs('sqlite');
 const seed = Number(process.env.SEED ?? 20261224);
-/** Whatever a terminal might obey: controls, escape sequences, directions of writing, what can't be seen. */
+/** Characters that a terminal might interpret: controls, escape sequences, direction marks and invisible characters. */
 const commands = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
 const pieces = [
   '\u001b[2J', '\u001b]0;title\u0007', '\u009b31m', '\u001b]52;c;cm0gLXJm\u0007', '\r', '\n', '\t', '\b\b', '\u007f', '\u0085',
@@ -22,7 +22,7 @@ function hostileTexts(count: number): string[] {
   return Array.from({ length: count }, () => `x${Array.from({ length: 12 }, piece).join('')}`);
 }
 
-test(`stored texts are shown and never obeyed (seed ${seed})`, async () => {
+test(`stored strings are displayed and never interpreted by the terminal (seed ${seed})`, async () => {
   const operators = [{}, { columns: 60, hasColors: true }].map(place => new Operator(on, place));
   for (const [index, text] of hostileTexts(8).entries()) {
     const id = `job-${index}`;
@@ -40,7 +40,7 @@ test(`stored texts are shown and never obeyed (seed ${seed})`, async () => {
         [text],
       ]) {
         const { out, err } = await operator.types(...command);
-        // Colours are ours. Whatever else was an escape sequence would stay.
+        // Strips the CLI's own colours. Any other escape sequence would remain.
         const left = stripVTControlCharacters(out + err).replaceAll('\n', '');
         expect(left).not.toMatch(commands);
         expect((out + err).replace(/\u001b\[\d+m/g, '').replaceAll('\n', '')).not.toMatch(commands);
@@ -52,7 +52,7 @@ test(`stored texts are shown and never obeyed (seed ${seed})`, async () => {
   }
 });
 
-test('a control character is shown by its number', () => {
+test('a control character is shown as an escape sequence', () => {
   expect(escapeControlCharacters('a\u001b[31mb\n\u202e')).toBe('a\\u001b[31mb\\n\\u202e');
   expect(escapeControlCharacters('\ud800')).toBe('\\ud800');
   expect(JSON.parse(terminalSafeJson({ a: '\u009b\u{e0001}' }))).toEqual({ a: '\u009b\u{e0001}' });

@@ -5,7 +5,7 @@ import { Operator } from './support/operator.ts';
 
 const on = useJobs('sqlite');
 
-/** Reads on until something stands there. */
+/** An operator who presses Ctrl+C once the output contains `what`. */
 function reader(what: string) {
   const enough = new AbortController();
   const onWrite = (text: string) => void (text.includes(what) && enough.abort());

@@ -6,7 +6,7 @@ import { parseSince } from '../../src/cli/options/parse-since.ts';
 import { formatDuration, formatTime } from '../../src/cli/output/format-time.ts';
 import { truncateTo, widthOf } from '../../src/cli/output/width.ts';
 
-/** In the time zone of whoever runs the tests, as commands have it. */
+/** In the local time zone, which commands use too. */
 const at = (day: number, hour: number, minute = 0) => new Date(2026, 11, day, hour, minute);
 const now = at(24, 14, 2).getTime();
 
@@ -21,7 +21,7 @@ test.each([
   expect(parseSince(text, now)).toEqual(expected);
 });
 
-test.each(['', '1w', '25:00', '13', '2026-13-40', '-1d', '1e9d'])('--since %j is refused', text => {
+test.each(['', '1w', '25:00', '13', '2026-13-40', '-1d', '1e9d'])('--since %j is rejected', text => {
   expect(() => parseSince(text, now)).toThrow(`Invalid --since "${text}"`);
 });
 
@@ -29,11 +29,11 @@ test.each([
   [at(24, 13, 41), '13:41:00'],
   [at(23, 13, 41), '23 Dec 13:41'],
   [new Date(2025, 0, 2, 3, 4), '2 Jan 2025 03:04'],
-])('%s is written %s', (date, expected) => {
+])('%s is formatted as %s', (date, expected) => {
   expect(formatTime(date, now)).toBe(expected);
 });
 
-test('a span has one unit', () => {
+test('a duration is formatted with one unit', () => {
   expect([0, 59_999, 60_000, 7_300_000, 90_000_000].map(formatDuration)).toEqual([
     '0 s',
     '59 s',
@@ -43,7 +43,7 @@ test('a span has one unit', () => {
   ]);
 });
 
-test('a text is cut between its characters, however wide they are', () => {
+test('a string is truncated between characters, however wide they are', () => {
   expect([
     truncateTo('abcdef', 4),
     truncateTo('漢字漢字', 5),
@@ -54,7 +54,7 @@ test('a text is cut between its characters, however wide they are', () => {
   expect(widthOf('é漢')).toBe(3);
 });
 
-test('a text in a command to copy is one word for the shell, whatever it says', () => {
+test('any string in a suggested command is quoted as one shell word', () => {
   const texts = ['card.charge', '', "it's", '$(touch x)', '`x`', '; rm -rf ~', 'a b\\', '"', '-x'];
 
   for (const text of texts) {
@@ -62,7 +62,7 @@ test('a text in a command to copy is one word for the shell, whatever it says', 
   }
 });
 
-test('a slip of the finger is understood, and nothing is made up', () => {
+test('a typo gets a suggestion, and an unrelated word gets none', () => {
   const names = ['status', 'list', 'retry', 'resurrect'];
   expect(['stauts', 'lst', 'resur', 'retyr'].map(typed => closest(typed, names))).toEqual([
     'status',

@@ -9,7 +9,7 @@ import { jobSchema } from '../../src/entities/job.entity.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { createOrm, dbNameOf, dropOrm, openOrm, type Driver, type TestOrm } from '../support/orm.ts';
 
-/** A harness on one database, which every fact finds empty, and what drops that database. */
+/** A harness on one database, which is emptied for each conformance test, and a function that drops it. */
 export interface OpenHarness extends Harness {
   drop(): Promise<void>;
 }
@@ -40,7 +40,7 @@ export async function mikroOrmHarness(driver: Driver, { file = false } = {}): Pr
 
   return {
     name: `${driver}${file ? ' file' : ''}`,
-    // An attempt has no record that could be missing: while it runs, its job tells of it.
+    // The attempt row can't be missing, since the job row describes a running attempt.
     abilities: ['severalHandles', 'deleteJob', 'wakeUp', 'keep'],
     create: async () => {
       const clock = new ManualClock();
@@ -65,7 +65,7 @@ export async function mikroOrmHarness(driver: Driver, { file = false } = {}): Pr
   };
 }
 
-/** PostgreSQL's tables of jobs and attempts have no CHECKs, so the rules of SQLite's are asked for after each fact. */
+/** PostgreSQL's job and attempt tables have no CHECKs, so SQLite's rules are verified after each conformance test. */
 async function refuseBrokenRows(orm: TestOrm): Promise<void> {
   for (const { meta } of [jobSchema, jobAttemptSchema]) {
     for (const { name, expression } of meta.checks as Check[]) {

@@ -27,7 +27,7 @@ async function noted(jobs: Jobs | MemoryJobs, filter?: AuditFilter): Promise<Arr
 
 const alone = { actor, scope: '', callId: null, details: {} };
 
-/** What is true of every store. */
+/** The tests that apply to every store. */
 function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
   test('each call with an actor that changes something is audited with its arguments', async () => {
     const jobs = jobsOf();

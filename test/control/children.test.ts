@@ -13,7 +13,9 @@ forEachDriver(driver => {
   const key = (id: string) => ({ scope: '', id });
   const statesOf = async (...ids: string[]) => (await Promise.all(ids.map(id => jobs().get(id)))).map(job => job?.state);
 
-  /** `charge` has failed, so `receipt` and the `report` after it were cancelled; `mail` was withdrawn by a person. */
+  /**
+   * `charge` has failed, so `receipt` and the `report` after it were cancelled; `mail` was cancelled by an operator.
+   */
   async function aFailedOrder(prefix = ''): Promise<void> {
     const ids = ['charge', 'receipt', 'report', 'mail'].map(id => prefix + id);
     const [charge, receipt, report, mail] = ids as [string, string, string, string];

@@ -14,7 +14,7 @@ forEachDriver(driver => {
   const jobs = () => hosts[0]!.jobs;
   const letters = () => jobs().deadLetters;
 
-  /** Failed: a and b (mail), c (report, of a tenant). Beside them one of each other state. */
+  /** Failed: a and b (mail), c (report, in a tenant's scope). Also one job in each other state. */
   beforeEach(async () => {
     await jobs().store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
     await ended('a', 'failed', 'attempts_exhausted');

@@ -48,7 +48,7 @@ forEachDriver(driver => {
         outbox.add({ id, name: 'work.done', version: '1', content: '{}' }, { key: 'work' });
       }
     });
-    // The first one waits for a person, and holds back the second.
+    // The first message is in review and blocks the second.
     const relay = world.jobs.relay({ transport: { publish: async () => [new PermanentError('no')] } });
     await relay.start();
     await until(async () => (await world.jobs.outbox.counts()).review === 1);
@@ -126,7 +126,7 @@ forEachDriver(driver => {
     expect(await world.jobs.health()).toMatchObject({ status: 'ok' });
   });
 
-  /** What an executor's start, a relay's start and the health check make of the schema. */
+  /** How an executor's start, a relay's start and the health check react to the schema. */
   async function startAll(jobs: Pick<Jobs, 'executor' | 'handler' | 'relay' | 'health'>) {
     const workers = [
       jobs.executor({ handlers: [jobs.handler(work, async () => {})] }),
@@ -230,9 +230,9 @@ forEachDriver(driver => {
 
   test('an unresponsive database is reported as down at the timeout, and is checked again on the next call', async () => {
     const [begun, gate] = [latch(), latch()];
-    // One connection for each of the two: an ORM can't be closed while one that nobody waits for is still being made.
+    // One connection each: an ORM can't be closed while an abandoned connection attempt is in progress.
     await Promise.all([world.jobs.health(), world.jobs.health()]);
-    // The lock, or the only connection, is the transaction's.
+    // The transaction holds the lock, or the only connection.
     const holding = world.orm.em.fork().transactional(async em => {
       await em.execute(driver === 'sqlite' ? 'select 1' : 'lock table durable_job in access exclusive mode');
       begun.open();
@@ -252,7 +252,7 @@ forEachDriver(driver => {
       { status: 'down', problem: 'Error: The database did not respond within 50 ms.' },
       { status: 'down', problem: 'not checked', active: [] },
     ]);
-    // The first one asks for nothing more.
+    // The first call sends no further statements.
     expect(statements.filter(statement => statement.includes('max_running'))).toHaveLength(1);
   });
 

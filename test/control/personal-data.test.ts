@@ -98,7 +98,7 @@ forEachDriver(driver => {
     return (await jobs().store.tryStart({ scope, id }, 'e'))!;
   }
 
-  /** Of its jobs, their attempts and what they wait for. */
+  /** Counts the rows of the scope's jobs, attempts and dependencies. */
   async function rowsOf(scope: string): Promise<number[]> {
     const em = hosts[0]!.orm.em.fork();
     const hash = scopeHash(scope);

@@ -8,7 +8,7 @@ forEachDriver(driver => {
   const statements: string[] = [];
   const on = useJobs(driver, { debug: ['query'], logger: text => void statements.push(text) });
 
-  /** What a wait ends with, if this happens after it has seen the job. */
+  /** The result of a wait if this happens after it has seen the job. */
   async function waitAround(id: string, happen: () => Promise<unknown>): Promise<unknown> {
     statements.length = 0;
     const answer = on.jobs

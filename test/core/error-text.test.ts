@@ -217,7 +217,7 @@ function heads(error: unknown): string[] {
 
 function withThrowing(property: string): Error {
   const error = new Error('x');
-  // What a stack looks like is decided when it is first read.
+  // A stack is formatted when it is first read.
   expect(error.stack).toMatch(/^Error: x/);
 
   return Object.defineProperty(error, property, { get: refuse });
@@ -238,7 +238,7 @@ function nested(depth: number, suffix = ''): Error {
   return error!;
 }
 
-/** Every look at its errors makes new ones. */
+/** Every read of its `errors` creates new ones. */
 function endless(): object {
   return { message: 'endless', get errors() { return Array.from({ length: 100 }, endless); } }; // prettier-ignore
 }

@@ -41,7 +41,7 @@ const classes = Object.entries(modules).filter(([name, value]) => isErrorClass(v
 const key = { scope: 'acme', id: 'order-1' };
 const cause = new Error('the cause');
 
-/** One of each, made as the library makes it; its code, and what its message has to say. */
+/** One of each error, created as the library does, with its code and the expected part of its message. */
 const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.InvalidSubmissionError('queue', 'be text'), 'INVALID_SUBMISSION', /`queue` must be text/],
   [new coreErrors.InvalidOptionError('lease', 'be false', 5), 'INVALID_OPTION', /`lease` must be false, got 5/],

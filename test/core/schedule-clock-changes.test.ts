@@ -3,7 +3,7 @@ import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf, type Micros } from '../../src/core/basics/time.ts';
 import { changesOf, occurrencesAround, type Change } from '../processes/support/wall-clock.ts';
 
-/** Occurrences are written as the clock on the wall shows them, with the offset that holds then. */
+/** Occurrences are written as wall-clock times, with the offset that applies then. */
 type Row = [what: string, cron: string, zone: string, after: string, expected: string[]];
 
 describe('a fixed time that the clock skips falls on the first instant after the gap', () => {
@@ -202,7 +202,9 @@ function comes(rows: readonly Row[]): void {
   });
 }
 
-/** Listed, asked one by one from the last one, from instants between, and made up for afterwards: always the same. */
+/**
+ * The occurrences must be the same whether listed, computed one by one, computed from times in between, or caught up.
+ */
 function expectOccurrences(cron: string, zone: string, after: string, texts: readonly string[]): void {
   const schedule = new Schedule(cron, zone);
   const expected = texts.map(text => new Date(text).toISOString());
@@ -219,7 +221,7 @@ function expectOccurrences(cron: string, zone: string, after: string, texts: rea
   });
 }
 
-/** What comes within three hours of each change is what an independent reading of the clock says. */
+/** Compares the occurrences within three hours of each clock change with an independent reference implementation. */
 function expectAround(changes: readonly Change[], cron: string, zone: string): void {
   const schedule = new Schedule(cron, zone);
   const reach = 3 * 3600_000;

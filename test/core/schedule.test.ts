@@ -71,7 +71,7 @@ describe('the next occurrence', () => {
   });
 });
 
-// What comes around changes of the clock is in schedule-clock-changes.test.ts; here is the time between them.
+// Occurrences around clock changes are tested in schedule-clock-changes.test.ts.
 test.each(['America/New_York', 'Europe/London', 'Asia/Kolkata'])('a thousand daily occurrences in %s fall on consecutive days', zone => {
   const schedule = new Schedule('30 12 * * *', zone);
   let last = schedule.next(micros('2009-01-01T00:00Z'))!;

@@ -16,7 +16,7 @@ import { randomNumbers } from '../support/random.ts';
 
 type Options = SubmissionOptions & Identity;
 
-/** Options as JavaScript may give them. */
+/** Untyped options, as JavaScript callers can pass them. */
 const create = (options: unknown) => sendMail.create({}, options as Options);
 const text = (length: number) => 'x'.repeat(length);
 

@@ -66,7 +66,7 @@ interface Case {
   readonly job?: Partial<JobSnapshot>;
   readonly facts?: Partial<WaitingFacts>;
   readonly expected: WaitingReason | null;
-  /** A part of what people are told. */
+  /** An expected part of the explanation. */
   readonly text?: string;
 }
 

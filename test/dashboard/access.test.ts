@@ -20,7 +20,7 @@ const visitor = new Visitor(on);
 
 type Fields = Readonly<Record<string, string>>;
 
-/** What each page needs in its address to show something. */
+/** The query parameters that each page needs to show something. */
 const addresses: Readonly<Record<PageName, Fields>> = {
   jobs: {},
   job: { scope: 'acme', id: 'order-1' },
@@ -35,7 +35,7 @@ const addresses: Readonly<Record<PageName, Fields>> = {
   audit: {},
 };
 
-/** Which right each action needs: written down a second time, so that a change of the rules is seen here. */
+/** The permission that each action needs. It duplicates the rules, so that changing them fails this test. */
 const needs: Readonly<Record<ActionName, { readonly permission: Permission; readonly form?: Fields }>> = {
   retry: { permission: 'retry' },
   'run-now': { permission: 'retry' },
@@ -62,7 +62,7 @@ const address = { page: 'job', ...addresses.job };
 describe.each(Object.keys(pages) as PageName[])('the page %s', page => {
   const openTo = async (access: DashboardAccess) => (await visitor.get({ page, ...addresses[page] }, access)).status;
 
-  test('is open to whom the rules say, and changes nothing', async () => {
+  test('is accessible according to the access rules, and changes nothing', async () => {
     await failJob(on, aSubmission({ scope: 'acme', id: 'order-1' }));
     const before = await rowsOf();
 
@@ -88,7 +88,7 @@ describe.each(actionNames)('the action %s', action => {
   const statusFor = async (access: DashboardAccess) =>
     (await visitor.post(address, { action, ...form }, access)).status;
 
-  test('needs its right, and no other one is enough', async () => {
+  test('requires its own permission, and no other is enough', async () => {
     await failJob(on, aSubmission({ scope: 'acme', id: 'order-1' }));
     const before = await rowsOf();
 
@@ -112,7 +112,7 @@ describe.each(actionNames)('the action %s', action => {
   });
 });
 
-test('a job of another scope answers as one that doesn’t exist', async () => {
+test("a job of another scope gets the same response as one that doesn't exist", async () => {
   await on.jobs.submit(aSubmission({ scope: 'acme', id: 'order-1' }));
   const eve: DashboardAccess = { actor: 'eve', may: 'read', scopes: ['globex'] };
   const pageOf = async (scope: string, id: string) => {
@@ -151,14 +151,14 @@ test('the page of a job shows no audit entry of a job with the same id in anothe
   expect(text).not.toContain('operator-of-globex');
 });
 
-test('who sees some scopes only has no way to what belongs to none', () => {
+test('a user limited to some scopes cannot reach unscoped data', () => {
   const authorized = new AuthorizedJobs(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
 
   expect(() => authorized.allScopes()).toThrow('You don’t have permission for this page or action.');
   expect(() => authorized.list(null, {}, {})).toThrow('You don’t have permission for this page or action.');
 });
 
-test('an attempt that runs keeps the job from being changed', async () => {
+test('a running job cannot be retried', async () => {
   await on.jobs.submit(aSubmission({ scope: 'acme', id: 'order-1' }));
   await on.store.claim(aClaim());
 

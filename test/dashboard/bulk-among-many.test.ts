@@ -9,7 +9,7 @@ forEachDriver(driver => {
   const on = useJobs(driver);
   const visitor = new Visitor(on);
 
-  /** In the indexes, more jobs stand before the two mails than a count looks at. */
+  /** The indexes have more jobs before the two mails than a count scans. */
   beforeEach(async () => {
     await insertMany(on.orm, 'charge', 10_100, { queue: `'billing'` });
     await on.orm.em.fork().execute('update durable_job set scope_hash = ?', [scopeHash('')]);

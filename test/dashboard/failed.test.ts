@@ -37,7 +37,7 @@ test('a group is retried after a preview, and no other job is', async () => {
   const address = await addressOf('Retry all');
   expect(textOf((await visitor.get(address)).text)).toContain('Retry 3 jobs?');
 
-  // Whatever fails meanwhile isn't swept along.
+  // Jobs that fail meanwhile aren't included.
   on.clock.advance(1000);
   await failJob(on, aSubmission({ id: 'order-5' }), { error: 'Error: no answer for order-5 after 30 s' });
   const form = { action: 'bulk-retry', confirmed: 'yes', until: '2030-01-01T00:00:00.000Z' };

@@ -9,13 +9,13 @@ describe('a template', () => {
     expect(html`${value}`.toString()).toBe('&#34;&#62;&#60;script&#62;alert(&#39;1&#39;)&#60;/script&#62;&#38;');
   });
 
-  test('takes what other templates made as it is, and joins lists', () => {
+  test('embeds other templates unchanged, and joins arrays', () => {
     const items = ['a', '<b>'].map(text => html`<i>${text}</i>`);
 
     expect(html`<p>${items}</p>`.toString()).toBe('<p><i>a</i><i>&#60;b&#62;</i></p>');
   });
 
-  test('leaves out what is nothing, but not zero', () => {
+  test('omits empty values, but not zero', () => {
     expect(html`[${null}${undefined}${false}${''}${0}]`.toString()).toBe('[0]');
   });
 
@@ -28,7 +28,7 @@ describe('a template', () => {
 });
 
 describe('stored text', () => {
-  test('keeps its direction to itself, and shows what can turn it around', () => {
+  test('is isolated for bidirectional text, and shows direction control characters', () => {
     expect(untrustedText('a\u202eb').toString()).toBe('<bdi>a<span class="unseen">U+202E</span>b</bdi>');
     expect(untrustedPlainText('a\u202eb\u0000')).toBe('a[U+202E]b[U+0000]');
   });

@@ -13,14 +13,14 @@ function graphOf(id: string, ...links: ReadonlyArray<readonly [parentId: string,
   return { markup, columns: Object.fromEntries(boxes) as Record<string, number> };
 }
 
-test('a job stands right of everything that it waits for', () => {
+test('a job is drawn to the right of everything that it waits for', () => {
   const { columns, markup } = graphOf('a', ['a', 'b'], ['b', 'c'], ['a', 'c'], ['c', 'd']);
 
   expect([columns.a! < columns.b!, columns.b! < columns.c!, columns.c! < columns.d!]).toEqual([true, true, true]);
   expect(markup.match(/<path/g)).toHaveLength(4);
 });
 
-test('many alike jobs are one box, but never the job that it is about', () => {
+test('many similar jobs collapse into one box, but never the current job', () => {
   const children = Array.from({ length: 200 }, (_, index) => ['a', `b${index}`] as const);
 
   expect(Object.keys(graphOf('a', ...children).columns)).toEqual(['a', '200 jobs']);

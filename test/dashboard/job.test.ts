@@ -18,7 +18,7 @@ forEachDriver(driver => {
   const at = { page: 'job', scope: '', id: 'order-1' };
   const read = async () => textOf((await visitor.get(at)).text);
   const stateOf = async (id = 'order-1') => (await on.jobs.get(id))!.state;
-  /** Sends a form, and reads what it is told. */
+  /** Submits a form and returns the resulting notice. */
   const send = async (form: Readonly<Record<string, string>>) => {
     const { headers, text } = await visitor.post(at, form);
     const to = headers.get('location');

@@ -1,13 +1,13 @@
 import { describe, expect, test } from '@jest/globals';
 import { compacted, indented, valuesIn } from '../../src/dashboard/redaction/json-text.ts';
 
-/** What a parser may take and give back changed. */
+/** Values that a parse and stringify round trip may change. */
 const texts = [
   'null', '-0', '-1.5E-10', '123456789012345678901234567890', '1e999', '""', '"\\u0000\\ud83d\\ude00\\/"', '"\\ud800"', '[]', '{}', '[[]]',
   '{"a":1,"a":2}', '{"":0}', '{"b":1,"a":{"2":[],"1":{}}}', '[1,[2,{"x":[3]}],"],}{:\\""]', '{"é\\n":"\u2028"}', '"\\\\"', '["\\\\",1]',
 ]; // prettier-ignore
 
-test.each(texts)('%s is written on lines and back, byte for byte', text => {
+test.each(texts)('%s is indented and compacted again, byte for byte', text => {
   expect(compacted(indented(text))).toBe(text);
   expect(compacted(text)).toBe(text);
   expect(JSON.parse(indented(text))).toEqual(JSON.parse(text));
@@ -22,14 +22,14 @@ test.each(texts)('the values of %s are those that a parser finds', text => {
   }
 });
 
-test('values are set on lines of their own', () => {
+test('values are put on their own lines', () => {
   expect(indented('{"a":[1,2],"b":{},"c":[]}')).toBe('{\n  "a": [\n    1,\n    2\n  ],\n  "b": {},\n  "c": []\n}');
 });
 
-describe('a text of nothing but brackets', () => {
+describe('JSON made only of brackets', () => {
   const deep = '['.repeat(200_000) + ']'.repeat(200_000);
 
-  test('fills neither stack nor memory', () => {
+  test('exhausts neither stack nor memory', () => {
     expect(indented(deep).length).toBeLessThan(50_000_000);
     expect([...valuesIn(deep)]).toHaveLength(200_000);
   });

@@ -72,7 +72,7 @@ forEachDriver(driver => {
       await on.orm.em.fork().execute('update durable_job set payload = ?', [payload]);
     }
 
-    test('is cut on the page of its job, and left out of its form', async () => {
+    test("is truncated on its job's page, and omitted from its form", async () => {
       await store();
 
       const [page, form] = [await visitor.get({ page: 'job', ...at }), await visitor.get({ page: 'edit', ...at })];

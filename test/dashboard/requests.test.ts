@@ -106,7 +106,7 @@ describe('a form', () => {
     const named = new Visitor(on, { origins: ['https://admin.example.org'] });
     const { status } = await named.post({}, { action: 'no-such-action' }, everything, headers);
 
-    // 400: it was read, and asks for something that isn't there.
+    // 400: the form was read, and names an action that doesn't exist.
     expect(status).toBe(isTaken ? 400 : 403);
   });
 });

@@ -17,14 +17,14 @@ describe('secrets', () => {
     'CVV',
     'x-authorization',
     'cookies',
-  ])('%s is one', key => expect(isSecretKey(key)).toBe(true));
+  ])('%s is a secret', key => expect(isSecretKey(key)).toBe(true));
 
   test.each(['discard', 'cardinal', 'key', 'tokenizer', 'secretary', 'monkey', 'keyApi', 'passenger', ''])(
-    '%s is none',
+    '%s is not a secret',
     key => expect(isSecretKey(key)).toBe(false),
   );
 
-  test('each leaves its path, and all else stands as it was stored', () => {
+  test('are each replaced by their path, and everything else is shown as stored', () => {
     expect(redacted(text, 'secrets', job).text).toBe(
       '{"id":9007199254740993,"card":"‹hidden /card›","lines":[{"api_key":"‹hidden /lines/0/api_key›"}],"note":"x"}',
     );
@@ -32,7 +32,7 @@ describe('secrets', () => {
     expect(redacted(text, 'none', job).text).toBe(text);
   });
 
-  test('a function decides for each value, with its path', () => {
+  test('can be chosen by a function that gets each value and its path', () => {
     const seen: string[] = [];
     const { text: left } = redacted('{"a":[1,"b"]}', path => (seen.push(path), path === '/a/1'), job);
 
@@ -40,7 +40,7 @@ describe('secrets', () => {
     expect(seen).toEqual(['/a/0', '/a/1', '/a', '']);
   });
 
-  test('come back whole when the rest was edited', () => {
+  test('are restored when the rest was edited', () => {
     for (const redact of ['secrets', 'all', 'none'] as const) {
       const { text: shown, hidden } = redacted(text, redact, job);
       expect(restored(shown, hidden)).toBe(text);
@@ -48,7 +48,7 @@ describe('secrets', () => {
     }
   });
 
-  test('of repeated keys stay apart', () => {
+  test('under duplicate keys stay distinct', () => {
     const twice = '{"token":"one","token":"two"}';
     const { text: shown, hidden } = redacted(twice, 'secrets', job);
 
@@ -56,7 +56,7 @@ describe('secrets', () => {
     expect(restored(shown, hidden)).toBe(twice);
   });
 
-  test('of 50,000 repeated keys stay apart', () => {
+  test('under 50,000 duplicate keys stay distinct', () => {
     const many = `{${Array.from({ length: 50_000 }, (_, index) => `"token":${index}`).join()}}`;
     const { text: shown, hidden } = redacted(many, 'secrets', job);
 
@@ -68,7 +68,7 @@ describe('secrets', () => {
     ['a secret on each of 3,000 levels', '{"token":1,"next":'.repeat(3000) + '0' + '}'.repeat(3000), 'secrets'],
     ['secrets under a very long key', `{"${'k'.repeat(100_000)}":[${'{"token":1},'.repeat(100)}0]}`, 'secrets'],
     ['5,000 levels for a function to examine', '['.repeat(5000) + ']'.repeat(5000), () => false],
-  ] as const)('a payload with %s is hidden whole', (_, payload, redact) => {
+  ] as const)('a payload with %s is hidden entirely', (_, payload, redact) => {
     const { text: shown, hidden } = redacted(payload, redact, job);
 
     expect(shown.slice(0, 100)).toBe('"‹hidden payload›"');

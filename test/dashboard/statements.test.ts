@@ -11,7 +11,7 @@ forEachDriver(driver => {
   const statements: string[] = [];
   const on = useJobs(driver, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
 
-  /** With nothing kept from an earlier visit. Pages are read again and again, by everybody who looks at them. */
+  /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
     ['the overview', { page: 'overview' }, 15],
     ['queues', { page: 'queues' }, 7],

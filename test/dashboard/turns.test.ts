@@ -5,7 +5,7 @@ afterEach(() => void jest.useRealTimers());
 
 const never = () => new Promise<never>(() => {});
 
-test('reads that fail give their turns to the next ones', async () => {
+test('failed reads release their slots to the next ones', async () => {
   jest.useFakeTimers();
   const semaphore = new PageSemaphore();
   const fail = () => Promise.reject(new Error('gone'));
@@ -16,7 +16,7 @@ test('reads that fail give their turns to the next ones', async () => {
   expect(jest.getTimerCount()).toBe(0);
 });
 
-test('reads that never end hold the others back for 15 seconds', async () => {
+test('reads that never finish block the others for 15 seconds', async () => {
   jest.useFakeTimers();
   const semaphore = new PageSemaphore();
   let hasRead = false;
@@ -29,7 +29,7 @@ test('reads that never end hold the others back for 15 seconds', async () => {
   expect(hasRead).toBe(true);
 });
 
-test('more than 200 don’t wait', async () => {
+test('a read is rejected with 503 when more than 200 are waiting', async () => {
   jest.useFakeTimers();
   const semaphore = new PageSemaphore();
   Array.from({ length: 202 }, () => void semaphore.run(never));

@@ -56,7 +56,7 @@ function knownOptions(): Map<string, string[]> {
   return new Map(typesOfOptions().map(([type, properties]) => [type, properties.map(({ name }) => name)]));
 }
 
-/** Each type of options with its options. Those of a store are on the page for who writes one. */
+/** Each options type with its options. Store options are documented on the page for store authors. */
 function typesOfOptions(): Array<[string, ts.Symbol[]]> {
   const checker = program.getTypeChecker();
   const exported = Object.entries(entries)

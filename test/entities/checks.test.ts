@@ -277,7 +277,7 @@ forEachDriver(driver => {
   });
 });
 
-/** PostgreSQL has no CHECKs on jobs and attempts, which would cost a third of a job's life. */
+/** PostgreSQL has no CHECKs on jobs and attempts, as they would take a third of the time spent per job. */
 function isGiven(driver: Driver, check: string): boolean {
   return driver === 'sqlite' || !/^durable_job_(?!queue_cap)/.test(check);
 }

@@ -5,7 +5,7 @@ import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.
 import { aJob, insert } from './rows.ts';
 import { schemaDiff } from './schema-diff.ts';
 
-/** A job that somebody applies for. */
+/** An application's own `Job` entity: a job posting. */
 class Job {
   id!: string;
   salary!: number;

@@ -3,7 +3,7 @@ import { jobEntities } from '../../src/entities/index.ts';
 import { createOrm, drivers, dropOrm, forEachDriver, type Driver, type TestOrm } from '../support/orm.ts';
 import { aRunningJob, insert } from './rows.ts';
 
-/** Every index beside the keys: what it covers, and the statement it is named after. */
+/** Every index except the primary keys: what it covers, and the statement that it is named after. */
 const indexes = [
   {
     name: 'durable_job_claim',
@@ -247,7 +247,7 @@ async function definitions(orm: TestOrm, driver: Driver): Promise<{ name: string
   );
 }
 
-/** Both databases' ways to write the same index. */
+/** Normalises the two databases' definitions of the same index. */
 function normalised(definition: string): string {
   return definition
     .toLowerCase()

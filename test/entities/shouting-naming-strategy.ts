@@ -1,6 +1,6 @@
 import { UnderscoreNamingStrategy } from '@mikro-orm/core';
 
-/** A host's own taste in everything that a strategy can name. */
+/** An application's naming strategy that changes every name it can. */
 export class ShoutingNamingStrategy extends UnderscoreNamingStrategy {
   override classToTableName(entityName: string): string {
     return `T_${entityName}`;

@@ -7,7 +7,7 @@ import { schemaDiff } from './schema-diff.ts';
 
 const names = Array.from({ length: 20 }, (_, index) => `shop_${index}`);
 
-/** What `npm link`, workspaces and bundlers do: the application has another copy of MikroORM than the library. */
+/** Simulates `npm link`, workspaces and bundlers: the application and the library have different copies of MikroORM. */
 async function entitiesOfAnotherCopy() {
   jest.resetModules();
   const { defineEntity, p } = await import('@mikro-orm/core');

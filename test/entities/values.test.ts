@@ -14,7 +14,7 @@ const texts = {
   'a megabyte': JSON.stringify('x'.repeat(1_000_000 - 2)),
 };
 
-/** 2255, the last instant that the library takes, in microseconds. */
+/** 2255, the latest timestamp that the library accepts, in microseconds. */
 const latest = Date.UTC(2255, 0, 1) * 1000;
 
 forEachDriver(driver => {

@@ -9,7 +9,7 @@ import { messagesWith, type ShopMessage } from './shop.ts';
 
 export const program = 'examples/outbox-handler/main.ts';
 
-/** What the killed runs left behind, counted; a run may have left several of them. */
+/** Counts the states that killed runs left behind; one run can count for several. */
 export interface Remains {
   kills: number;
   /** Killed before there were tables. */
@@ -20,22 +20,22 @@ export interface Remains {
   withRunningJob: number;
   /** Killed with jobs still to run. */
   withWaitingJob: number;
-  /** Ended by themselves before they could be killed. */
+  /** Exited before they could be killed. */
   completed: number;
 }
 
 export interface KillOptions {
   readonly rounds: number;
   readonly seed: number;
-  /** After every run that ended by itself, with all messages so far: all of them have been handled. */
+  /** Called after every run that exited by itself, with all messages so far, all of which have been handled. */
   readonly onCompleted: (messages: readonly ShopMessage[]) => Promise<void>;
   readonly onKilled?: (kills: number, where: string) => void;
 }
 
 /**
- * Runs the example again and again in one place, and kills it at random moments: at first while it starts, then somewhere
- * between two lines of what it does. Each run that gets to its end is checked, and brings new messages for the next ones; all
- * earlier messages are delivered again to every run. The last run is let to its end.
+ * Runs the example repeatedly on one database and kills it at random moments: first during startup, then between two
+ * lines of its output. Each run that completes is checked and adds new messages for later runs; all earlier messages
+ * are redelivered to every run. The last run is not killed.
  */
 export async function killRounds(place: Place, { rounds, seed, onCompleted, onKilled }: KillOptions): Promise<Remains> {
   const random = randomNumbers(seed);
@@ -75,7 +75,7 @@ function run(place: Place, messages: readonly ShopMessage[]): Child {
   return spawnNode(program, [...place.args, '--messages', file]);
 }
 
-/** False: it ended before. */
+/** False if the process had already exited. */
 async function killedAt(child: Child, moment: string, thenMs: number): Promise<boolean> {
   const [count, unit] = moment.split(' ') as [string, string];
   await Promise.race([child.exited, unit === 'ms' ? wait(Number(count)) : linesOf(child, Number(count))]);
@@ -85,7 +85,7 @@ async function killedAt(child: Child, moment: string, thenMs: number): Promise<b
   return signal === 'SIGKILL';
 }
 
-/** Resolves when it has done so much; what was done by earlier runs doesn't count. */
+/** Resolves when this run has made the given progress; earlier runs don't count. */
 function linesOf(child: Child, count: number): Promise<void> {
   const isNews = (line: string) => !/already_processed|→ reject/.test(line);
 

@@ -9,9 +9,11 @@ import { createOrm, dbNameOf, dropOrm, postgresUrl, type Driver } from '../suppo
 /** An empty database, and a folder, for runs of the example. */
 export interface Place {
   readonly folder: string;
-  /** The program's arguments that lead it here. */
+  /** The program arguments that select this database and folder. */
   readonly args: readonly string[];
-  /** Looks at the database from here. Not while the program runs: SQLite would be recovered by whoever comes second. */
+  /**
+   * Inspects the database. Don't call it while the program runs: the second process to open SQLite would run recovery.
+   */
   look<T>(look: (orm: MikroORM) => Promise<T>): Promise<T>;
   drop(): Promise<void>;
 }

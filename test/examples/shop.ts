@@ -38,12 +38,12 @@ export function messagesWith(suffix = ''): ShopMessage[] {
     .map(line => JSON.parse(line) as ShopMessage);
 }
 
-/** What is wrong after these messages; nothing, if each has its rows and jobs exactly once. */
+/** The problems after these messages; empty if each has its rows and jobs exactly once. */
 export async function problemsAfter(messages: readonly ShopMessage[], em: EntityManager): Promise<string[]> {
   return [...shopProblems(await shopIn(em), shopAfter(messages)), ...(await attemptProblems(em))];
 }
 
-/** What has to be there once all of them were handled, however often they came and whatever happened meanwhile. */
+/** The expected rows once all messages were handled, regardless of redeliveries and crashes. */
 function shopAfter(messages: readonly ShopMessage[]): Shop {
   const shops = [...new Map(messages.map(message => [message.id, message])).values()].map(afterMessage);
 
@@ -57,7 +57,7 @@ function shopAfter(messages: readonly ShopMessage[]): Shop {
   };
 }
 
-/** What is there now. */
+/** The actual rows. */
 async function shopIn(em: EntityManager): Promise<Shop> {
   const rows = em.fork({ disableContextResolution: true });
 
@@ -71,7 +71,7 @@ async function shopIn(em: EntityManager): Promise<Shop> {
   };
 }
 
-/** What is missing, and what is there too often or shouldn't be; nothing, if the two are the same. */
+/** The missing, duplicated and unexpected rows; empty if both lists are equal. */
 function shopProblems(found: Shop, expected: Shop): string[] {
   return (Object.keys(expected) as Array<keyof Shop>).flatMap(table => [
     ...without(expected[table], found[table]).map(row => `${table}: missing: ${row}`),
@@ -79,7 +79,7 @@ function shopProblems(found: Shop, expected: Shop): string[] {
   ]);
 }
 
-/** What is wrong with the attempts of finished jobs, whatever their number; nothing, if all is well. */
+/** The problems with the attempts of finished jobs, whatever their number; empty if there are none. */
 async function attemptProblems(em: EntityManager): Promise<string[]> {
   const rows = em.fork({ disableContextResolution: true });
   const [jobs, attempts] = [await rows.findAll(Job), await rows.findAll(JobAttempt)];

@@ -64,7 +64,7 @@ forEachDriver(driver => {
       const id = newId();
       await store(place, submitTask.create({ operation: id, source: 'a.txt', timeoutMs: 1 }, { id }));
 
-      // Its time would have passed before there was a server.
+      // Its timeout would have expired before the server started.
       const { url, stop, answers } = await serve();
       const { resultRef } = await sent(place, url, id);
       await until(async () => (await new TaskClient(url).get(resultRef!)).result === 'timed out');
@@ -208,7 +208,7 @@ async function sent(place: Place, server: string, id: string): Promise<JobSnapsh
 
 interface Server {
   readonly url: string;
-  /** What it has answered to submissions: of one operation, or of all. */
+  /** The server's responses to submissions, for one operation or for all. */
   answers(id?: string): string[];
   stop(): Promise<unknown>;
 }

@@ -124,7 +124,7 @@ forEachDriver(driver => {
       [
         world.jobs.handler(work, async job => {
           began.open();
-          // Something new each time: a value that has reached 100 is told no more.
+          // A new value each time, since a value that stays at 100 isn't written again.
           const stop = setInterval(() => job.progress(50, String(performance.now())), 5);
           await aborted(job.signal).finally(() => clearInterval(stop));
         }),
@@ -192,7 +192,7 @@ forEachDriver(driver => {
     await claimed.opened;
 
     expect(await world.jobs.scope('').cancel('on-its-way')).toBe('requested');
-    // Its mark is read meanwhile, and that of the other can't be.
+    // Its cancel request is read meanwhile, while the other job's can't be.
     await world.jobs.scope('').cancel('at-work');
     await until(async () => (await world.job('at-work')).state === 'cancelled');
     answer.open();

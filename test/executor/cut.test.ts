@@ -11,7 +11,7 @@ import { World } from './support/world.ts';
 
 const long = defineJob<object>()({ name: 'long' });
 const hasty = defineJob<object>()({ name: 'hasty', timeout: '50ms' });
-/** Time enough for its statement to be seen in the server, also on a loaded machine. */
+/** Long enough for its statement to show up in the server, even on a loaded machine. */
 const unhurried = defineJob<object>()({ name: 'unhurried', timeout: '2s' });
 
 type Job = RunningJob<object, EntityManager>;
@@ -93,7 +93,7 @@ forEachDriver(driver => {
     await em.execute('select pg_sleep(3600)');
   };
 
-  /** Runs one job whose work sleeps in the database, and cuts it when it does. */
+  /** Runs one job whose transaction sleeps in the database, and aborts it during that statement. */
   async function cutShort(
     run: (job: Job) => Promise<string | void>,
     cut: (executor: { stop(): Promise<void> }) => unknown,

@@ -143,7 +143,7 @@ forEachDriver(driver => {
             return held;
           },
           release: (call, attempts) => (released.push(...attempts.map(({ id }) => id)), call()),
-          // By then the first round of maintenance has recovered what it found.
+          // By then the first maintenance run has finished its recovery.
           prune: call => (maintained.open(), call()),
           retire: async call => {
             await mayRetire.opened;
@@ -435,7 +435,7 @@ forEachDriver(driver => {
   }
 });
 
-/** A trigger of the host's that refuses the end of one job. */
+/** An application's trigger that rejects the settlement of one job. */
 async function refuse(world: World, id: string): Promise<void> {
   const em = world.orm.em.fork();
 

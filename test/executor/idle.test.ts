@@ -37,7 +37,7 @@ test('all loops of an idle executor together send less than one query per three 
   expect(asked.length).toBeGreaterThan(seconds / 6);
 });
 
-// What another process changed, of which nothing tells, is found before its occurrence counts as missed.
+// A change by another process sends no notification, and must be found before its occurrence counts as missed.
 test.each(['30s', '1h'] as const)(
   'recurring jobs are polled at least once a minute, with maintenance every %s',
   async every => {

@@ -307,10 +307,10 @@ forEachDriver(driver => {
   }
 });
 
-/** What stands between a keeper and its store: lets calls through, fails them, or keeps them or their answers back. */
+/** Sits between a lease keeper and its store: passes calls through, fails them, or delays them or their results. */
 class Fault {
   on: 'throw' | 'hang' | 'late' | null = null;
-  /** So many calls are let through first. */
+  /** The number of calls that are passed through first. */
   spared = 0;
   hits = 0;
   failures = 0;

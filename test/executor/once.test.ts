@@ -36,7 +36,7 @@ forEachDriver(driver => {
   });
   afterEach(() => world.close());
 
-  /** What the tests have done once: it says who called, and gives that. */
+  /** The tests' job.once() callback: it records its caller and returns it. */
   const call = (job: Job) => async () => {
     calls.push(`${job.id}${job.attempt}`);
     return { by: job.id };
@@ -53,7 +53,7 @@ forEachDriver(driver => {
   };
   const untilEnded = (...ids: string[]) =>
     until(async () => (await Promise.all(ids.map(id => world.job(id)))).every(({ finishedAt }) => finishedAt !== null));
-  /** Until it has run so many times and waits to be run again; then it is due. */
+  /** Waits until the job has run the given number of times and is queued again, then makes it due. */
   const again = async (id: string, runs: number) => {
     await until(async () => {
       const { state, attemptCount } = await world.job(id);

@@ -18,7 +18,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver, { clock: (clock = new ManualClock()) })));
   afterEach(() => world.close());
 
-  /** Runs the job `a` once with this handler, from start to stop. */
+  /** Runs the job `a` once with this handler, starting and stopping an executor. */
   async function runOnce(run: (job: RunningJob<object, unknown>) => unknown, definition = work): Promise<JobSnapshot> {
     const began = latch();
     const executor = world.executor([

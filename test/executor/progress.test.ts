@@ -166,7 +166,7 @@ forEachDriver(driver => {
         { progressInterval: '10ms', renewEvery: '10ms', pollInterval: '5m' },
       );
       await executor.start();
-      // The poller's, the maintenance's and the scheduler's.
+      // The timers of the poller, maintenance and the scheduler.
       const idle = timersWithout + 3;
       await until(() => timers() === idle);
       await world.jobs.submit(work.create({}, { id: 'a' }));
@@ -175,7 +175,7 @@ forEachDriver(driver => {
       gate.open();
 
       await until(async () => (await world.job('a')).state === 'succeeded');
-      // The last tick may still be on its way.
+      // The last tick may still be in flight.
       let quietTurns = 0;
       await until(() => (quietTurns = timers() === idle ? quietTurns + 1 : 0) === 500);
     });

@@ -205,7 +205,7 @@ forEachDriver(driver => {
     await succeeded.opened;
   });
 
-  /** One job in each state that lasts, all of them ended now. */
+  /** One job in each lasting state; the finished ones end now. */
   async function endedJobs(): Promise<void> {
     const { store } = world.jobs;
     await store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
@@ -235,7 +235,7 @@ forEachDriver(driver => {
     return world.jobs.handler(defineJob<object>()({ name: 'other' }), () => {});
   }
 
-  /** An executor does its first round of maintenance. */
+  /** Runs an executor's first maintenance turn. */
   async function pruneWith(options: ExecutorOptions, afterMs: number): Promise<void> {
     clock.advance(afterMs);
     const pruned = latch();
@@ -255,7 +255,7 @@ forEachDriver(driver => {
     const before = (await world.job(id)).attemptCount;
     const executor = world.executor([world.jobs.handler(work, job => run(job.payload, job.payloadText))]);
     await executor.start();
-    // A stop would give back what was only just claimed.
+    // A stop would release jobs that were only just claimed.
     await until(async () => {
       const { attemptCount, state } = await world.job(id);
       return attemptCount > before && state !== 'running';
@@ -268,7 +268,7 @@ function trusting(clock: ManualClock) {
   return { look: async () => ({ at: clock.now(), isNow: true }) };
 }
 
-/** A store that has so many old jobs, and keeps what it was asked. */
+/** A store with the given number of old jobs, which records its calls. */
 function aFullStore(jobs: number) {
   const asked: PrunePolicy[] = [];
   let left = jobs;

@@ -16,7 +16,7 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver)));
   afterEach(() => world.close());
 
-  /** Leaves a job as a process does that was killed while it ran. */
+  /** Leaves a job running, as a killed process does. */
   async function leaveRunning(id: string): Promise<void> {
     await world.jobs.store.tryStart({ scope: '', id }, 'killed');
   }
@@ -52,7 +52,7 @@ forEachDriver(driver => {
     expect(calls.slice(0, 2)).toEqual(['recover', 'claim']);
     expect(ran).toEqual(['repeatable']);
     expect(await world.job('held')).toMatchObject({ state: 'interrupted', failureReason: 'instance_restart' });
-    // Somebody has to decide about this one, and about no other.
+    // Only this job needs an operator's decision.
     expect(world.log.of('attempt_recovered')).toMatchObject([{ level: 'warn', id: 'held', state: 'interrupted' }]);
     expect(await world.job('repeatable')).toMatchObject({ state: 'succeeded', attemptCount: 2 });
   });

@@ -43,7 +43,7 @@ forEachDriver(driver => {
     await executor.stop();
     const endedAt = performance.now();
 
-    // A timer may be early by its rounding; how late it may be is the machine's matter.
+    // A timer may fire early through rounding; how late it fires depends on the machine.
     expect(firedAt - stoppedAt).toBeGreaterThan(148);
     expect(endedAt - firedAt).toBeGreaterThan(148);
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'shutdown' });
@@ -166,7 +166,7 @@ forEachDriver(driver => {
     await began.opened;
 
     await executor.stop();
-    // SQLite's only connection is the transaction's: nothing could be written beside it.
+    // The transaction holds SQLite's only connection, so nothing else could be written.
     expect(world.log.of('stop_incomplete')).toHaveLength(driver === 'sqlite' ? 1 : 0);
     gate.open();
     await ended.opened;
@@ -474,7 +474,7 @@ forEachDriver(driver => {
     await world.close();
   });
 
-  /** An executor whose only handler has ended while somebody holds its job. */
+  /** An executor whose only handler has ended while another transaction locks its job. */
   async function withLockedJob(options: object) {
     const [began, gate] = [latch(), latch()];
     const { job } = await world.jobs.submit(held.create({}));
@@ -540,7 +540,7 @@ forEachDriver(driver => {
 
     gate.open();
     await executor.stop();
-    // As its process would end: MikroORM 6's pool goes on asking for a connection, and would write the outcome after all.
+    // Simulates the process exiting: MikroORM 6's pool keeps trying to connect, and would write the outcome after all.
     await world.orm.close();
 
     await server.query(`alter database ${dbName} with allow_connections true`);
@@ -575,7 +575,7 @@ async function connect(dbName?: string): Promise<pg.Client> {
   return client;
 }
 
-/** Asked outside of the transaction that holds the row: within one, what others wait for is read once. */
+/** Queried outside the transaction that locks the row, since a transaction reads lock waits only once. */
 async function untilBlocked({ orm }: World): Promise<void> {
   await until(async () => {
     const blocked: unknown[] = await orm.em

@@ -38,14 +38,14 @@ forEachDriver(driver => {
     stoodStillAt = null;
     world = await World.open(driver, { clock: { now: () => stoodStillAt ?? systemClock.now() - setBackBy } });
     answered = 0;
-    // What the tests wait for would come with the next poll in a day.
+    // Without a notification, the tests would wait a day for the next poll.
     const executor = world.executor(
       [world.jobs.handler(work, async job => void ran.push(job.id))],
       { pollInterval: '1d', queues: ['default', 'urgent'] },
       { claim: (call, request) => (lanes.push(request.lanes), call().finally(() => answered++)) },
     );
     await executor.start();
-    // It rests when it has the answer: what is told before is looked for everywhere.
+    // The executor sleeps once its first claim has returned; a notification before that causes a full poll.
     await until(() => answered === 1);
     await turns(50);
   });

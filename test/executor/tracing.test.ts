@@ -108,7 +108,7 @@ forEachDriver(driver => {
     expect(log.of('trace_failed')).toHaveLength(1);
   });
 
-  /** Runs so many jobs; their traces by id, or by their label `id`. */
+  /** Runs the given number of jobs and returns their traces, by id or by their `id` label. */
   async function tracesOf(count: number): Promise<Record<string, TraceContext | null>> {
     const traces: Record<string, TraceContext | null> = {};
     const heard = new Heard(jobs.events);

@@ -367,7 +367,7 @@ forEachDriver(driver => {
         status: async call => {
           const answersEnd = isCommitted;
           const answer = await call();
-          // The answer is heeded in the turn in which it is returned.
+          // The result is handled in the event loop turn in which it is returned.
           if (answersEnd) setImmediate(() => statusRead.open());
           return answer;
         },

@@ -13,7 +13,7 @@ import { World } from './support/world.ts';
 
 const work = defineJob<object>()({ name: 'work', maxAttempts: 1 });
 const quick = { pollInterval: 20, progressInterval: 20, renewEvery: 20, maintenanceInterval: 20 };
-/** What a failover does to a settlement: it is acknowledged, and isn't there. */
+/** Simulates a failover: the settlement is acknowledged but lost. */
 const lostSettlement: Taps['settle'] = async (call, settlements) =>
   settlements.some(({ id }) => id === 'a') ? [{ answer: 'settled', state: 'succeeded' }] : call();
 

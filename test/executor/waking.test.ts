@@ -22,7 +22,7 @@ forEachDriver(driver => {
     beforeClaim = Promise.resolve();
     afterClaim = async () => {};
     world = await World.open(driver);
-    // What the tests wait for would come with the next poll in a day.
+    // Without a notification, the tests would wait a day for the next poll.
     const executor = world.executor(
       [world.jobs.handler(work, async job => hasRun(job.id).open())],
       { pollInterval: '1d' },

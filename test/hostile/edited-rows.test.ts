@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 
 const mail = defineJob<object>()({ name: 'mail' });
 
-/** What somebody may make of a column by SQL. */
+/** Values that a manual SQL edit might put in a column. */
 const mistakes = [
   ['metadata', '{"tenant": "acme"'],
   ['metadata', 'null'],

@@ -10,12 +10,12 @@ import { createOrm, drivers, dropOrm, type Driver } from '../support/orm.ts';
 
 export type StoreKind = Driver | 'memory';
 
-/** A host application on a store of its own. */
+/** An application on its own store. */
 export interface Host {
   /** In memory `stage()` knows no transaction; nothing else differs here. */
   readonly jobs: Jobs;
   readonly log: Log;
-  /** What was told since the host was made. */
+  /** The events emitted since the host was created. */
   readonly events: readonly JobsEvent[];
   /** Every statement that its ORM has sent. */
   readonly statements: readonly string[];
@@ -36,7 +36,7 @@ export async function openHost(kind: StoreKind): Promise<Host> {
   return { jobs, log, events, statements, close };
 }
 
-/** Runs what is due until the executor has told of so many ended attempts, then stops. */
+/** Runs due jobs until the executor has emitted the given number of finished attempts, then stops. */
 export async function runAll(
   { jobs }: Host,
   handlers: ReadonlyArray<RegisteredHandler<never>>,

@@ -68,7 +68,7 @@ forEachStore(kind => {
     );
     expect(jsonTexts.map((_, index) => given.get(`text-${index}`)?.payloadText)).toEqual(jsonTexts);
     const misread = jsonTexts.filter((text, index) => {
-      // Comparing is recursive, and no stack has room for the deepest ones.
+      // Comparison is recursive, and the deepest values would overflow the stack.
       return text.length < 10_000 && !isDeepStrictEqual(given.get(`text-${index}`)?.payload, JSON.parse(text));
     });
     expect(misread).toEqual([]);
@@ -101,7 +101,7 @@ forEachStore(kind => {
     const handler = host.jobs.handler(doing, async job => {
       const result = results[job.payload];
       const isSmall = job.payload < small.length;
-      // In a list, for a function that returned a promise or what has a `then` would wait for it.
+      // Wrapped in an array, since a returned promise or thenable would be awaited.
       const first = await job.once('work', { ttl: '1h' }, async () => (isSmall ? [result] : result));
       const second = await job.once('work', { ttl: '1h' }, () => Promise.reject(new Error('worked twice')));
       done.set(job.payload, [first, second]);
@@ -126,7 +126,7 @@ forEachStore(kind => {
   });
 });
 
-/** An asynchronous function can't return these: the language makes an error of them before anybody sees them. */
+/** An async function can't return these: the language turns them into a rejection. */
 function isRejection(title: string): boolean {
   return title === 'a revoked proxy' || title === 'a proxy whose traps throw';
 }

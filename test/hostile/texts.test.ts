@@ -10,7 +10,7 @@ const refused = defineJob<unknown>()({ name: 'refused' });
 const keyed = defineJob<unknown>()({ name: 'keyed' });
 const failing = defineJob<number>()({ name: 'failing', retry: false });
 
-/** The text where it fits, else the stand-in. */
+/** The string if it fits, otherwise the fallback. */
 const fitted = (text: string, max: number, standIn: string) => (text === '' || text.length > max ? standIn : text);
 
 /** One definition for each text that may be a name. */
@@ -314,7 +314,7 @@ function ownMember(key: string, value: unknown): Record<string, never> {
   return Object.fromEntries([[key, value]]) as Record<string, never>;
 }
 
-/** As a message of progress is cut: to so many bytes, at the boundary of a character. */
+/** Truncates like a progress message: to the given bytes, at a character boundary. */
 function cut(text: string, maxBytes: number): string {
   let kept = '';
   let bytes = 0;

@@ -1,4 +1,4 @@
-/** Texts that a database, a driver, a formatter of SQL or JavaScript could take for something else, by what is strange in them. */
+/** Strings that a database, a driver, a SQL formatter or JavaScript could misinterpret, by category. */
 export const storableTexts: Readonly<Record<string, readonly string[]>> = {
   nothing: [''],
   'white space': everyForm(codes(0x09, 0x0d), codes(0x20, 0x20), codes(0x85, 0x85), codes(0xa0, 0xa0), codes(0x1680, 0x1680),
@@ -37,7 +37,7 @@ export const storableTexts: Readonly<Record<string, readonly string[]>> = {
     'x'.repeat(256), '😀'.repeat(128), 'x'.repeat(1024), '租'.repeat(341), '租'.repeat(342), 'x'.repeat(2048), 'x'.repeat(2049), '\\'.repeat(2048), '"'.repeat(3000), 'x'.repeat(4097), 'x y'.repeat(5000), '\n'.repeat(10_000), '😀'.repeat(15_000)],
 }; // prettier-ignore
 
-/** What no column holds: PostgreSQL refuses NUL, and Node writes U+FFFD for half a surrogate pair. */
+/** Unstorable strings: PostgreSQL rejects NUL, and Node writes U+FFFD for a lone surrogate. */
 export const unstorableTexts: readonly string[] = [
   '\0', 'a\0', '\0a', 'a\0b', '\0\0', `${'x'.repeat(200)}\0`, '\0'.repeat(64), '😀\0',
   '\ud800', '\udbff', '\udc00', '\udfff', 'a\ud800', '\ud800a', 'a\udc00b', '\udc00\ud800', '\ud83d', '\ude00',
@@ -48,7 +48,7 @@ const refuse = () => {
   throw new Error('a trap');
 };
 
-/** What is no text, though some of it would be made one by a template or a driver. */
+/** Non-strings, some of which a template or a driver would coerce to strings. */
 export const noTexts: ReadonlyArray<readonly [title: string, value: unknown]> = [
   ['null', null],
   ['a number', 5],
@@ -72,14 +72,14 @@ export const noTexts: ReadonlyArray<readonly [title: string, value: unknown]> = 
   ['a revoked proxy', revoked()],
 ];
 
-/** Each once: what looks the same in two categories is two texts only if its code units differ. */
+/** Without duplicates: strings that look the same are distinct only if their code units differ. */
 export const allStorableTexts: readonly string[] = [...new Set(Object.values(storableTexts).flat())];
 
 function codes(first: number, last: number): string[] {
   return Array.from({ length: last - first + 1 }, (_, index) => String.fromCodePoint(first + index));
 }
 
-/** Alone, before and behind a letter: what a database pads, trims or ignores shows there. */
+/** Alone, before a letter and after one, which reveals what a database pads, trims or ignores. */
 function everyForm(...chars: readonly string[][]): string[] {
   return chars.flat().flatMap(char => [char, `${char}a`, `a${char}`]);
 }

@@ -7,7 +7,7 @@ import { forEachStore, openHost, runAll, type Host } from './host.ts';
 import { noTexts } from './texts.ts';
 import { oddResults, thrownThings } from './thrown.ts';
 
-/** From where it is thrown. */
+/** Where the value is thrown. */
 const ways: Readonly<Record<string, (job: RunningJob<number, unknown>, thrown: unknown) => unknown>> = {
   'the handler': (_, thrown) => {
     throw thrown;
@@ -28,7 +28,7 @@ const ways: Readonly<Record<string, (job: RunningJob<number, unknown>, thrown: u
   },
 };
 
-/** The large ones take a second to make; where they come from makes no difference to them. */
+/** The large values take a second to create, and where they are thrown makes no difference. */
 const smallThings = thrownThings.filter(([title]) => !/20 MB|100,000/.test(title));
 const definitions = Object.keys(ways).map(way => defineJob<number>()({ name: way, retry: false }));
 const retried = defineJob<number>()({ name: 'retried', maxAttempts: 2, retry: { base: '5m' } });

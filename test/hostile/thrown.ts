@@ -17,7 +17,7 @@ const traps: ProxyHandler<object> = {
 const realm = createContext({});
 const huge = 20_000_000;
 
-/** What code throws, and a part of what is to be read of it in the job. */
+/** Thrown values, each with a part of the error text expected on the job. */
 export const thrownThings: ReadonlyArray<readonly [title: string, make: () => unknown, readable: string]> = [
   ['undefined', () => undefined, 'not an error: undefined'],
   ['null', () => null, 'not an error: null'],
@@ -120,7 +120,7 @@ export const thrownThings: ReadonlyArray<readonly [title: string, make: () => un
   ['a PermanentError whose cause is a trap', () => new PermanentError('for good', { cause: new Proxy({}, traps) }), 'PermanentError: for good'],
 ]; // prettier-ignore
 
-/** What a handler returns that can be no result reference. */
+/** Return values that are not valid result references. */
 export const oddResults: ReadonlyArray<readonly [title: string, make: () => unknown]> = [
   ['a number', () => 5],
   ['true', () => true],
@@ -150,7 +150,7 @@ function revoked(target: object): object {
 
 function getter(property: string): Error {
   const error = new Error('x');
-  // What a stack looks like is decided when it is first read.
+  // A stack is formatted when it is first read.
   void error.stack;
 
   return Object.defineProperty(error, property, { get: refuse });

@@ -11,7 +11,7 @@ const deep = (depth: number, open: string, close: string) => `${open.repeat(dept
 const sparse: unknown[] = [];
 sparse[2] = 1;
 
-/** What is its own JSON: a handler gets it deeply equal. */
+/** Values that survive a JSON round trip: a handler gets them deeply equal. */
 export const plainValues: ReadonlyArray<readonly [title: string, value: unknown]> = [
   ['null', null],
   ['true', true],
@@ -65,7 +65,7 @@ export const plainValues: ReadonlyArray<readonly [title: string, value: unknown]
   ['an object of another realm', JSON.parse(runInNewContext('JSON.stringify({ a: [1, { b: null }] })'))],
 ]; // prettier-ignore
 
-/** What JSON has another form for, its own or by `toJSON`; that is what a handler gets. */
+/** Values that JSON converts, by itself or through `toJSON`; a handler gets the converted form. */
 export const writtenValues: ReadonlyArray<readonly [title: string, value: unknown, json: string]> = [
   ['minus zero', [-0, { a: -0 }], '[0,{"a":0}]'],
   ['a Date', { at }, '{"at":"2026-01-02T03:04:05.678Z"}'],
@@ -99,7 +99,7 @@ const refuse = () => {
   throw new Error('no');
 };
 
-/** What is no JSON, or would be a value that nobody meant. */
+/** Values that aren't JSON, or that would be serialised to something unintended. */
 export const refusedValues: ReadonlyArray<readonly [title: string, value: unknown]> = [
   ['undefined', undefined],
   ['a function', () => 1],
@@ -127,7 +127,7 @@ export const refusedValues: ReadonlyArray<readonly [title: string, value: unknow
   ['more than a million bytes as they are escaped', '\0'.repeat(200_000)],
 ]; // prettier-ignore
 
-/** What JSON makes null or an empty object of, without a word. */
+/** Values that JSON silently turns into null or an empty object. */
 export const lostValues: ReadonlyArray<readonly [title: string, value: unknown]> = [
   ['a boxed symbol', { a: Object(Symbol('a')) }],
   ['undefined in a list', [1, undefined]],
@@ -151,7 +151,7 @@ export const lostValues: ReadonlyArray<readonly [title: string, value: unknown]>
   ['a toJSON that gives a Map', { toJSON: () => new Map() }],
 ]; // prettier-ignore
 
-/** JSON texts, kept byte for byte: what a parser makes of them is the handler's matter. */
+/** JSON texts that are stored byte for byte, whatever a parser makes of them. */
 export const jsonTexts: readonly string[] = [
   '0', '-0', '0.0', '-0.0', '0e0', '0E+0', '0e-0', '1', '1.0', '1.00', '1e0', '1E0', '1e+1', '1e-1', '1E+01', '123e65', '0.1e1', '-1.5e-3',
   '1e308', '1.7976931348623157e308', '1.7976931348623158e308', '1.7976931348623159e308', '1e309', '-1e400', '5e-324', '4.9e-324', '2e-324', '1e-400',

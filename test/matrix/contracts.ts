@@ -22,7 +22,7 @@ export interface Role {
   readonly hasCheckpoint?: boolean;
   /** For each flaw that an item can have, what the log must say about it; null: nothing. */
   readonly flaws: Partial<Record<Flaw, RegExp | null>>;
-  /** The flaws that keep an item pending until somebody repairs it. @default rejected and edited */
+  /** The flaws that keep an item pending until an operator repairs it. @default rejected and edited */
   readonly lastingFlaws?: readonly Flaw[];
   /** What the log must say about faults of the process. @default what an executor says */
   readonly signs?: Signs;
@@ -77,7 +77,7 @@ export type Flaw =
   | 'edited'
   | 'slow';
 
-/** `failed` and `interrupted` items wait for a person. */
+/** `failed` and `interrupted` items wait for an operator. */
 export type ItemState = 'pending' | 'done' | 'failed' | 'interrupted';
 export type BrokerOutage = 'down' | 'silent' | 'flow control' | 'queue deleted' | 'slow';
 export type Restore = () => Promise<void> | void;

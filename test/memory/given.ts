@@ -11,7 +11,7 @@ export const sendMail = defineJob<{ readonly to: string }>()({
   retry: { base: '1m', jitter: 0 },
 });
 
-/** Stands still until a test moves it. */
+/** A clock that moves only when the test moves it. */
 export class ManualClock implements Clock {
   #now = Date.UTC(2030, 0, 1) * 1000;
 
@@ -26,7 +26,7 @@ export class ManualClock implements Clock {
 
 export const silent: Logger = { info: () => {}, warn: () => {}, error: () => {} };
 
-/** Runs `act` while an executor is at work that looks again soon: its clock may be moved by hand. */
+/** Runs `act` while an executor polls at a short interval, so that its clock can be moved manually. */
 export async function whileRunning(
   jobs: MemoryJobs,
   handlers: MemoryExecutorOptions['handlers'],

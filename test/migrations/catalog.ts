@@ -1,6 +1,6 @@
 import type { Driver, TestOrm } from '../support/orm.ts';
 
-/** All that the database knows of the library's tables, in the database's own words. */
+/** The database's own catalog entries for the library's tables. */
 export async function catalogOf(orm: TestOrm, driver: Driver): Promise<unknown> {
   const statements = driver === 'sqlite' ? onSqlite : onPostgresql;
 

@@ -67,7 +67,7 @@ forEachDriver(driver => {
   });
 });
 
-/** Each state of the tables that a database may be in: the migrations up to, and without, the last one. */
+/** Each schema version that a database may have: every prefix of the migrations, without the last one. */
 function releases(): [title: string, release: typeof jobMigrations][] {
   return jobMigrations
     .slice(0, -1)
@@ -86,7 +86,7 @@ async function inUse(driver: Driver, release: typeof jobMigrations): Promise<unk
   return content(old);
 }
 
-/** Without what is null, as the columns that a later migration adds to a row are. */
+/** Omits nulls, since columns added by a later migration are null in existing rows. */
 async function content(orm: TestOrm): Promise<unknown> {
   const tables = [...new Set(rows.map(([table]) => table))];
   const stored = await Promise.all(tables.map(table => orm.em.fork().execute(`select * from ${table} order by 1, 2`)));

@@ -21,7 +21,7 @@ const entity = defineEntity({
   properties: { id: p.string().primary() },
 });
 
-/** Decorates as the compiler does it for `@Decorator() method()`. */
+/** Applies a decorator as the compiler does for `@Decorator() method()`. */
 export function decorate(type: new (...given: never[]) => object, method: string, ...decorators: unknown[]): void {
   const target = type.prototype as object;
   const descriptor = Object.getOwnPropertyDescriptor(target, method);

@@ -221,7 +221,7 @@ forEachDriver(driver => {
     heard = new Heard(jobs.events);
   }
 
-  /** Starts an executor, and resolves when so many attempts have ended. */
+  /** Starts an executor, and resolves when the given number of attempts have ended. */
   async function run(handlers: ReadonlyArray<RegisteredHandler<EntityManager>>, attempts: number) {
     const executor = jobs.executor({ handlers, lease: false, pollInterval: 20 });
     executors.push(executor);

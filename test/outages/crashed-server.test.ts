@@ -25,7 +25,7 @@ if (drivers.includes('postgresql')) {
     beforeEach(async () => {
       folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-crashing-'));
       PostgresServer.initialise(folder);
-      // Its log is written when somebody waits for it, and not by itself.
+      // The WAL is flushed only when a commit waits for it, not in the background.
       server = await PostgresServer.start(folder, { wal_writer_delay: '10s' });
       orm = await openOrm('postgresql', jobEntities, { clientUrl: server.url, dbName: 'postgres' } as never);
       await createTables(orm);

@@ -73,7 +73,7 @@ forEachDriver(driver => {
       expect(world.log.of('attempt_lost')).toEqual([]);
     });
 
-    /** The pool may still hold connections that were cut when the outage ended: who meets one tries again. */
+    /** The pool may still hold connections that were cut when the outage ended, so a call that hits one is retried. */
     const ended = (id: string): Promise<JobSnapshot> =>
       eventually(async () => {
         const job = await world.job(id).catch(() => null);

@@ -154,7 +154,7 @@ async function withJournal(): Promise<World> {
   return world;
 }
 
-/** A dialect that the host gives: nothing of the driver can be reached but what executes. */
+/** An application-supplied dialect, which exposes only the driver's execute methods. */
 async function byNodeSqlite(): Promise<World> {
   const first = await createOrm('sqlite', entities, { file: true });
   await closeOrm(first);

@@ -16,7 +16,7 @@ if (drivers.includes('postgresql') && mikroOrmMajor === 7) {
         if (String(args[0]).includes('pg_cancel_backend')) {
           this.once('end', () => broken.open());
           const cancelAndBreak = `${String(args[0])}, pg_terminate_backend(pg_backend_pid())`;
-          // The server's end is there before the client's own.
+          // The server's side of the connection closes before the client's.
           return Promise.allSettled([super.query(cancelAndBreak), broken.opened]) as never;
         }
         return super.query(...(args as [string])) as never;

@@ -55,7 +55,7 @@ forEachDriver(driver => {
       timersBefore = timers();
       log = new Log();
       orm = await createOrm(driver, jobEntities, { file: true });
-      // What waits for a closed pool keeps the process alive for so long, whosever it is.
+      // Any wait for a closed pool keeps the process alive for this long.
       const hasty = { min: 0, max: 20, acquireTimeoutMillis: 1000 } as object;
       host = await openOrm(driver, jobEntities, { dbName: dbNameOf(orm), pool: hasty });
       jobs = new Jobs({ orm: host, logger: log });

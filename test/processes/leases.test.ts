@@ -153,7 +153,7 @@ forEachDriver(driver => {
       const done = [...states].filter(([, state]) => state === 'succeeded').map(([id]) => id);
       const rest = [...states].filter(([, state]) => state !== 'succeeded');
       expect((await effects()).map(({ job_id }) => job_id).sort()).toEqual(done.sort());
-      // Only those that may not be run again are left, and each was cut short by a kill.
+      // Only jobs that must not be repeated are left, and each was interrupted by a kill.
       expect(rest.filter(([id, state]) => state !== 'interrupted' || Number(id.split('-')[1]) % 4 !== 0)).toEqual([]);
       expect(await wrongAttempts()).toEqual([]);
     }, 180_000);
@@ -195,7 +195,7 @@ forEachDriver(driver => {
       return (await rows<{ id: string; state: string }>('select id, state from durable_job')).map(({ id, state }) => [id, state]); // prettier-ignore
     }
 
-    /** Attempts that no effect may come from, or that ended in no way that a kill explains. */
+    /** Attempts that must have no effect, or whose outcome a kill doesn't explain. */
     async function wrongAttempts(): Promise<unknown[]> {
       return rows(`
         select a.job_id, a.ordinal, a.state, a.error, e.attempt

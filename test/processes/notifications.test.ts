@@ -432,7 +432,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     return executor as never;
   }
 
-  /** The connections that listen, but for the test's own. */
+  /** The LISTEN connections, except the test's own. */
   async function listening(): Promise<Array<{ pid: number; query: string }>> {
     const own = listener === undefined ? 0 : (listener as unknown as { processID: number }).processID;
     return (await orm.em
@@ -442,7 +442,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       )) as Array<{ pid: number; query: string }>;
   }
 
-  /** Notifications come in the order of their commits: after this one all before it were heard. */
+  /** Notifications arrive in commit order, so all earlier ones have been received after this one. */
   async function heard(): Promise<void> {
     const mark = `mark-${Math.random()}`;
     await new Promise(resolve => setTimeout(resolve, 30));
@@ -461,7 +461,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
   }
 });
 
-/** Stands before the server; once mute, it takes new connections and never answers them. */
+/** A proxy in front of the server. Once muted, it accepts new connections and never responds. */
 class Gate {
   isMute = false;
   muted = 0;
@@ -489,7 +489,7 @@ class Gate {
     });
   }
 
-  /** From now on nothing gets through, and whoever takes leave is not answered. */
+  /** Drops all traffic from now on, including the reply to a disconnect. */
   vanish(): void {
     for (const socket of this.#sockets) socket.unpipe().pause();
   }
@@ -512,7 +512,7 @@ class Gate {
   }
 }
 
-/** A process that is told what to do, line by line. */
+/** A child process that takes commands line by line. */
 class Submitter {
   readonly #process: ChildProcess;
   #output = '';

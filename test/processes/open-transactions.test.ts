@@ -9,7 +9,7 @@ import { untilBlocked } from '../adapter/store/contention.ts';
 const slow = defineJob<object>()({ name: 'slow' });
 const quick = defineJob<object>()({ name: 'quick' });
 
-// PostgreSQL only: on SQLite nobody writes beside an open transaction.
+// PostgreSQL only: SQLite allows no other writer during an open transaction.
 let world: World;
 beforeEach(async () => void (world = await World.open('postgresql')));
 afterEach(() => world.close());

@@ -16,7 +16,7 @@ const work = defineJob<{ n: number }>()({ name: 'work', queue: 'capped' });
 const waiting = defineJob<{ n: number }>()({ name: 'waiting', queue: 'capped' });
 const free = defineJob<{ n: number }>()({ name: 'free', queue: 'free' });
 const cap = 3;
-/** Of an hour between its polls. */
+/** Options for a poller that polls once an hour. */
 const pollerParts = {
   reconcile: () => Promise.resolve(),
   onVain: () => {},
@@ -49,7 +49,7 @@ forEachDriver(driver => {
           most = Math.max(most, await running());
           await jobs.store.settle(attempts.map(attempt => ({ ...attempt, progress: null, outcome: 'succeeded', resultRef: null }) as const)); // prettier-ignore
           done += attempts.length;
-          // With better-sqlite3 the looks of those who get nothing would leave no turn to the others.
+          // better-sqlite3 is synchronous, so the polls of claimers that get nothing would starve the others.
           await nextTurn();
         }
       });
@@ -175,7 +175,7 @@ forEachDriver(driver => {
         await first().jobs.queues.resume('capped');
         await first().jobs.queues.limit('capped', null);
         await submit(6);
-        // A claim that comes back full lets the next one go without a look.
+        // After a full claim, the next one skips the poll query.
         const before = await first().jobs.store.claim(request(1));
         expect(before.attempts).toHaveLength(1);
         await change();
@@ -257,7 +257,7 @@ forEachDriver(driver => {
     ] as ReadonlyArray<[string, (job: RunningJob<never, never>) => unknown]>)(
       "uses the capacity that another executor's job frees when it %s",
       async (_, end) => {
-        // On SQLite processes don't hear of each other: there it is another executor of the process.
+        // SQLite has no notifications between processes, so this uses another executor in the same process.
         const other = driver === 'postgresql' ? hosts[1]! : first();
         const gate = latch();
         const begun: string[] = [];
@@ -274,7 +274,7 @@ forEachDriver(driver => {
         await eventually(() => begun.length === 1);
         const looks = claimsOf(other);
         await first().jobs.submit(waiting.create({ n: 1 }));
-        // It has looked, and found the cap reached.
+        // It has polled and found the concurrency limit reached.
         await eventually(() => looks.heldBack > 0);
 
         gate.open();
@@ -349,7 +349,7 @@ forEachDriver(driver => {
     });
   });
 
-  /** The answer of its first claim is kept back. */
+  /** The result of its first claim is delayed. */
   function aPoller(store: JobStore, begun: string[], looked: Latch, ended: Latch): Poller {
     let claims = 0;
 
@@ -371,7 +371,7 @@ forEachDriver(driver => {
     });
   }
 
-  /** Counts the claims that a cap holds back. */
+  /** Counts the claims that a concurrency limit holds back. */
   function claimsOf({ jobs: { store } }: Host): { readonly heldBack: number } {
     const counted = { heldBack: 0 };
     const claim = store.claim.bind(store);

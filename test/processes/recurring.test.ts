@@ -68,7 +68,7 @@ forEachDriver(driver => {
       }
 
       const fired = () => hosts.flatMap(({ log }) => log.of('recurring_fired'));
-      // Told after the commit that others see.
+      // Emitted after the commit becomes visible to others.
       await eventually(() => fired().length >= 9);
       expect((await made('a')).map(occurrence)).toEqual(minutes(1, 2, 3, 4, 5, 6));
       expect((await made('b')).map(occurrence)).toEqual(minutes(2, 4, 6));
@@ -525,7 +525,7 @@ describe('processes', () => {
   });
 });
 
-/** Makes the database refuse the jobs of one recurring job. @returns lets them in again */
+/** Makes the database reject the jobs of one recurring job. @returns a function that accepts them again */
 async function refuseInserts({ driver, orm }: Host, recurringId: string): Promise<() => Promise<void>> {
   const em = orm.em.fork();
   if (driver === 'sqlite') {

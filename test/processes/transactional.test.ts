@@ -22,7 +22,7 @@ forEachDriver(driver => {
     async what => {
       const { jobs, orm } = hosts[0]!;
       const ran: string[] = [];
-      // Whoever was told before the commit looks in vain.
+      // An executor notified before the commit would poll and find nothing.
       let commits = 0;
       orm.em.getEventManager().registerSubscriber({
         beforeTransactionCommit: async () => {

@@ -26,7 +26,7 @@ test('a message that always kills its process is isolated before it and the othe
   for (let crashes = 0; crashes < 8; crashes++) {
     const groups = groupsOf(waiting, 500, random);
     const fatal = groups.findIndex(group => group.includes(poison));
-    // What was sent before is done; all others of the batch have failed with it.
+    // Messages sent earlier are done; all others in the batch fail with it.
     waiting = groups.slice(fatal).flat();
     waiting.forEach(message => message.failureCount++);
   }

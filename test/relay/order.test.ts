@@ -31,7 +31,8 @@ forEachDriver(driver => {
       });
     }
 
-    // All hand to one receiver, which refuses one message in ten, and takes some batches without a word of it.
+    // All relays publish to one receiver, which refuses one message in ten, and accepts some batches without confirming
+    // them.
     const receiver = new Receiver();
     let calls = 0;
     receiver.answer = messages => {

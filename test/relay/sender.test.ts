@@ -7,7 +7,7 @@ import { Sender } from '../../src/relay/sender.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { aMessage } from './world.ts';
 
-/** Sends one message after the other, alone, and answers which rejections were taken for an outage. */
+/** Sends messages one at a time, and returns which rejections were treated as an outage. */
 async function sendEach(...messages: Array<{ readonly id: string; readonly failureCount?: number; error?: Error }>) {
   const clock = new ManualClock();
   let error: Error | undefined;

@@ -11,7 +11,7 @@ import { createOrm, type Driver, type TestOrm } from '../support/orm.ts';
 
 export type Answer = (messages: readonly OutgoingMessage[]) => readonly PublishAnswer[] | void;
 
-/** A receiver that keeps what it takes, and answers what the test says; an error that the answer throws rejects the call. */
+/** A receiver that records what it accepts and responds as the test specifies. If `answer` throws, the call rejects. */
 export class Receiver implements Transport {
   readonly calls: string[][] = [];
   readonly taken: OutgoingMessage[] = [];
@@ -35,7 +35,7 @@ export class Receiver implements Transport {
   }
 }
 
-/** An application that sends messages, on a database of its own, with a clock that moves by hand. */
+/** An application that sends messages, with its own database and a manual clock. */
 export class World {
   readonly orm: TestOrm;
   readonly clock = new ManualClock();
@@ -53,7 +53,7 @@ export class World {
     return new World(await createOrm(driver, jobEntities));
   }
 
-  /** For the next test: no messages, and everything else new. */
+  /** Resets for the next test: deletes all messages and recreates everything else. */
   async refreshed(): Promise<World> {
     await this.stop();
     for (const box of ['inbox', 'outbox']) await this.orm.em.fork().execute(`delete from durable_${box}_message`);

@@ -104,7 +104,7 @@ describe.each(releases)('a database of %s', release => {
         const attempts = await jobs.scope(scope).attempts(id);
         expect(attempts.map(({ state }) => state)).toEqual(['interrupted', 'succeeded']);
       }
-      // A result that was kept is given again; what a killed process had begun is done now.
+      // A stored result is returned again; work that a killed process had begun is done now.
       expect(handled.get('charge:order-1')).toEqual({ receipt: 'receipt № 7' });
       expect(handled.get('charge:leased')).toBe('charged now');
     });
@@ -120,7 +120,7 @@ interface Outgoing {
 
 type Work = { readonly text: string };
 
-/** Starts an executor, queues what it leaves to people, and returns when nothing is left to do. */
+/** Starts an executor, requeues the jobs that need an operator, and returns when nothing is left to do. */
 async function carryOn(jobs: Jobs, scope: string, handle: (job: RunningJob<Work, unknown>) => Promise<void>) {
   const definitions = ['1', '2'].map(version => defineJob<Work>()({ name: 'order.work', version }));
   const executor = jobs.executor({
@@ -145,7 +145,7 @@ async function jobsOf(jobs: Jobs, scope: string): Promise<readonly JobSnapshot[]
   return (await jobs.scope(scope).list({}, { limit: 200 })).jobs;
 }
 
-/** In one order, and without what is new: each line has what the answers of that kind had in the release. */
+/** Sorts the lines and omits new fields: each line keeps the fields that its kind of result had in the release. */
 function comparable(lines: readonly string[], released: readonly string[]): string[] {
   const kindOf = (line: string) => line.slice(0, line.indexOf(' {'));
   const members = new Map<string, Set<string>>();

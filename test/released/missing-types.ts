@@ -8,7 +8,7 @@ export interface Pair {
   readonly today: string;
 }
 
-/** What today's modules lack of what was released: for each pair, one line for each difference that a program would notice. */
+/** For each pair of modules, one line for each breaking difference between the release and today. */
 export function missingTypes(pairs: readonly Pair[], rules: Omit<Rules, 'isInternal'>): string[][] {
   const program = ts.createProgram(
     pairs.flatMap(({ released, today }) => [released, today]),
@@ -61,7 +61,7 @@ function differences(
     return today.isValue ? comparison.problems(value!, todays!, 'gets', name) : [`${name} is only a type`];
   }
 
-  // Which way a type goes shows where a value uses it. Here, its name has to mean what it meant: what is wrong is so both ways.
+  // A type's variance is checked where a value uses it. Here only differences that break both directions count.
   const [type, todays] = [old, today].map(({ symbol }) => ({ type: checker.getDeclaredTypeOfSymbol(symbol) }));
   const [gets, gives] = (['gets', 'gives'] as const).map(way => comparison.problems(type!, todays!, way, name));
 

@@ -6,7 +6,7 @@ const entities = [
   'JobAudit', 'JobStatistics',
 ] as const; // prettier-ignore
 
-/** What a program reads in its database, one line for each row or answer; without nulls. */
+/** Everything that a program can read from its database, one line per row or result, without nulls. */
 export async function read(orm: MikroORM, { Jobs, ...classes }: typeof Package, scope: string): Promise<string[]> {
   const clock = { now: () => Date.UTC(2026, 11, 24, 18) * 1000 };
   const jobs = new Jobs({ orm, clock, notifications: false });

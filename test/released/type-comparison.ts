@@ -1,9 +1,9 @@
 import ts from 'typescript';
 
-/** How a program meets a type: it `gets` the value from us, or it `gives` one to us. */
+/** The direction in which a program uses a type: it `gets` the value from the library, or `gives` one to it. */
 type Way = 'gets' | 'gives';
 
-/** A value's place: a property, a parameter, a result. */
+/** Where a value appears: a property, a parameter or a result. */
 interface Slot {
   readonly type: ts.Type;
   /** Whether the value may be left out. */
@@ -11,11 +11,11 @@ interface Slot {
 }
 
 export interface Rules {
-  /** Classes that had no name for programs: what they look like inside was never offered. */
+  /** Classes that were never exported by name, so their members were never public. */
   isInternal(type: ts.Symbol): boolean;
-  /** Only we make these, so they may gain members, although programs give them back to us. */
+  /** Only the library creates these, so they may gain members, although programs pass them back. */
   readonly madeByUs: readonly string[];
-  /** Unions of which programs get more members in time. */
+  /** Unions that may gain members in later versions. */
   readonly mayGrow: readonly string[];
 }
 
@@ -25,8 +25,8 @@ const nothing = ts.TypeFlags.Undefined | ts.TypeFlags.Void;
 const anything = ts.TypeFlags.Any | ts.TypeFlags.Unknown;
 
 /**
- * Says what of an old type today's one no longer offers. `tsc` alone can't: to it, an option that was removed is no error, and
- * neither is an argument that a method takes no longer.
+ * Reports what an old type offered that today's doesn't. `tsc` alone can't: it accepts a removed option, and an
+ * argument that a method no longer takes.
  */
 export class TypeComparison {
   readonly #checker: ts.TypeChecker;
@@ -77,7 +77,10 @@ export class TypeComparison {
     ];
   } // prettier-ignore
 
-  /** None if one of them fits. An object is compared with the most similar one, so that what is said is the difference itself. */
+  /**
+   * Empty if one of them fits. An object is compared with the most similar one, so that the message shows the actual
+   * difference.
+   */
   #least(others: ts.Type[], differences: (other: ts.Type) => string[], type: ts.Type, otherwise: string): string[] {
     const [least] = others
       .filter(other => isObject(other) === isObject(type) && this.#isList(other) === this.#isList(type))
@@ -112,7 +115,7 @@ export class TypeComparison {
     return this.problems(before!, now!, way, `${where}[]`);
   } // prettier-ignore
 
-  /** Types of JavaScript and of MikroORM are the same on both sides; what they contain may be ours. */
+  /** JavaScript's and MikroORM's types are the same on both sides, but may contain the library's types. */
   #ofForeign(old: ts.Type, today: ts.Type, way: Way, where: string): string[] {
     const [from, to] = way === 'gets' ? [today, old] : [old, today];
     if (old.symbol !== today.symbol) {
@@ -213,7 +216,7 @@ export class TypeComparison {
     return this.#text(list).startsWith('readonly ');
   }
 
-  /** Undefined isn't among them: it is asked for first. */
+  /** Excludes undefined, which is checked first. */
   #membersOf(type: ts.Type): ts.Type[] {
     const members = (type.isUnion() ? type.types : [type]).filter(({ flags }) => !(flags & nothing));
 

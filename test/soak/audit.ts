@@ -6,7 +6,7 @@ export interface Audit {
   readonly orders: number;
   readonly submitted: number;
   readonly states: Readonly<Partial<Record<JobState, number>>>;
-  /** What must never be; empty is good. */
+  /** The violated invariants; empty if there are none. */
   readonly problems: readonly string[];
 }
 
@@ -46,7 +46,8 @@ export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
     }
   }
   const promised = await em.execute<Array<{ id: string }>>('select id from promised');
-  // One whose answer was lost may be there or not, and of some nothing remains but their booking.
+  // A job whose submit response was lost may or may not exist, and some jobs are deleted on success, leaving only their
+  // booking.
   const submitted = new Set([...promised.map(({ id }) => id), ...jobs.keys(), ...booked.keys()].filter(isSubmitted));
   for (const id of submitted) {
     const [times, state] = [booked.get(id) ?? 0, jobs.get(id)?.state ?? 'succeeded'];

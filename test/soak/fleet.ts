@@ -16,11 +16,11 @@ interface FleetOptions {
 /** The worker processes. The first is never killed nor frozen. */
 export class Fleet {
   readonly counts = { kills: 0, freezes: 0 };
-  /** What workers said, counted. */
+  /** Counts of the lines that workers logged. */
   readonly events: Record<string, number> = {};
-  /** What workers said that must never be. */
+  /** The violations that workers reported. */
   readonly problems: string[] = [];
-  /** The lasting worker's, in MiB, from time to time. */
+  /** Heap samples of the worker that is never killed, in MiB. */
   readonly heapMiB: number[] = [];
   readonly #options: FleetOptions;
   readonly #random: () => number;
@@ -107,7 +107,7 @@ export class Fleet {
     }
     const what = fields.error === undefined ? event : `${event}: ${fields.error.slice(0, 100)}`;
     this.events[what] = (this.events[what] ?? 0) + 1;
-    // A process that was frozen past its lease may still be at what another one took over; the database refuses what it writes.
+    // A process frozen past its lease may still run a job that another has taken over; the database rejects its writes.
     const isAllowed = event === 'two_owners' && this.#options.freezes;
     if (['two_owners', 'unhandled_rejection'].includes(event) && !isAllowed) this.problems.push(line);
   }

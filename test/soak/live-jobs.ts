@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 
 /**
- * Which process runs which job right now, in files, so that it holds whatever the database goes through. A file that a killed
- * process left behind counts for nothing.
+ * Records which process runs which job in files, so that it survives database faults. A file left by a killed process
+ * is ignored.
  */
 export class LiveJobs {
   readonly #folder: string;
@@ -13,7 +13,7 @@ export class LiveJobs {
     fs.mkdirSync(folder, { recursive: true });
   }
 
-  /** False when another living process, or this one, is at it. */
+  /** False when this or another live process is already running the job. */
   begin(jobId: string): boolean {
     const file = this.#file(jobId);
     const owner = Number(read(file) ?? 0);

@@ -1,18 +1,18 @@
 import { defineEntity, p } from '@mikro-orm/core';
 import { defineJob, jobEntities } from '../../src/index.ts';
 
-/** A placed order; what was rolled back is not here. */
+/** A committed order. */
 class Order {
   id!: string;
 }
 
-/** What the handlers did, a row each time they did it: nothing unique, so that doing it twice shows. */
+/** One row per handler effect. It has no unique key, so that a duplicate effect is visible. */
 class Booking {
   id!: number;
   jobId!: string;
 }
 
-/** A job whose `submit` was answered. */
+/** A job whose `submit` resolved. */
 class Promised {
   id!: string;
 }
@@ -40,11 +40,11 @@ export const receipt = defineJob<{ order: string }>()({ name: 'receipt', ...agai
 export const flaky = defineJob<{ order: string }>()({ name: 'flaky', retry: { base: '500ms', cap: '2s' }, ...again });
 /** Submitted by itself; books inside `job.transactional()`. */
 export const refund = defineJob<object>()({ name: 'refund', ...again });
-/** The same, but it books in a statement of its own, and ends in a group. */
+/** The same, but it books in its own statement and is settled in a batch. */
 export const notice = defineJob<object>()({ name: 'notice', ...again });
 /** Staged by the consumer of an order's message. */
 export const ship = defineJob<{ order: string }>()({ name: 'ship', ...again });
-/** Comes every second. */
+/** Fires every second. */
 export const tick = defineJob<object>()({ name: 'tick', ...again });
 
 /** The jobs of an order, by what they are. */

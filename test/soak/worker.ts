@@ -146,7 +146,7 @@ async function book(em: TestOrm['em'], jobId: string): Promise<void> {
   await em.execute(`insert into booking (job_id) values ('${jobId}')`);
 }
 
-/** Says so if another living process is at the same job. */
+/** Reports a violation if another live process is running the same job. */
 async function alone(jobId: string, work: () => Promise<void>): Promise<void> {
   if (!live.begin(jobId)) say({ event: 'two_owners', jobId });
   try {
@@ -167,7 +167,7 @@ async function untilItWorks<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** What is still in use after a collection. */
+/** The heap in use after garbage collection. */
 function sayHeap(): void {
   collectGarbage();
   say({ event: 'heap', heapMiB: Math.round(process.memoryUsage().heapUsed / 2 ** 18) / 4 });

@@ -28,7 +28,7 @@ export const charge = defineJob({
 export const receipt = defineJob<{ orderId: string }>()({ name: 'receipt.send' });
 export const step = defineJob<{ label: string }>()({ name: 'step', retry: { base: '10s', jitter: 0.5 } });
 
-/** A host application and the kit that its tests use; every test begins with empty tables. */
+/** An application and its testing kit. Every test starts with empty tables. */
 export class Shop {
   orm!: TestOrm;
   jobs!: Jobs<EntityManager>;
@@ -36,7 +36,7 @@ export class Shop {
   log!: Log;
   readonly ran: string[] = [];
 
-  /** Notes what it ran, then does what is given. */
+  /** A handler that records each job it runs, then calls the given function. */
   step(then: (label: string) => HandlerResult | Promise<HandlerResult> = () => {}): RegisteredHandler<EntityManager> {
     return this.jobs.handler(step, async ({ payload: { label } }) => {
       this.ran.push(label);

@@ -1,4 +1,4 @@
-// What may be defined and submitted. Compiled by both type checks, never run.
+// Types of definitions and submissions. Compiled by both type checks, never run.
 import { z } from 'zod';
 import {
   defineJob,
@@ -56,7 +56,7 @@ export function payloads(): void {
   sendInvoice.create();
   // @ts-expect-error the payload of the other version
   sendInvoiceV1.create(input);
-  // @ts-expect-error JSON is text
+  // @ts-expect-error JSON is a string
   sendInvoice.createFromJson(input);
 }
 
@@ -80,7 +80,7 @@ export function identities(given: string | undefined, instant: Date | null): voi
   sendInvoice.create(input, { delay: '30 parsecs' });
   // @ts-expect-error an instant is a Date
   sendInvoice.create(input, { notBefore: '2026-01-01' });
-  // @ts-expect-error an id is text
+  // @ts-expect-error an id is a string
   sendInvoice.create(input, { id: 5 });
   // @ts-expect-error an id is never null
   sendInvoice.create(input, { id: null });
@@ -104,13 +104,13 @@ export function submissionOptions(): void {
   sendInvoice.create(input, { scope: null });
   // @ts-expect-error a priority is a number
   sendInvoice.create(input, { priority: 'high' });
-  // @ts-expect-error `retry: true` says nothing
+  // @ts-expect-error `retry: true` is not a policy
   sendInvoice.create(input, { retry: true });
   // @ts-expect-error a misspelt retry
   sendInvoice.create(input, { retry: { bas: '1s' } });
   // @ts-expect-error hold or requeue
   sendInvoice.create(input, { onInterrupt: 'retry' });
-  // @ts-expect-error labels are texts
+  // @ts-expect-error labels are strings
   sendInvoice.create(input, { metadata: { attempt: 1 } });
 }
 
@@ -128,7 +128,7 @@ export function definitions(): void {
   }); // prettier-ignore
   // @ts-expect-error no name
   defineJob<null>()({});
-  // @ts-expect-error a version is text
+  // @ts-expect-error a version is a string
   defineJob<null>()({ name: 'a', version: 2 });
   // @ts-expect-error an unknown option
   defineJob<null>()({ name: 'a', maxAttempt: 3 });

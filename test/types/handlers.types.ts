@@ -135,7 +135,7 @@ export function once(): void {
     await job.once('charge', { ttl: 'long' }, charge);
     // @ts-expect-error an unknown option
     await job.once('charge', { ttl: '1h', tll: '1h' }, charge);
-    // @ts-expect-error a key is text
+    // @ts-expect-error a key is a string
     await job.once(5, { ttl: '1h' }, charge);
     // @ts-expect-error work is called, and not before the key is claimed
     await job.once('charge', { ttl: '1h' }, charge());

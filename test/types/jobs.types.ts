@@ -1,4 +1,4 @@
-// What Jobs takes and answers, for each EntityManager. Compiled by both type checks, never run.
+// The arguments and results of Jobs, for each EntityManager. Compiled by both type checks, never run.
 import {
   Jobs,
   type AttemptSnapshot,
@@ -39,7 +39,7 @@ const submission = sendInvoice.create({ invoiceId: 'x', due: new Date() });
 
 export function entityManagers(): void {
   const { core, pg, sqlite } = makeJobs();
-  // 7 adds a mark to the type of `orm.em`, so these are not the same type, but they fit.
+  // MikroORM 7 brands the type of `orm.em`, so these types differ but are assignable.
   const ofPg: Jobs<PgEntityManager> = pg;
   const ofSqlite: Jobs<SqliteEntityManager> = sqlite;
   const ofAny: Jobs[] = [core, pg, sqlite, ofPg, ofSqlite];
@@ -73,7 +73,7 @@ export async function staging(sqliteEm: SqliteEntityManager): Promise<void> {
   await jobs().stage(coreOrm.em, submission);
   // @ts-expect-error without an EntityManager
   await jobs().stage(submission);
-  // @ts-expect-error the ORM is none
+  // @ts-expect-error the ORM is not an EntityManager
   await jobs().stage(pgOrm, submission);
   // @ts-expect-error a payload is no submission
   await jobs().stage(pgOrm.em, { invoiceId: 'x' });
@@ -119,14 +119,14 @@ export async function control(): Promise<void> {
   expectType<CancelAnswer>()(await jobs().in(pgOrm.em).cancel('a'));
   // @ts-expect-error a timeout is needed
   await jobs().wait('a');
-  // @ts-expect-error a reason is text
+  // @ts-expect-error a reason is a string
   await acme.cancel('a', { reason: 5 });
   // @ts-expect-error a time is a Date
   await acme.retry('a', { at: '2026-01-01' });
   expectType<ResurrectAnswer>()(
     await acme.resurrect('a', { repaired: submission, priority: 1, queue: 'slow', actor: 'ann' }),
   );
-  // @ts-expect-error a payload alone was validated by nobody
+  // @ts-expect-error a bare payload is unvalidated
   await acme.resurrect('a', { repaired: { invoiceId: '1' } });
 }
 
@@ -149,9 +149,9 @@ export async function recurring(): Promise<void> {
   await jobs().recurring.upsert('close-eu', { cron: '0 3 * * *' });
   // @ts-expect-error a definition is no submission
   await jobs().recurring.upsert('close-eu', { cron: '0 3 * * *', job: sendInvoice });
-  // @ts-expect-error not a word for what was missed
+  // @ts-expect-error not a value of `missed`
   await jobs().recurring.upsert('close-eu', { cron: '0 3 * * *', job: submission, missed: 'all' });
-  // @ts-expect-error nor for an overlap
+  // @ts-expect-error not a value of `overlap`
   await jobs().recurring.upsert('close-eu', { cron: '0 3 * * *', job: submission, overlap: 'replace' });
 }
 
@@ -159,7 +159,7 @@ export async function operating(): Promise<void> {
   const { admin, queues } = jobs();
   await queues.limit('mail', 5, { actor: 'ann' });
   await queues.limit('mail', null);
-  // A function of nothing may return it, as it always could.
+  // A void function may return it, as in earlier versions.
   const pause: () => Promise<void> = () => queues.pause('mail');
   await pause();
   expectType<number>()((await queues.pause('mail')).queued);
@@ -171,7 +171,7 @@ export async function operating(): Promise<void> {
   );
   expectType<JobPage>()(await deadLetters.list({ includeInterrupted: true }, { limit: 10 }));
   expectType<number | undefined>()((await deadLetters.count({ scope: 'acme' })).timeout);
-  // @ts-expect-error no reason of ours
+  // @ts-expect-error an unknown reason
   await deadLetters.count({ reason: ['bad luck'] });
   // @ts-expect-error how many at most?
   await deadLetters.purge({ reason: ['timeout'] }, { actor: 'ann' });
@@ -183,11 +183,11 @@ export async function operating(): Promise<void> {
   // @ts-expect-error a scope's dead letters can't be another one's
   await jobs().scope('acme').deadLetters.count({ scope: 'other' });
   jobs().executor({ handlers: [], retention: { succeeded: '7d', failed: false } });
-  // @ts-expect-error no state that ends
+  // @ts-expect-error not a finished state
   jobs().executor({ handlers: [], retention: { queued: '7d' } });
   // @ts-expect-error how many at most?
   await admin.cancelAll({ queues: ['mail'] }, {});
-  // @ts-expect-error no state of ours
+  // @ts-expect-error an unknown state
   await admin.list({ states: ['stuck'] });
   const { searchedTo } = await admin.list({ text: 'ECONNREFUSED', metadata: { orderId: '1' } }, { order: 'ended' });
   expectType<Date | null>()(searchedTo);
@@ -195,7 +195,7 @@ export async function operating(): Promise<void> {
   expectType<JobDetails | null>()(await jobs().get('77:charge', { payload: true }));
   expectType<Array<JobSnapshot | null>>()(await Promise.all(['a', 'b'].map(jobs().scope('acme').get)));
   expectType<JobFamily>()(await jobs().scope('acme').family('77:charge', { limit: 50 }));
-  // @ts-expect-error no order of ours
+  // @ts-expect-error an unknown order
   await admin.list({}, { order: 'newest' });
   // One filter serves lists, counts and bulk calls.
   const filter: JobFilter = { names: ['card.charge'], text: 'timeout' };
@@ -219,7 +219,7 @@ export function wordFor(state: JobState): string {
   }
 }
 
-/** A store of somebody else's is one when it has every member; it needs nothing of MikroORM. */
+/** A custom store only needs every member; it doesn't depend on MikroORM. */
 export function stores(given: JobStore, { settle: _, ...incomplete }: JobStore): void {
   const store: JobStore = { ...given, get: async () => null };
   // @ts-expect-error a member is missing

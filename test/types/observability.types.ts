@@ -50,7 +50,7 @@ export function events(): void {
   const settled = {} as JobsEvent<'attempt_settled'>;
   expectType<'attempt_settled'>()(settled.event);
 
-  // @ts-expect-error hosts listen, the library tells
+  // @ts-expect-error only the library emits events
   pg.events.emit(settled);
   // @ts-expect-error a listener is a function
   pg.events.subscribe('attempt_settled');
@@ -82,7 +82,7 @@ export function traces(context: TraceContext): void {
 
   // @ts-expect-error a context has its parent
   sendInvoiceV1.create({ id: 1 }, { trace: { traceState: 'a=1' } });
-  // @ts-expect-error the hook answers at once
+  // @ts-expect-error the hook is synchronous
   new Jobs({ orm: pgOrm, trace: async () => context });
 }
 
@@ -110,9 +110,9 @@ export function middleware(): void {
   new MemoryJobs().executor({ handlers: [], middleware: [(job, next) => (job.em satisfies undefined, next())] });
   expectType<'MIDDLEWARE'>()(new MiddlewareError('x').code);
 
-  // @ts-expect-error a middleware answers a promise
+  // @ts-expect-error middleware returns a promise
   pg.executor({ handlers, middleware: [() => 'ref'] });
-  // @ts-expect-error what it answers is a result reference
+  // @ts-expect-error middleware returns a result reference
   pg.executor({ handlers, middleware: [async () => 5] });
 }
 

@@ -1,4 +1,4 @@
-// What a unit of work takes and answers. Compiled by both type checks, never run.
+// The arguments and results of a unit of work. Compiled by both type checks, never run.
 import type { Consumed, Message, StageResult, Unit } from '../../src/index.ts';
 import { makeJobs, sendInvoice, type PgEntityManager } from './hosts.ts';
 import { expectType } from './same-type.ts';
@@ -64,9 +64,9 @@ export async function wrongUses(): Promise<void> {
   const { pg } = makeJobs();
   // @ts-expect-error which consumer?
   await pg.unitOfWork.consume(message, async () => {});
-  // @ts-expect-error content is text
+  // @ts-expect-error content is a string
   await pg.unitOfWork.consume({ ...message, content: {} }, 'billing', async () => {});
-  // @ts-expect-error a consumer's work answers nothing; the outcome is the answer
+  // @ts-expect-error a consumer's callback returns nothing; consume() returns the outcome
   await pg.unitOfWork.consume(message, 'billing', async () => 5);
   // @ts-expect-error work is asynchronous
   await pg.unitOfWork.execute(() => 5);

@@ -106,7 +106,7 @@ forEachDriver(driver => {
 if (drivers.includes('sqlite')) {
   test('on a SQLite file, consume() waits for another writer without blocking the event loop', async () => {
     world = await createWorld('sqlite', { file: true });
-    // Who waited as long as the host would, would outlast this test.
+    // A statement that blocked for the application's busy timeout would outlast this test.
     await world.orm.em.execute('pragma busy_timeout = 70000');
     const other = (await openOrm('sqlite', entities, { dbName: dbNameOf(world.orm) })).em.fork();
     await other.begin();

@@ -36,7 +36,7 @@ forEachDriver(driver => {
 
   afterAll(() => dropOrm(world.orm));
 
-  /** A database of its own, for what can't be swept up. */
+  /** A separate database, for changes that can't be cleaned up. */
   async function inOwnWorld(run: (own: World) => Promise<void>): Promise<void> {
     const own = await createWorld(driver);
     await run(own).finally(() => dropOrm(own.orm));
@@ -431,7 +431,7 @@ forEachDriver(driver => {
           await secondIsIn.promise;
         });
         await firstIsIn.promise;
-        // The first one sleeps, as a paused process does: its timers didn't ring.
+        // The first delivery sleeps like a paused process: its timers don't fire.
         await world.orm.em.fork().nativeUpdate(InboxMessage, { messageId: 'm-1' }, { leaseUntil: world.time.now() });
 
         const second = consume(async ({ em }) => {

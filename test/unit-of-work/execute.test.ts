@@ -35,13 +35,13 @@ forEachDriver(driver => {
 
   afterAll(() => dropOrm(world.orm));
 
-  /** A database of its own, for what can't be swept up. */
+  /** A separate database, for changes that can't be cleaned up. */
   async function inOwnWorld(run: (own: World) => Promise<void>, options: WorldOptions = {}): Promise<void> {
     const own = await createWorld(driver, options);
     await run(own).finally(() => dropOrm(own.orm));
   }
 
-  /** Some of everything. */
+  /** Writes a business row, a job and an outgoing message. */
   async function writeAll({ em, stage, outbox }: Unit<Em>, id = '1'): Promise<void> {
     em.persist(new Payment(id));
     await stage(sendReceipt.create({ payment: id }, { id }));
@@ -50,7 +50,9 @@ forEachDriver(driver => {
 
   const all = (...ids: string[]) => ({ payments: ids, jobs: ids, outbox: ids, inbox: [] });
 
-  /** What the query log says of the transaction, in order; MikroORM writes a begin with its level, before or after. */
+  /**
+   * The transaction statements in the query log, in order. MikroORM logs the isolation level before or after the begin.
+   */
   const steps = () =>
     world.queries
       .map(query =>

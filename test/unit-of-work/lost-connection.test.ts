@@ -24,7 +24,7 @@ describe('on PostgreSQL', () => {
   });
 });
 
-/** MikroORM 7 never gives one back to its pool, and waits for it when it is closed. */
+/** MikroORM 7 never returns a lost connection to its pool, and waits for it on close. */
 async function giveBackCutConnections(orm: TestOrm): Promise<void> {
   const connection = orm.em.getConnection() as unknown as { getNativeClient?(): Promise<Pool> };
   const pool = await connection.getNativeClient?.();

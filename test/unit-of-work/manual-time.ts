@@ -6,7 +6,7 @@ interface Waiting {
   readonly resolve: () => void;
 }
 
-/** A clock and its timers, which only move by hand. */
+/** A clock and timers that move only when the test moves them. */
 export class ManualTime implements Clock {
   #now: Micros = Date.UTC(2026, 0, 1) * 1000;
   readonly #waiting = new Set<Waiting>();
@@ -16,7 +16,7 @@ export class ManualTime implements Clock {
     return this.#now;
   }
 
-  /** How long the open timers have to go, in ms, the shortest first. */
+  /** The remaining time of the pending timers in ms, shortest first. */
   get timers(): number[] {
     return [...this.#waiting].map(({ until }) => (until - this.#now) / 1000).sort((a, b) => a - b);
   }
@@ -43,13 +43,13 @@ export class ManualTime implements Clock {
     return () => cancelled.abort();
   };
 
-  /** Moves the clock and rings what is due. */
+  /** Advances the clock and fires the timers that are due. */
   advance(ms: number): void {
     this.#now += ms * 1000;
     [...this.#waiting].filter(({ until }) => until <= this.#now).forEach(({ resolve }) => resolve());
   }
 
-  /** Resolves when a timer is open that has so many ms to go. */
+  /** Resolves when a pending timer has the given number of ms left. */
   async untilTimer(ms: number): Promise<void> {
     while (!this.timers.includes(ms)) {
       await new Promise<void>(resolve => {

@@ -52,7 +52,7 @@ export interface WorldOptions extends CreateOptions {
   readonly uow?: UnitOfWorkOptions;
 }
 
-/** A unit of work with real parts on a database of its own, with a clock and timers that only move by hand. */
+/** A real unit of work on its own database, with a manual clock and timers. */
 export async function createWorld(driver: Driver, { uow, ...options }: WorldOptions = {}): Promise<World> {
   const queries: string[] = [];
   const orm = await createOrm(driver, entities, {
@@ -65,7 +65,7 @@ export async function createWorld(driver: Driver, { uow, ...options }: WorldOpti
   return { orm, queries, driver, ...createUnitOfWork(orm, uow) };
 }
 
-/** The world of the next test: empty tables, a new clock, and options of its own. */
+/** Resets for the next test: empty tables, a new clock, and the given options. */
 export async function refresh({ orm, queries, driver }: World, uow: UnitOfWorkOptions = {}): Promise<World> {
   const em = orm.em.fork({ disableContextResolution: true });
   for (const { tableName } of entities.map(({ meta }) => meta)) {
@@ -112,14 +112,14 @@ export function aMessage(overrides: Partial<Message> = {}): Message {
   return { id: 'm-1', name: 'order.paid', version: '1', content: '{"order":1}', ...overrides };
 }
 
-/** A handler that writes some of everything. */
+/** A callback that writes a business row, a job and an outgoing message. */
 export async function handleOrder({ em, stage, outbox }: Unit<Em>): Promise<void> {
   em.persist(new Payment('p'));
   outbox.add(aMessage({ id: 'm-1:out' }));
   await stage(sendReceipt.create({ payment: 'p' }, { id: 'j' }));
 }
 
-/** What is stored when the message was handled once. */
+/** The stored rows after the message was handled once. */
 export const handled = { payments: ['p'], jobs: ['j'], outbox: ['m-1:out'], inbox: ['m-1/billing: processed'] };
 
 export interface Stored {
@@ -129,7 +129,7 @@ export interface Stored {
   readonly inbox: string[];
 }
 
-/** What is in the database, seen from outside: ids, and for the inbox the states. */
+/** The database contents, read outside the unit of work: ids, and states for the inbox. */
 export async function stored({ orm }: Pick<World, 'orm'>): Promise<Stored> {
   const em = orm.em.fork({ disableContextResolution: true });
   const [payments, jobs, outbox, inbox] = [
@@ -157,7 +157,7 @@ export async function outboxOf({ orm }: Pick<World, 'orm'>, id: string) {
   return orm.em.fork({ disableContextResolution: true }).findOneOrFail(OutboxMessage, { id });
 }
 
-/** Puts a receipt there as another delivery left it. */
+/** Inserts a receipt as another delivery would have left it. */
 export async function leaveReceipt(
   world: Pick<World, 'orm' | 'unitOfWork' | 'time'>,
   columns: Readonly<Record<string, unknown>>,
@@ -177,7 +177,7 @@ export function inMs(time: ManualTime, ms: number): Micros {
   return time.now() + ms * 1000;
 }
 
-/** A promise that a test resolves by hand. */
+/** A promise that the test resolves. */
 export function gate(): { readonly promise: Promise<void>; readonly resolve: () => void } {
   let resolve!: () => void;
   const promise = new Promise<void>(open => (resolve = open));

@@ -531,7 +531,7 @@ forEachDriver(driver => {
       }
     }
 
-    /** So many of them, some side by side: connections are few. */
+    /** Runs all rounds, a few at a time, since the pool is small. */
     async function eachRound(play: (round: number) => Promise<void>): Promise<void> {
       const side = driver === 'postgresql' ? 4 : 1;
       for (let round = 1; round <= rounds; round += side) {
@@ -544,7 +544,7 @@ forEachDriver(driver => {
     await orm.em.fork().transactional(em => jobs.stage(em, submission));
   }
 
-  /** As an executor does: it comes back to what somebody holds. */
+  /** Retries while the job is locked, as an executor does. */
   async function succeedInTheEnd(attempts: readonly Attempt[]): Promise<void> {
     for (let rest = attempts; rest.length > 0;) {
       const answers = await hosts[1]!.jobs.store.settle(rest.map(attempt => outcome(attempt, 'succeeded')));

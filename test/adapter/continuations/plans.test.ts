@@ -123,7 +123,7 @@ forEachDriver(driver => {
     return rows.map(row => String(row['QUERY PLAN'] ?? row.detail)).join('\n');
   }
 
-  /** What SQLite would read of our tables otherwise than by a job, or by a parent. */
+  /** The plan steps in which SQLite reads the library's tables other than by job or by parent. */
   async function searchesNotByKey(statement: string): Promise<string[]> {
     const byKey = /^SEARCH .*\(scope_hash=\? AND (id|job_id|parent_id)[=>]\?/;
     return (await explain(statement))
@@ -131,7 +131,7 @@ forEachDriver(driver => {
       .filter(step => /^(SCAN|SEARCH) (durable_job|[jdp]\b)/.test(step) && !byKey.test(step));
   }
 
-  /** How many rows all steps of a plan had in their hands, in a run that is taken back. */
+  /** The rows processed by all steps of a plan, measured in a run that is rolled back. */
   async function rowsRead(statement: string): Promise<number> {
     const em = on.orm.em.fork();
     await em.begin();
@@ -141,7 +141,7 @@ forEachDriver(driver => {
     return rowsOf(Object.values(row!)[0]);
   }
 
-  /** By the look-up, not by the search for the job itself, of which other tests have left many. */
+  /** Counts the child lookup only, not the search for the job itself, whose index has leftovers from other tests. */
   async function pagesRead(query: string): Promise<number> {
     const [row] = await on.orm.em.fork().execute(`explain (analyze, buffers, format json) ${query}`, [], 'all');
     const [{ Plan: plan }] = row!['QUERY PLAN'];

@@ -16,7 +16,7 @@ import {
 } from '../../support/orm.ts';
 import { orderSchema } from './order.ts';
 
-/** A host application: business rows, jobs, and what its ORM has sent to the database. */
+/** An application with business rows, jobs, and a log of its ORM's statements. */
 export interface Host {
   readonly driver: Driver;
   readonly orm: TestOrm;
@@ -31,7 +31,7 @@ export interface HostOptions extends CreateOptions {
   readonly jobsOptions?: Partial<JobsOptions<EntityManager>>;
 }
 
-/** On a fresh database. Give its `orm` to `dropOrm` at the end. */
+/** Creates a host on a fresh database. Pass its `orm` to `dropOrm` afterwards. */
 export async function createHost(driver: Driver, options: HostOptions = {}): Promise<Host> {
   const { entities = [orderSchema, ...jobEntities], jobsOptions, ...ormOptions } = options;
   const statements: string[] = [];
@@ -39,7 +39,7 @@ export async function createHost(driver: Driver, options: HostOptions = {}): Pro
   return hostOn(driver, await createOrm(driver, entities, logged(statements, ormOptions)), statements, jobsOptions);
 }
 
-/** One more process, so to say: connections of its own to the database of `first`. */
+/** Simulates another process: separate connections to the database of `first`. */
 export async function openHost(first: Host, options: Omit<HostOptions, 'file' | 'createSchema'> = {}): Promise<Host> {
   const { entities = [orderSchema, ...jobEntities], jobsOptions, ...ormOptions } = options;
   const statements: string[] = [];
@@ -75,7 +75,7 @@ export function useHost(driver: Driver, options: HostOptions = {}): Host {
   };
 }
 
-/** What the ORM sent while `work` ran. */
+/** The statements that the ORM sent while `work` ran. */
 export async function sentDuring(host: Host, work: () => Promise<unknown>): Promise<readonly string[]> {
   const before = host.statements.length;
   await work();
@@ -99,7 +99,7 @@ export async function idsIn(orm: TestOrm, table: string): Promise<string[]> {
   return rows.map(({ id }) => id);
 }
 
-/** Resolves when so many sessions of this database wait for a lock. PostgreSQL only. */
+/** Resolves when the given number of sessions wait for a lock in this database. PostgreSQL only. */
 export async function untilBlocked({ orm }: Pick<Host, 'orm'>, sessions = 1): Promise<void> {
   const em = orm.em.fork({ disableContextResolution: true });
 
@@ -119,7 +119,7 @@ async function empty({ orm }: Host): Promise<void> {
 
 function logged<T extends CreateOptions>(statements: string[], options: T): T {
   const logger = (message: string) => {
-    // The notification of an earlier commit follows that by itself.
+    // An earlier commit's notification is sent asynchronously, so it isn't counted.
     if (!message.includes('select pg_notify(')) statements.push(message);
   };
 

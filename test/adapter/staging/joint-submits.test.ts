@@ -56,7 +56,7 @@ forEachDriver(driver => {
     expect(other).toMatchObject({ created: true });
   });
 
-  // The client of PostgreSQL needs the ticks itself: its pool would hand out a connection after ten seconds.
+  // The PostgreSQL client needs nextTick itself: without it, its pool takes ten seconds to return a connection.
   if (driver === 'sqlite') {
     test('a submit resolves while fake timers replace process.nextTick', async () => {
       const stopped = jest.spyOn(process, 'nextTick').mockImplementation(() => {});
@@ -96,7 +96,7 @@ forEachDriver(driver => {
     return sent.filter(statement => statement.includes('insert into'));
   }
 
-  /** The host's own rule about payloads. */
+  /** An application-defined constraint on payloads. */
   async function refuse(text: string): Promise<void> {
     const { em } = host.orm;
     if (driver === 'sqlite') {

@@ -1,6 +1,6 @@
 import { defineEntity, p } from '@mikro-orm/core';
 
-/** The business row beside the job. */
+/** The business row that is written with the job. */
 export class Order {
   id!: string;
   note!: string | null;

@@ -3,7 +3,7 @@ import { aSubmission, sendMail } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { useHost, type Host } from './host.ts';
 
-/** Texts that a driver, a dialect or a formatter of SQL could take for something else. */
+/** Strings that a driver, a dialect or a SQL formatter could misinterpret. */
 const naughty = [
   '',
   ' ',
@@ -146,7 +146,7 @@ forEachDriver(driver => {
     expect((await rows(host)).map(({ payload }) => payload.length - 2)).toEqual(sizes);
   });
 
-  // Cutting a batch is the same on every database; parsing so much is slow on some.
+  // Batches are split the same way on every database, and some parse this much slowly.
   if (driver === 'sqlite') {
     test('a batch can be larger than one statement', async () => {
       const batch = Array.from({ length: 17 }, (_, index) =>

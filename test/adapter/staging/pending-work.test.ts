@@ -11,7 +11,7 @@ forEachDriver(driver => {
 
   test('stage() of one job sends one statement', async () => {
     await host.orm.em.fork().transactional(async em => {
-      // The first one of a process asks which process of the server it speaks to.
+      // A process's first stage also queries the backend process id.
       await host.jobs.stage(em, aSubmission());
       const sent = await sentDuring(host, () => host.jobs.stage(em, aSubmission()));
 

@@ -7,11 +7,11 @@ import { anOrder, orderSchema } from './order.ts';
 
 const sendMail = defineJob<unknown>()({ name: 'mail.send' });
 
-/** A process of its own: `program.ts driver database what`. */
+/** A child process: `program.ts driver database what`. */
 const [driver, dbName, what] = process.argv.slice(2) as [Driver, string, keyof typeof programs];
 
 const programs = {
-  /** Writes an order and its job in one transaction, and says after each step that it is there. */
+  /** Writes an order and its job in one transaction, and prints each step that it reaches. */
   async place(orm: TestOrm, jobs: Jobs): Promise<void> {
     const em = orm.em.fork();
     await em.begin();
@@ -24,7 +24,7 @@ const programs = {
     await reached('end');
   },
 
-  /** Submits a job for a fixed instant, and says what it was answered. */
+  /** Submits a job for a fixed time and prints the result. */
   async schedule(_: TestOrm, jobs: Jobs): Promise<void> {
     const notBefore = new Date('2031-03-09T02:30:00.123Z');
     const { job } = await jobs.submit(sendMail.create({ at: notBefore }, { id: 'job-1', notBefore }));
@@ -32,7 +32,7 @@ const programs = {
   },
 };
 
-/** With a step to stop at, the process says so there and waits to be killed. */
+/** At the given step, the process prints it and waits to be killed. */
 async function reached(step: string): Promise<void> {
   if (process.env.STOP_AT !== step) return;
   console.log(`reached ${step}`);

@@ -236,7 +236,7 @@ async function untilRepeated({ statements }: Host): Promise<void> {
   while (begins() < atFirst + 2) await new Promise(resolve => setImmediate(resolve));
 }
 
-/** A first transaction has staged and is open; a second one has been asked to stage, and can't go on. */
+/** The first transaction has staged and is open; the second one's stage is blocked. */
 async function twoStages(host: Host, firstJob: Submission, secondJob: Submission) {
   const first = host.orm.em.fork();
   await first.begin();

@@ -4,7 +4,7 @@ import { dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
 import { createHost, jobIds, orderIds, type Host } from './host.ts';
 import { anOrder } from './order.ts';
 
-/** What a trigger of the host's does with a job whose queue is 'guarded'. */
+/** How an application's trigger treats a job in the queue 'guarded'. */
 const skipping: Record<Driver, string[]> = {
   sqlite: [
     `create trigger guard before insert on durable_job when new.queue = 'guarded' begin select raise(ignore); end`,

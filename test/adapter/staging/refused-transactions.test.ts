@@ -6,7 +6,7 @@ import { createHost, jobIds, sentDuring, useHost, type Host } from './host.ts';
 
 type Stage = (em: EntityManager) => Promise<unknown>;
 
-/** `open` may send statements of the host's; what is counted is what the refused stage sends. */
+/** `open` may send its own statements; only those of the rejected stage are counted. */
 const refusals: {
   title: string;
   code: string;

@@ -9,7 +9,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
   const rounds = 20;
 
-  /** Resolves when all that was asked for in a transaction has ended, which may be after its rollback. */
+  /** Resolves when every call made in a transaction has settled, which may be after its rollback. */
   async function rolledBack(work: (em: Em, asked: Array<Promise<unknown>>) => void): Promise<void> {
     const asked: Array<Promise<unknown>> = [];
     const transaction = host.orm.em.fork().transactional(em => {
@@ -63,7 +63,8 @@ forEachDriver(driver => {
   });
 
   test('an outer rollback during a stage in a savepoint leaves no job', async () => {
-    // Of its own: knex (MikroORM 6) may end the savepoint later, in the transaction that is open on SQLite's connection by then.
+    // A separate host: knex (MikroORM 6) may end the savepoint later, in whichever transaction is then open on SQLite's
+    // connection.
     const own = await createHost(driver);
     for (let round = 0; round < 5 * rounds; round++) {
       const asked: Array<Promise<unknown>> = [];

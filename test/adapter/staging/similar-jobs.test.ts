@@ -23,7 +23,7 @@ forEachDriver(driver => {
 
     const [alone, ...together] = (await rowsIn(host)).map(row => {
       const [created, due, end] = [row.created_at, row.next_run_at, row.retry_until].map(Number);
-      // Of the clock only what it has to do with the others.
+      // Timestamps are compared only relative to each other.
       const times = { created_at: null, next_run_at: due! - created! < 1000, retry_until: end! - due! };
       return { ...row, id: null, payload: null, ...times };
     });

@@ -147,24 +147,24 @@ const gaveUp = {
   message: expect.stringMatching(/^submit\(\) timed out waiting for a connection.*`stage\(\)`/),
 };
 
-/** MikroORM 7 is told by `Jobs` how long to wait, 6 by its pool. */
+/** MikroORM 7 takes the timeout from `Jobs`, and 6 from its pool. */
 function oneConnection(): HostOptions {
   return mikroOrmMajor === 7
     ? { pool: { min: 0, max: 1 }, jobsOptions: { connectionTimeout: 1000 } }
     : { pool: { min: 0, max: 1, acquireTimeoutMillis: 1000 } as object };
 }
 
-/** One connection does one thing after the other: when this is answered, what had been waiting has been sent. */
+/** A single connection runs statements in order, so everything queued has been sent when this resolves. */
 async function everythingSent({ orm }: Host): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await orm.em.fork().execute('select 1');
 }
 
-/** Connections that are there already, so that opening one takes no part in the test. */
+/** Opens the pool's connections in advance, so that connect time doesn't affect the test. */
 async function fillPool({ orm }: Host): Promise<void> {
   await Promise.all([1, 2, 3].map(() => orm.em.fork().execute('select 1')));
 }
 
-/** The only wait for a clock here: it shows that this clock doesn't matter. */
+/** The only real-time wait here: it shows that this timeout doesn't apply. */
 function timeLimitPassed(ms: number): Promise<void> {
   return new Promise(resolve => setTimeout(resolve, ms));
 }

@@ -44,7 +44,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   beforeEach(() => host.jobs.submit(aSubmission({ id: taken })));
-  // Jest fails a test that leaves a rejection unhandled, if it is still there to see it.
+  // Jest fails a test with an unhandled rejection only if the rejection surfaces before the test ends.
   afterEach(() => nextTurn());
 
   describe('an unhandled rejection', () => {
@@ -104,7 +104,7 @@ forEachDriver(driver => {
       expect(await orderIds(host)).toEqual(['order-1']);
     });
 
-    // MikroORM 6 sends no event for the end of a savepoint: there the whole transaction is refused.
+    // MikroORM 6 has no event for the end of a savepoint, so the whole transaction is rejected there.
     test('rolls back the savepoint in which it was made', async () => {
       const order = host.orm.em.fork().transactional(async outer => {
         await outer.persist(anOrder('order-1')).flush();

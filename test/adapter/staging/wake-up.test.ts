@@ -11,7 +11,7 @@ const silent = { info: () => {}, warn: () => {}, error: () => {} };
 const due = expect.objectContaining({ kind: 'due' }) as unknown;
 
 forEachDriver(driver => {
-  // A connection that begins to listen gives a hint of its own.
+  // A LISTEN connection sends a notification of its own when it is established.
   const host = useHost(driver, { jobsOptions: { notifications: false } });
 
   test('a listener is notified of a staged job on commit, not on stage or flush', async () => {
@@ -286,7 +286,7 @@ forEachDriver(driver => {
   });
 });
 
-/** What a listener has heard so far. */
+/** The notifications that a listener has received so far. */
 function listening({ jobs }: Host): Iterable<StoreHint> & { stop(): Promise<void> } {
   const heard: StoreHint[] = [];
   const stop = jobs.store.subscribe(hint => heard.push(hint));

@@ -20,7 +20,7 @@ const schemaOf = (validate: (value: unknown) => unknown) =>
 const cycle: Record<string, unknown> = {};
 cycle.self = cycle;
 
-/** Whatever TypeScript would have refused: callers from JavaScript, and values that came as `any`. */
+/** Input that TypeScript would reject, as from JavaScript callers or `any` values. */
 const untyped = (options: unknown) => options as Parameters<typeof sendMail.create>[1];
 
 const create = (options: unknown) => () => sendMail.create({}, untyped(options));

@@ -19,7 +19,7 @@ import {
 } from './given.ts';
 import { insertMany } from './many-jobs.ts';
 
-// Rows as no call leaves them, but somebody with a database client may.
+// Row states that no call produces, but a manual edit can.
 
 forEachDriver(driver => {
   const on = useJobs(driver);
@@ -151,7 +151,7 @@ forEachDriver(driver => {
   });
 });
 
-/** Takes the rule of queued jobs from the table, to see that statements keep it by themselves. PostgreSQL's has none. */
+/** Drops the CHECK on queued jobs, to test that the statements enforce the rule themselves. PostgreSQL has none. */
 function withoutQueuedCheck(on: TestJobs): void {
   const ignoreChecks = async (value: 'on' | 'off') => {
     if (on.driver === 'sqlite') await on.orm.em.execute(`pragma ignore_check_constraints = ${value}`);

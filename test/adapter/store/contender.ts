@@ -3,7 +3,10 @@ import { jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { closeOrm, openOrm } from '../../support/orm.ts';
 
-/** A process of its own that claims and settles jobs of a SQLite file until none is queued: `contender.ts <file> <executor>`. */
+/**
+ * A child process that claims and settles the jobs of a SQLite file until none is queued: `contender.ts <file>
+ * <executor>`.
+ */
 const [dbName, executorId] = process.argv.slice(2) as [string, string];
 const orm = await openOrm('sqlite', jobEntities, { dbName });
 const { store } = new Jobs({ orm });

@@ -12,7 +12,10 @@ import { consoleLogger } from '../../../src/core/basics/logger.ts';
 import { openJobs, useJobs, whenMade, type TestJobs } from '../../support/builders.ts';
 import type { Driver, TestOrm } from '../../support/orm.ts';
 
-/** `Jobs` of several processes on one database, each with connections of its own; tests find it empty. */
+/**
+ * `Jobs` instances that simulate several processes on one database, each with its own connections. Each test starts
+ * empty.
+ */
 export function useSeveralJobs(driver: Driver, count: number): TestJobs[] {
   const all = [useJobs(driver, { file: true })];
 
@@ -25,10 +28,7 @@ export function useSeveralJobs(driver: Driver, count: number): TestJobs[] {
   return all;
 }
 
-/**
- * Two calls at once, the second one some turns of the event loop later; which one is first, and how many turns, changes from
- * round to round.
- */
+/** Races two calls. Their order, and the number of event loop turns between them, vary with the round. */
 export async function race<A, B>(round: number, a: () => Promise<A>, b: () => Promise<B>): Promise<[A, B]> {
   const turns = Math.floor(round / 2) % 5;
   const late = async <T>(call: () => Promise<T>) => {
@@ -41,7 +41,7 @@ export async function race<A, B>(round: number, a: () => Promise<A>, b: () => Pr
   return [first, second];
 }
 
-/** Calls for the items of a list, some at a time. */
+/** Calls a function for each item, with limited concurrency. */
 export async function inParallel<T, R>(
   items: readonly T[],
   atOnce: number,
@@ -74,7 +74,7 @@ export async function openTransaction({ driver, orm, clock }: TestJobs) {
   return { em, store, commit: () => em.commit(), rollback: () => em.rollback() };
 }
 
-/** Resolves once so many statements on this PostgreSQL database wait for a lock. */
+/** Resolves when the given number of statements wait for a lock in this PostgreSQL database. */
 export async function untilBlocked(orm: TestOrm, count = 1): Promise<void> {
   const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
   while ((await orm.em.fork().execute(waiting)).length < count) await nextTurn();

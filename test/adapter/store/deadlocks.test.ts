@@ -55,7 +55,7 @@ forEachDriver(driver => {
   });
 });
 
-/** As the server counted them; connections report when they end. */
+/** The server's deadlock count. Connections report their statistics when they close. */
 async function expectNoDeadlock(on: TestJobs, others: readonly TestJobs[]): Promise<void> {
   const counter = await openJobs(on);
   for (const { orm } of [on, ...others]) await closeOrm(orm);

@@ -15,7 +15,7 @@ import {
   succeeded,
 } from './given.ts';
 
-/** Every call that writes behind a token, and what it answers to one that is stale. */
+/** Every fenced write, and its result for a stale token. */
 const calls: Array<{
   call: string;
   ask: (on: TestJobs, attempts: readonly AttemptRef[]) => Promise<unknown[]>;
@@ -66,7 +66,7 @@ const calls: Array<{
   },
 ];
 
-/** Each way in which an attempt may have lost its job: what becomes of it, and the reference that is stale then. */
+/** Each way in which an attempt can lose its job: the resulting state, and the reference that is then stale. */
 const losses: Array<{ loss: string; lose: (on: TestJobs, attempt: Attempt) => Promise<AttemptRef> }> = [
   {
     loss: 'has a token of nobody',

@@ -28,7 +28,7 @@ export async function aDueJob(on: TestJobs, given: SubmissionGiven = {}): Promis
   return keyOf(submission);
 }
 
-/** A job that runs, as the attempt that owns it. */
+/** Starts a job and returns the attempt that owns it. */
 export async function aRunningJob(on: TestJobs, given: SubmissionGiven = {}): Promise<Attempt> {
   return start(on, await aDueJob(on, given));
 }
@@ -57,7 +57,7 @@ export async function start({ store, clock }: TestJobs, key: JobKey): Promise<At
   return attempt;
 }
 
-/** A job in a state that its life brought it to; `awaiting` is set by hand, as nothing makes it yet. */
+/** A job brought to a state through real transitions; `awaiting` is set directly. */
 export async function aJobIn(on: TestJobs, state: JobState, given: SubmissionGiven = {}): Promise<JobKey> {
   const { store } = on;
 
@@ -87,7 +87,7 @@ export async function aJobIn(on: TestJobs, state: JobState, given: SubmissionGiv
   }
 }
 
-/** What of a settlement a test may say. */
+/** The settlement fields that a test can override. */
 type Given = Partial<{
   progress: Progress;
   resultRef: string | null;
@@ -140,7 +140,7 @@ export const outcomes: Readonly<Record<Settlement['outcome'], (attempt: AttemptR
   snoozed,
 };
 
-/** What the tables hold of a job, column for column. */
+/** A job's stored rows, column by column. */
 export async function stored({ orm }: Pick<TestJobs, 'orm'>, { scope, id }: JobKey): Promise<Stored> {
   const read = async (sql: string) => {
     return (await orm.em.fork().execute(sql, [scopeHash(scope), id])) as Record<string, string | number | null>[];
@@ -158,7 +158,7 @@ export async function countJobs({ orm }: Pick<TestJobs, 'orm'>, state?: JobState
   return Number(row!.count);
 }
 
-/** Brings a row to where no call of the store would. */
+/** Sets columns directly, to reach a state that no store call produces. */
 export async function setColumns(orm: TestOrm, { scope, id }: JobKey, columns: StoredRow): Promise<void> {
   const assignments = Object.keys(columns).map(column => `${column} = ?`);
 
@@ -186,7 +186,7 @@ export function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef {
 
 const bigints = /_at$|_until$|_before$/;
 
-/** PostgreSQL's driver gives a bigint as text. */
+/** PostgreSQL's driver returns a bigint as a string. */
 function withNumbers(row: Record<string, string | number | null>): StoredRow {
   return Object.fromEntries(
     Object.entries(row).map(([column, value]) => [

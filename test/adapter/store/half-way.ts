@@ -3,10 +3,10 @@ import type { JobKey } from '../../../src/core/basics/job-key.ts';
 import { aSubmission, type TestJobs } from '../../support/builders.ts';
 import { aRunningJob, ended, keyOf, rescheduled, start, stored, type Stored, type StoredRow } from './given.ts';
 
-// Jobs that have come half way: something stands in each column that a move may clear. Three starts are allowed.
+// Jobs in mid-life, with a value in every column that a transition may clear. They allow three attempts.
 
 const day = 86_400_000_000;
-/** When the moves are made; all that was before is older. */
+/** The time of the transitions under test; all earlier timestamps are older. */
 export const now = Date.UTC(2030, 0, 2) * 1000;
 export const later = now + day;
 
@@ -23,7 +23,7 @@ export async function running(on: TestJobs): Promise<Attempt> {
   return second;
 }
 
-/** It runs, and is to be cancelled. */
+/** A running job with a cancel request. */
 export async function marked(on: TestJobs): Promise<Attempt> {
   const attempt = await running(on);
   await on.store.cancel(keyOf(attempt), { reason: 'not needed' });
@@ -31,7 +31,7 @@ export async function marked(on: TestJobs): Promise<Attempt> {
   return attempt;
 }
 
-/** It waits for its third start. */
+/** A job that waits for its third attempt. */
 export async function queued(on: TestJobs, nextRunAt = later): Promise<Attempt> {
   const attempt = await running(on);
   await on.store.settle([rescheduled(attempt, { nextRunAt })]);
@@ -55,7 +55,7 @@ export async function cancelled(on: TestJobs): Promise<Attempt> {
 
 export const parent: JobKey = { scope: '', id: 'parent' };
 
-/** It waits for a parent that was interrupted, and may still succeed or be cancelled. */
+/** A job that waits for an interrupted parent, which may still succeed or be cancelled. */
 export async function awaiting(on: TestJobs): Promise<JobKey> {
   const attempt = await aRunningJob(on, { id: parent.id });
   const child = aSubmission({ ...keptFor, after: [parent] });
@@ -65,7 +65,7 @@ export async function awaiting(on: TestJobs): Promise<JobKey> {
   return keyOf(child);
 }
 
-/** The columns that a move has changed, of the job and of each of its attempts; a new row is whole. */
+/** The columns that a transition changed, on the job and on each attempt; a new row is listed in full. */
 export async function changesOf(on: TestJobs, key: JobKey, move: () => Promise<unknown>) {
   const before = await stored(on, key);
   on.clock.set(now);

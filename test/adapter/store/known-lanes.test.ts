@@ -21,7 +21,7 @@ forEachDriver(driver => {
     },
   });
   afterEach(() => void (afterLook = () => {}));
-  /** A new one for each test, as the store remembers what it knew. */
+  /** A new one for each test, since the store caches lanes per executor. */
   let executorId: string;
   beforeEach(async () => {
     const executor = anExecutor();

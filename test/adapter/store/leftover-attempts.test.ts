@@ -89,7 +89,7 @@ forEachDriver(driver => {
     });
   });
 
-  /** A queued job with the attempts of an earlier one under its identity. */
+  /** A queued job with the attempt rows of an earlier job that had the same identity. */
   async function leftovers(id: string, queue = 'default'): Promise<void> {
     const key = await aJobIn(on, 'failed', { id, queue });
     await on.orm.em.fork().execute(`delete from durable_job where id = ?`, [key.id]);

@@ -13,7 +13,7 @@ import { StatementLog } from './statement-log.ts';
 interface Case {
   readonly call: string;
   readonly ask: (on: TestJobs, attempt: Attempt) => Promise<unknown>;
-  /** Beside the key. */
+  /** Excluding the primary key. */
   readonly index?: string;
 }
 
@@ -170,7 +170,7 @@ forEachDriver(driver => {
     });
   });
 
-  /** Which of our tables a statement would read whole, and by which indexes it would read the others. */
+  /** The tables that a statement would scan in full, and the indexes that it would use for the others. */
   async function plan(statement: string): Promise<{ scans: string[]; indexes: string[] }> {
     return driver === 'sqlite' ? sqlitePlan(statement) : postgresPlan(statement);
   }
@@ -209,7 +209,7 @@ forEachDriver(driver => {
   }
 });
 
-/** Thousands of rows that a claim of `mail.send` has no business with, and statistics that know of them. */
+/** Thousands of rows that a claim of `mail.send` must not read, with up-to-date planner statistics. */
 async function fill({ orm }: TestJobs): Promise<void> {
   const em = orm.em.fork();
   const insert = (
@@ -255,7 +255,7 @@ async function fill({ orm }: TestJobs): Promise<void> {
 /** Queues and executors are a handful of rows. */
 const growing = /^durable_job(_attempt|_dependency|_audit|_statistics)?$/;
 
-/** Not what is asked once, about the database itself. */
+/** Excludes one-time queries about the database itself. */
 function isQuery(statement: string): boolean {
   return /^(with|select|update|insert|delete)\b/i.test(statement) && !/current_setting|pg_namespace/.test(statement);
 }

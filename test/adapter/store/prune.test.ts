@@ -26,7 +26,7 @@ forEachDriver(driver => {
     expect(await counts()).toEqual({ jobs: 4, attempts: 2, dependencies: 3 });
 
     expect(await on.store.purge([parent], ['succeeded'])).toBe(1);
-    // The child of what succeeded has one parent less to look at.
+    // The child of a succeeded job has one parent fewer to check.
     expect(await counts()).toEqual({ jobs: 3, attempts: 1, dependencies: 2 });
     expect(await on.store.purge([keyOf(child)], ['cancelled'])).toBe(1);
     expect(await counts()).toEqual({ jobs: 2, attempts: 1, dependencies: 1 });
@@ -132,7 +132,7 @@ forEachDriver(driver => {
     };
   }
 
-  /** What the deletion doesn't see, and what comes after it does, as with a transaction that commits between. */
+  /** Makes a row invisible to the deletion but visible afterwards, like a transaction that commits in between. */
   async function appearsWithTheDeletion({ id }: JobKey): Promise<void> {
     const em = on.orm.em.fork();
     const appear = `update durable_job set state = 'awaiting', attempt_token = null, executor_id = null where id = '${id}'`;

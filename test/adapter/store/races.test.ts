@@ -31,7 +31,7 @@ forEachDriver(driver => {
   const one = (round: number) => all[round % all.length]!.store;
   const other = (round: number) => all[(round + 1) % all.length]!.store;
 
-  // Whatever won: no half of a move is left.
+  // Whichever call won, no transition is half applied.
   afterEach(async () => expect(await inconsistencies(on)).toEqual([]));
 
   test('concurrent claims on separate connections get each job exactly once', async () => {
@@ -301,7 +301,7 @@ forEachDriver(driver => {
     const watch = async () => {
       while (!isDone) {
         for (const pair of await jobsWithAttempts(all.at(-1)!)) seen.add(pair);
-        // With better-sqlite3 the reads alone would leave no turn to anybody else.
+        // better-sqlite3 is synchronous, so the reads would starve the event loop.
         await nextTurn();
       }
     };
@@ -337,7 +337,7 @@ async function allKeys({ orm }: TestJobs): Promise<JobKey[]> {
   return (await orm.em.fork().execute('select scope, id from durable_job order by created_at')) as JobKey[];
 }
 
-/** Of every job, its state and those of its attempts, read in one statement. */
+/** The state of every job and of its attempts, read in one statement. */
 async function jobsWithAttempts({ orm }: TestJobs): Promise<string[]> {
   const rows = (await orm.em.fork().execute(
     `select j.id, j.state, a.ordinal, a.state as attempt_state from durable_job j

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { aSubmission, createJobs, type TestJobs } from '../../support/builders.ts';
 import { dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
 
-/** A trigger of the host's that skips the updates of jobs. */
+/** An application's trigger that skips updates of jobs. */
 const skipping: Record<Driver, string[]> = {
   sqlite: ['create trigger guard before update on durable_job begin select raise(ignore); end'],
   postgresql: [

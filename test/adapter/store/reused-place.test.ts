@@ -12,7 +12,7 @@ forEachDriver(driver => {
   describe.each(['everything', 'job', 'nothing'] as const)('keeping %s', keep => {
     async function twoInOnePlace(): Promise<{ lost: Attempt; other: Attempt }> {
       const em = on.orm.em.fork();
-      // Not `vacuum`: it frees no place while any older transaction on the server might still see the row.
+      // Not `vacuum`: it frees no row id while an older transaction on the server might still see the row.
       const [place, empty] =
         driver === 'sqlite' ? ['rowid', 'delete from durable_job'] : ['ctid::text', 'truncate durable_job cascade'];
       const places = async () => em.execute(`select ${place} as place from durable_job`);

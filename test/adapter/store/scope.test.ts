@@ -4,7 +4,7 @@ import { aSubmission, useJobs, type TestJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { aDueJob, dueJobs, ended, start, stored } from './given.ts';
 
-/** Scopes that a database might take for one, by case, by normalisation, by trimming. */
+/** Scopes that a database might treat as equal through case folding, normalisation or trimming. */
 const pairs: Array<[pair: string, one: string, other: string]> = [
   ['another scope', 'acme', 'other'],
   ['upper and lower case', 'Owner', 'owner'],

@@ -5,9 +5,9 @@ import { forEachDriver } from '../../support/orm.ts';
 import { aRunningJob, ended, outcomes, rescheduled, snoozed, succeeded, type StoredRow } from './given.ts';
 import { changesOf, later, marked, now, running } from './half-way.ts';
 
-// The exact columns, as a snapshot doesn't show all of them. What isn't named here stays as it was.
+// Checks the exact columns, since a snapshot omits some. Columns that aren't named must be unchanged.
 
-/** On the job, beside what every settlement clears; and on the attempt, beside its end. */
+/** The job's columns apart from those that every settlement clears, and the attempt's apart from its end time. */
 const settlements: Array<{
   title: string;
   settle: (attempt: Attempt) => Settlement;

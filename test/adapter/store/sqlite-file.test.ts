@@ -128,7 +128,7 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
   test('in rollback-journal mode a commit waits for a reader without blocking the event loop', async () => {
     const journaled = await createJobs(driver, { file: true });
     const reading = await openWithoutWal(journaled.orm);
-    // Who waited for the reader as long as the host would, in the commit, would outlast this test.
+    // A commit that blocked on the reader for the application's busy timeout would outlast this test.
     await setBusyTimeout(journaled.orm, 70_000);
     const attempt = await aRunningJob(journaled);
     const reader = reading.em.fork();

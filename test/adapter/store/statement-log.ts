@@ -1,17 +1,17 @@
 import type { OrmOptions } from '../../support/orm.ts';
 
-/** What MikroORM sends, values and all, as its own logger has it. */
+/** Records the statements that MikroORM logs, with their values. */
 export class StatementLog {
   readonly #lines: string[] = [];
 
-  /** For the ORM whose statements are to be seen. */
+  /** Options for the ORM whose statements are recorded. */
   readonly options: OrmOptions = {
     debug: ['query', 'query-params'],
     colors: false,
     logger: message => void this.#lines.push(message),
   };
 
-  /** The statements of one call, in their order; not the notification of an earlier call, nor what the listener asks when it has connected. */
+  /** The statements of one call, in order, without an earlier call's notification or the listener's initial queries. */
   async of(call: () => Promise<unknown>): Promise<string[]> {
     this.#lines.length = 0;
     await call();

@@ -10,7 +10,7 @@ interface Call {
   readonly ask: (on: TestJobs, attempt: Attempt) => Promise<unknown>;
 }
 
-/** Every call on a running job, with statements that have no business with its payload. */
+/** Every call on a running job whose statements must not touch the payload. */
 const withoutPayload: Call[] = [
   { call: 'get', ask: ({ store }, attempt) => store.get(keyOf(attempt)) },
   { call: 'attempts', ask: ({ store }, attempt) => store.attempts(keyOf(attempt)) },

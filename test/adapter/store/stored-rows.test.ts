@@ -19,15 +19,16 @@ import {
   running,
 } from './half-way.ts';
 
-// The exact columns, as a snapshot doesn't show all of them. What isn't named here stays as it was; settlements have a file of their own.
+// Checks the exact columns, since a snapshot omits some. Columns that aren't named must be unchanged. Settlements have
+// their own test file.
 
 interface Move<From> {
   readonly move: string;
   readonly from: (on: TestJobs) => Promise<From>;
   readonly make: (on: TestJobs, job: From) => Promise<unknown>;
-  /** What is written on the job, beside one revision more. */
+  /** The columns written to the job, apart from the incremented revision. */
   readonly job: StoredRow;
-  /** What is written on each of its attempts; one that isn't listed is gone. */
+  /** The columns written to each attempt; an attempt that isn't listed must be deleted. */
   readonly attempts: readonly StoredRow[];
 }
 

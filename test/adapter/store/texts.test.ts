@@ -3,7 +3,7 @@ import { aClaim, anExecutor, aSubmission, sendMail, useJobs } from '../../suppor
 import { forEachDriver } from '../../support/orm.ts';
 import { ended, keyOf, rescheduled, start, stored } from './given.ts';
 
-/** What a driver, a placeholder or a collation might take for something else. */
+/** Strings that a driver, a placeholder or a collation might misinterpret. */
 const texts = {
   quotes: `it's "quoted" \`twice\``,
   backslashes: String.raw`C:\new\table \\ \' \u0041`,

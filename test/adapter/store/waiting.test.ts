@@ -41,12 +41,12 @@ const repair: Call = (store, job) => store.repair!(keyOf(job), { priority: 5 });
 const cancelMany: Call = async (store, job) => (await store.cancelAll!([keyOf(job)], {}))[0];
 const retryMany: Call = async (store, job) => (await store.retryAll!([keyOf(job)], {}))[0];
 
-/** The first call is made in a transaction that stays open; the second one is answered by how that ended. */
+/** The first call runs in a transaction that stays open; the second call's result depends on how it ends. */
 const cases: Array<{
   first: [string, Call];
   second: [string, Call];
   of: 'running' | 'queued' | 'failed';
-  /** The answer while the transaction is open; without one, the call waits for its end. */
+  /** The result while the transaction is open; if absent, the call waits for the transaction to end. */
   meanwhile?: unknown;
   afterCommit: unknown;
   afterRollback: unknown;
@@ -315,7 +315,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', driver
   });
 });
 
-/** The attempt of a running job; of any other job its key, with what an attempt would have. */
+/** The attempt of a running job; for any other job, its key with placeholder attempt fields. */
 async function aJobFor(on: TestJobs, state: 'running' | 'queued' | 'failed'): Promise<Attempt> {
   if (state === 'running') return aRunningJob(on);
   const key: JobKey = await aJobIn(on, state);

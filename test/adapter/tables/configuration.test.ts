@@ -158,7 +158,7 @@ async function asRole(work: (shop: TestOrm, schema: string) => Promise<void>): P
   }
 }
 
-/** Listens where every version does for the job table of this schema. */
+/** Listens on the channel that every version uses for the job table of this schema. */
 async function heardFrom(schema: string): Promise<{ client: pg.Client; heard: unknown[] }> {
   const heard: unknown[] = [];
   const client = new pg.Client({ connectionString: urlOf(dbNameOf(orm)) });

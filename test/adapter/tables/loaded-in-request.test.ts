@@ -51,7 +51,7 @@ test('handlers inherit neither the request nor the transaction in which the libr
   expect(seen).toEqual([2, 2, false]);
 });
 
-// As outside of any request. With no arguments in their place it would show everybody's rows, or none.
+// The same as outside any request. Without arguments the filter would return every tenant's rows, or none.
 test('a filter that needs arguments fails a handler, unless middleware provides them', async () => {
   const { defineJob, jobEntities, Jobs } = await import('../../../src/index.ts');
   orm = await createOrm('sqlite', [Order, ...jobEntities]);

@@ -6,7 +6,7 @@ import { createTables, dbNameOf, openOrm, type OrmOptions, type TestOrm } from '
 
 export const mail = defineJob()({ name: 'mail' });
 
-/** Submits a job and stages one, and answers how they ended. */
+/** Submits one job and stages another, and returns how they ended. */
 export async function runBoth(jobs: Jobs<TestOrm['em']>, em: TestOrm['em']): Promise<string[]> {
   const executor = jobs.executor({ handlers: [jobs.handler(mail, () => {})], concurrency: 2 });
   await executor.start();
@@ -20,12 +20,12 @@ export async function runBoth(jobs: Jobs<TestOrm['em']>, em: TestOrm['em']): Pro
   return ended.map(({ state }) => state);
 }
 
-/** Changes the library's entities as a host can. */
+/** Changes the library's entity metadata, as an application can. */
 export function onMetadata(change: (meta: EntityMetadata) => void): OrmOptions {
   return { discovery: { onMetadata: meta => void (meta.tableName?.startsWith('durable_') && change(meta)) } };
 }
 
-/** What a host does that migrates each schema with an ORM of its own. */
+/** Migrates each schema with its own ORM, as an application might. */
 export async function createTablesIn(orm: TestOrm, schema: string): Promise<void> {
   await createTables(await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm), schema }));
 }

@@ -19,7 +19,7 @@ export class NatsServer extends ServerProcess {
     this.#folder = folder;
   }
 
-  /** Where the program is; null: this machine has none. */
+  /** The path of the program; null if it isn't installed. */
   static find(): string | null {
     return folderOf('nats-server', '/usr/sbin');
   }

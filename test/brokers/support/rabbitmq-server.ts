@@ -61,7 +61,7 @@ export class RabbitmqServer {
     });
   }
 
-  /** Where the programs are; null: this machine has none, and no micromamba to get them. */
+  /** The location of the programs; null if they aren't installed and micromamba isn't available. */
   static find(): string | null {
     return folderWith('rabbitmq-server', '/usr/lib/rabbitmq/bin');
   }
@@ -100,7 +100,7 @@ export class RabbitmqServer {
     return (await promisify(execFile)('rabbitmqctl', ['-q', ...args], { env: this.#env, cwd: this.#folder })).stdout;
   }
 
-  /** As if the power failed. */
+  /** Kills the server, as in a power failure. */
   crash(): Promise<void> {
     return this.#process.crash();
   }

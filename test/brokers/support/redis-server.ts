@@ -4,7 +4,7 @@ import path from 'node:path';
 import { freePort } from '../../../scripts/postgres-server.ts';
 import { folderWith, ServerProcess } from './server-process.ts';
 
-/** A Redis on a free port that has on disk what it has confirmed. */
+/** A Redis on a free port that persists every write before confirming it. */
 export class RedisServer extends ServerProcess {
   readonly port: number;
   readonly #folder: string;
@@ -30,7 +30,7 @@ export class RedisServer extends ServerProcess {
     this.#folder = folder;
   }
 
-  /** Where the program is; null: this machine has none, and no micromamba to get it. */
+  /** The location of the program; null if it isn't installed and micromamba isn't available. */
   static find(): string | null {
     return folderWith('redis-server');
   }

@@ -9,7 +9,7 @@ export interface ServerCommand {
   readonly program: string;
   readonly args?: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
-  /** What it says when it can be reached. */
+  /** The output that shows that the server is ready. */
   readonly ready: string;
 }
 
@@ -41,7 +41,7 @@ export class ServerProcess {
     });
   }
 
-  /** As if the power failed. */
+  /** Kills the server, as in a power failure. */
   async crash(): Promise<void> {
     if (this.#process?.exitCode === null && this.#process.signalCode === null) {
       const ended = once(this.#process, 'exit');
@@ -68,13 +68,13 @@ export async function freePorts(count: number): Promise<number[]> {
   return [...ports];
 }
 
-/** The folder that has the program; null: this machine has none. */
+/** The folder that contains the program; null if it isn't installed. */
 export function folderOf(program: string, ...usual: readonly string[]): string | null {
   const folders = [...(process.env.PATH ?? '').split(path.delimiter), ...usual];
   return folders.find(folder => fs.existsSync(path.join(folder, program))) ?? null;
 }
 
-/** The same, but where there is micromamba, a missing program is installed. */
+/** Also installs a missing program if micromamba is available. */
 export function folderWith(program: string, ...usual: readonly string[]): string | null {
   const found = folderOf(program, ...usual);
   return found === null && spawnSync('micromamba', ['--version']).status === 0

@@ -14,7 +14,7 @@ import {
 } from '../../support/orm.ts';
 import { buildPackage, Host, removePackage } from './support/host.ts';
 
-/** An enum and a greeting: what TypeScript and other packages do to a configuration. */
+/** A configuration with an enum and console output, as TypeScript and other packages produce. */
 const configuration = (body: string) => `
 import { defineConfig } from '@mikro-orm/sqlite';
 import { defineEntity, p } from '@mikro-orm/core';

@@ -10,15 +10,15 @@ export interface Said {
 }
 
 interface Place {
-  /** What is typed at questions; without it, nobody can be asked. */
+  /** The answers to prompts; if absent, the command is non-interactive. */
   readonly answers?: readonly string[];
-  /** Of the terminal; without it, the output goes to a pipe. */
+  /** The terminal's width; if absent, the output goes to a pipe. */
   readonly columns?: number;
   readonly hasColors?: boolean;
   readonly database?: Partial<Database>;
-  /** The machine. The executors of tests run on `alpha`. */
+  /** The host name. Test executors run on `alpha`. */
   readonly host?: string;
-  /** Whether a command that looks may write, as the test does meanwhile, on the same connection. */
+  /** Keeps the connection writable during a read-only command, for tests that write on it meanwhile. */
   readonly isShared?: boolean;
   /** Ctrl+C. */
   readonly interrupted?: AbortSignal;
@@ -26,7 +26,7 @@ interface Place {
   readonly onWrite?: (text: string) => void;
 }
 
-/** Somebody who types commands. A command that only looks can't write. */
+/** Simulates an operator who types commands. A read-only command can't write. */
 export class Operator {
   readonly #on: TestJobs;
   readonly #place: Place;

@@ -7,7 +7,7 @@ export interface Failure {
   readonly outcome?: 'failed' | 'interrupted';
 }
 
-/** Submits a job, starts it and has it fail for good. */
+/** Submits a job, starts it and fails it permanently. */
 export async function failJob(
   { jobs, store }: TestJobs,
   submission: Submission,

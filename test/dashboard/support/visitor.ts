@@ -3,7 +3,7 @@ import type { TestJobs } from '../../support/builders.ts';
 
 export const everything: DashboardAccess = { actor: 'ann', may: 'act', scopes: 'all' };
 
-/** What a browser sends with a form of the page itself. */
+/** The headers that a browser sends with a same-origin form. */
 const sameOrigin = { 'sec-fetch-site': 'same-origin', 'content-type': 'application/x-www-form-urlencoded' };
 
 type Fields = Readonly<Record<string, string | readonly string[]>>;
@@ -14,7 +14,7 @@ export interface Answer {
   readonly text: string;
 }
 
-/** Somebody with a browser, by default one who may do everything. */
+/** Simulates a browser user, by default with all permissions. */
 export class Visitor {
   readonly #on: TestJobs;
   readonly #options: Partial<DashboardOptions>;
@@ -45,7 +45,7 @@ export class Visitor {
   }
 }
 
-/** What a person reads: the markup without its tags. */
+/** The visible text: the markup without its tags. */
 export function textOf(markup: string): string {
   return markup
     .replace(/<(script|style|head)[^>]*>.*?<\/\1>/gs, '')

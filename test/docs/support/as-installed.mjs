@@ -2,7 +2,7 @@ import { registerHooks } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { entries, root } from './pages.ts';
 
-// Samples lie outside of the repository, and import packages as an application does that has installed them.
+// Samples are outside the repository, and import packages as an application that installed them would.
 const here = pathToFileURL(`${root}/`).href;
 
 registerHooks({

@@ -26,7 +26,7 @@ const otherPackages = `
 
 export interface Compiled {
   readonly program: ts.Program;
-  /** What is wrong with the samples, as `page:line: problem`. */
+  /** The compile errors in the samples, as `page:line: problem`. */
   readonly problems: readonly string[];
 }
 
@@ -61,7 +61,7 @@ export function compile(
   return { program, problems };
 }
 
-/** What the shop exports, as names that every sample knows. */
+/** The shop's exports, as globals for every sample. */
 function globalsOf(shop: string): string {
   const from = `import(${JSON.stringify(path.join(root, shop))})`;
   const exported = [...textOf(shop).matchAll(/^export (?:declare )?(const|class|interface) (\w+)/gm)];
@@ -79,8 +79,8 @@ function globalsOf(shop: string): string {
 }
 
 /**
- * The samples of a page as one module, each in its own lines, so that what is found has the page's numbers. Each sample is
- * a block within the one before, so it may use that one's names, or take them for something else.
+ * Joins a page's samples into one module, keeping their line numbers so that errors refer to the page. Each sample is a
+ * block nested in the previous one, so it can use or shadow that sample's names.
  */
 function moduleOf(page: string): string {
   const lines: string[] = [];
@@ -95,7 +95,7 @@ function moduleOf(page: string): string {
   return `${lines.join('\n')}\n${'}'.repeat(samples.length)}\n${[...imports].join('\n')}\nexport {};`;
 }
 
-/** Imports and exports can't stand in a block. */
+/** Imports and exports aren't allowed in a block. */
 function withoutModuleSyntax(code: string, imports: Set<string>): string {
   const file = ts.createSourceFile('sample.ts', code, ts.ScriptTarget.Latest, true);
   let text = code;
@@ -153,7 +153,7 @@ function programOf(files: ReadonlyMap<string, string>): ts.Program {
   const host = ts.createCompilerHost(forSamples);
   const { getSourceFile, fileExists } = host;
   host.fileExists = file => files.has(file) || fileExists(file);
-  // Or it doesn't look for files in folders that aren't there.
+  // Otherwise TypeScript doesn't look for files in folders that don't exist.
   delete host.directoryExists;
   host.getSourceFile = (file, version) => {
     const text = files.get(file);
@@ -170,7 +170,7 @@ function describe({ file, start, messageText }: ts.Diagnostic): string {
   return `${name}:${line}: ${ts.flattenDiagnosticMessageText(messageText, '\n')}`;
 }
 
-/** Beside the sources, so that packages are found. */
+/** Next to the sources, so that packages resolve. */
 function virtualPath(file: string): string {
   return path.join(root, 'samples', file).replaceAll(path.sep, '/');
 }

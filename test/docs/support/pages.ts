@@ -3,7 +3,7 @@ import path from 'node:path';
 
 export const root = path.join(import.meta.dirname, '../../..');
 
-/** All pages that people read, without the one that is generated. */
+/** All documentation pages except the generated one. */
 export const pages: readonly string[] = [
   'README.md',
   ...fs
@@ -13,7 +13,7 @@ export const pages: readonly string[] = [
     .sort(),
 ];
 
-/** What users import, and where it is here. */
+/** Maps each public import path to its source file. */
 export const entries: Readonly<Record<string, string>> = Object.fromEntries(
   [
     ['', 'src'],
@@ -75,7 +75,7 @@ export function tablesOf(page: string): string[][][] {
     );
 }
 
-/** What stands between backticks. */
+/** The text between backticks. */
 export function codeIn(text = ''): string[] {
   return [...text.matchAll(/`([^`]+)`/g)].map(([, code]) => code!);
 }

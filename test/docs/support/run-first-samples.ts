@@ -1,4 +1,4 @@
-// Runs the first sample of each page that is named, in a new shop, and writes what went wrong as a line of JSON.
+// Runs the first sample of each named page in a new shop, and prints the failures as a line of JSON.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -46,7 +46,7 @@ async function problemsOf(page: string): Promise<string[]> {
   return found;
 }
 
-/** If an executor runs: until nothing is due. */
+/** If an executor is running, waits until no job is due. */
 async function untilDone(jobs: shop.Opened['jobs']): Promise<void> {
   const until = performance.now() + patienceMs;
 

@@ -12,7 +12,7 @@ import {
 } from '../../../src/index.ts';
 import { createTables, type TestOrm } from '../../support/orm.ts';
 
-// The shop that all samples of the documentation are about: what a page uses and doesn't define itself is here.
+// The shop that all documentation samples use. It defines every name that a page uses without defining it.
 
 export class Order {
   id: string;
@@ -60,7 +60,7 @@ export interface Charge {
   readonly isBusy: boolean;
 }
 
-/** Stands for a bank. */
+/** A fake bank. */
 export const bank = {
   async charge(
     { orderId }: { readonly orderId: string },
@@ -70,7 +70,7 @@ export const bank = {
   },
 };
 
-/** Stands for a mail server. */
+/** A fake mail server. */
 export const mailer = { async send(_orderId: string, _signal?: AbortSignal): Promise<void> {} };
 
 export const handleCharge: JobHandler<typeof chargeCard> = async job => {
@@ -80,7 +80,7 @@ export const handleReceipt: JobHandler<typeof sendReceipt> = job => mailer.send(
 
 /** What a broker, or a test, has received. */
 export const sent: Message[] = [];
-/** Stands for a broker. */
+/** A fake broker. */
 export const transport: Transport = {
   publish: async messages => {
     sent.push(...messages);
@@ -117,7 +117,7 @@ export declare const tracer: {
   span<T>(name: string, parent: TraceContext | null, work: () => Promise<T>): Promise<T>;
 };
 
-/** What is new for each page: an empty database, and what is made for it. */
+/** The state that is created anew for each page: an empty database and the objects that use it. */
 export interface Opened {
   readonly orm: MikroORM;
   readonly jobs: Jobs<EntityManager>;

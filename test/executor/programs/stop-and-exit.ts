@@ -3,7 +3,8 @@ import { defineJob } from '../../../src/core/job/definition.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { entities, World } from '../support/world.ts';
 
-// One job ends, one never does; then the executor stops and the ORM is closed. Whatever is left would keep this process alive.
+// One job finishes and one never does; then the executor stops and the ORM is closed. Any leaked handle would keep this
+// process alive.
 const [driver, dbName] = process.argv.slice(2) as [Driver, string];
 const work = defineJob<object>()({ name: 'work', timeout: '10d' });
 const world = new World(driver, await openOrm(driver, entities, { dbName }), systemClock);

@@ -5,7 +5,7 @@ import { defineJob } from '../../../src/core/job/definition.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { entities, World } from '../support/world.ts';
 
-// Runs the job that is there until it is told to stop. Its connections stay open, and a timer would keep it alive for ever.
+// Runs the stored job until a signal arrives. Its connections stay open, and a timer would keep it alive for ever.
 const [driver, dbName, mode] = process.argv.slice(2) as [Driver, string, string];
 const work = defineJob<object>()({ name: 'work' });
 const world = new World(driver, await openOrm(driver, entities, { dbName }), systemClock);

@@ -1,6 +1,6 @@
 import type { EventName, JobsEvent, JobsEvents } from '../../../src/core/events/events.ts';
 
-/** What was told on a stream since it began to listen. */
+/** Records the events of a stream from the moment it subscribes. */
 export class Heard {
   readonly all: JobsEvent[] = [];
   readonly #end: () => void;
@@ -17,7 +17,7 @@ export class Heard {
     return this.all.filter(({ event }) => event === name) as unknown as JobsEvent<Name>[];
   }
 
-  /** Resolves when so many of them were told. */
+  /** Resolves when the given number of them have been emitted. */
   async until<Name extends EventName>(name: Name, count = 1): Promise<JobsEvent<Name>[]> {
     while (this.of(name).length < count) {
       await new Promise<void>(resolve => this.#listeners.push(resolve));

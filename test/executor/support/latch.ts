@@ -1,4 +1,4 @@
-/** A promise that the test opens. */
+/** A promise that the test resolves. */
 export interface Latch<T = void> {
   readonly opened: Promise<T>;
   open(value: T): void;
@@ -11,7 +11,7 @@ export function latch<T = void>(): Latch<T> {
   return { opened, open };
 }
 
-/** Lets so many turns of the event loop pass: enough for everything that needn't wait to have happened. */
+/** Lets the given number of event loop turns pass, enough for all work that waits for nothing. */
 export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) {
     await new Promise(resolve => setImmediate(resolve));

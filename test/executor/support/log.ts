@@ -4,7 +4,7 @@ export interface LogEntry extends LogFields {
   readonly level: 'info' | 'warn' | 'error';
 }
 
-/** A host's logger that keeps what it is told. */
+/** A logger that records its entries. */
 export class Log implements Logger {
   readonly entries: LogEntry[] = [];
   #listeners: Array<() => void> = [];
@@ -25,7 +25,7 @@ export class Log implements Logger {
     return this.entries.filter(entry => entry.event === event);
   }
 
-  /** Warnings and errors, but for how jobs ended. */
+  /** Warnings and errors, except those about job outcomes. */
   get troubles(): string[] {
     return this.entries
       .filter(({ level, event }) => level !== 'info' && event !== 'attempt_settled' && event !== 'attempt_recovered')

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../src/core/basics/clock.ts';
 import type { Micros } from '../../../src/core/basics/time.ts';
 
-/** Stands still until a test moves it. */
+/** A clock that moves only when the test moves it. */
 export class ManualClock implements Clock {
   #now: Micros = Date.UTC(2026, 0, 1) * 1000;
 

@@ -4,7 +4,7 @@ import type { JobStore } from '../../../src/core/contracts/job-store.ts';
 type Method =
   | 'subscribe' | 'register' | 'updateExecutor' | 'renew' | 'recoverLapsed' | 'retire' | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'recover' | 'running' | 'prune'; // prettier-ignore
 
-/** Stands between the executor and the real store: sees each call, may hold it up, fail it, or lose its answer. */
+/** Sits between the executor and the real store: it sees each call, and can delay it, fail it or lose its result. */
 type KeyMethod = 'claimKey' | 'completeKey' | 'releaseKey' | 'pruneKeys';
 
 export type Taps = {

@@ -30,13 +30,13 @@ export interface WorldOptions extends CreateOptions {
   readonly clock?: Clock;
 }
 
-/** A host application on a database of its own: an ORM, its Jobs, and executors that end with the test. */
+/** An application on its own database: an ORM, its Jobs, and executors that stop with the test. */
 export class World {
   readonly driver: Driver;
   readonly orm: TestOrm;
   readonly clock: Clock;
   readonly log = new Log();
-  /** What its executors tell; what `jobs` tells is in `jobs.events`. */
+  /** The executors' events; those of `jobs` are in `jobs.events`. */
   readonly events = new EventStream(this.log);
   readonly jobs: Jobs<EntityManager>;
   readonly idempotency: IdempotencyStore;
@@ -47,7 +47,7 @@ export class World {
     this.driver = driver;
     this.orm = orm;
     this.clock = clock;
-    // One process, whose executors are told at once; a connection that begins to listen would have them look once more.
+    // Executors in one process are notified directly; a LISTEN connection would cause an extra poll when it connects.
     this.jobs = new Jobs({ orm, clock, logger: this.log, notifications: false });
     this.#adapter = adapterOf<EntityManager>(orm.em as never, clock, { logger: this.log });
     this.idempotency = this.#adapter.stores.idempotency;

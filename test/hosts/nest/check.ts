@@ -28,7 +28,7 @@ void (async () => {
   setTimeout(() => assert.fail('it goes on'), 5000).unref();
 })();
 
-/** An application that starts before its tables runs its jobs when they are there. */
+/** An application that starts before its tables exist runs its jobs once they do. */
 async function checkStart(): Promise<void> {
   const app = await open('last');
   assert.deepEqual(await app.get(JobsHealth).check('jobs'), {
@@ -72,7 +72,7 @@ async function checkFailedStart(throwing: string): Promise<void> {
   assert.ok(!happened.includes('executor_started'), happened.join());
 }
 
-/** A job that is at work when the signal comes still succeeds. */
+/** A job that is running when the signal arrives still succeeds. */
 async function checkSignal(way: string): Promise<void> {
   const app = fork(path.join(path.dirname(process.argv[1]!), 'main.js'), [way]);
   await once(app, 'message');

@@ -7,7 +7,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { startsWithoutDatabase } from './version.js';
 import { appModule, Billing, ofDatabase } from './shop.js';
 
-/** An application that starts before its database runs its jobs when that is there. */
+/** An application that starts before its database runs its jobs once the database is up. */
 export async function checkDatabaseAway(): Promise<void> {
   const url = new URL(ofDatabase.clientUrl);
   const { server, sockets } = openWayTo(url);

@@ -23,7 +23,7 @@ const noteSchema = defineEntity({
 const plain = defineJob()({ name: 'plain' });
 const transactional = defineJob()({ name: 'transactional' });
 
-/** Uses whatever Nest injects, as people do it in a request. */
+/** Uses everything that Nest injects, as application code does in a request. */
 @Injectable()
 class Writer {
   constructor(
@@ -98,7 +98,7 @@ export async function checkEntityManagers(): Promise<void> {
       providers: [
         Writer,
         Handlers,
-        // Queries while it is made, which needs a context, too. Without one for each request, nobody could.
+        // Queries during construction, which needs a context too. That is only possible in a request-scoped provider.
         scope === Scope.DEFAULT
           ? { provide: 'orders', useValue: 0 }
           : { provide: 'orders', useFactory: (em: EntityManager) => em.count(Order), inject: [EntityManager], scope },

@@ -1,4 +1,4 @@
-// A small application, and what happens in it from its start to its end.
+// A small application that records its lifecycle from start to shutdown.
 import { defineEntity, EntityManager, MikroORM, p } from '@mikro-orm/core';
 import { MikroOrmModule } from '@mikro-orm/nestjs';
 import { PostgreSqlDriver } from '@mikro-orm/postgresql';
@@ -44,7 +44,7 @@ export class Billing {
     await this.markCharged(job.payload.orderId);
   }
 
-  /** A signal comes in the middle of it. It still can use the database, and add jobs. */
+  /** A signal arrives while it runs. It can still use the database and add jobs. */
   @HandleJob(wait)
   async wait({ id }: JobOf<typeof wait>): Promise<void> {
     process.send?.('at work');
@@ -75,7 +75,7 @@ export class Shipping {
   }
 }
 
-/** Of somebody else, with a client that handlers may need. One of its hooks may throw. */
+/** A third-party module with a client that handlers may need. One of its hooks can throw. */
 export function foreign(name: string, throwing?: string, imports: Array<Type | DynamicModule> = []): Type {
   const hook = (hookName: string) => async () => {
     happened.push(`${name}: ${hookName}`);
@@ -107,7 +107,7 @@ const note = ({ event }: LogFields) => void (event.startsWith('executor_') && ha
 
 export type Place = 'first' | 'last' | 'nested';
 
-/** The jobs' module at this place among the others. */
+/** Puts the jobs module at this position among the other modules. */
 export function appModule(place: Place, throwing?: string, clientUrl = ofDatabase.clientUrl): Type {
   const jobs = JobsModule.forRootAsync({
     imports: [MikroOrmModule.forFeature([orderSchema])],

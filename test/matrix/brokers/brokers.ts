@@ -91,7 +91,7 @@ function rabbitmq(type: 'classic' | 'quorum'): QueueBroker {
   };
 }
 
-/** A status is the answer for this message. Without one, its fate is unknown. */
+/** An HTTP status is this message's result. Without one, the outcome is unknown. */
 async function post({ library, receiver }: App, message: OutgoingMessage, signal: AbortSignal): Promise<PublishAnswer> {
   const url = `http://${host}:${receiver.port}/${message.destination}`;
 

@@ -17,7 +17,10 @@ interface Connection<W> {
   unsent: Buffer;
 }
 
-/** Stands between the workers of one cell and a shared broker. It breaks the network, and knows when nothing is in transit. */
+/**
+ * Sits between the workers of one cell and a shared broker. It breaks the network, and knows when nothing is in
+ * transit.
+ */
 export class BrokerProxy<W extends Wire = Wire> {
   readonly clock = new BrokerClock();
   readonly #server = net.createServer({ noDelay: true }, near => this.#accept(near));

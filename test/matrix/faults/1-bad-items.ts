@@ -25,7 +25,7 @@ export const faults: Fault[] = [
       await cell.addBacklog();
       const worker = await cell.spawn();
 
-      // Nothing tells these from callbacks that take long, so they may hold up the others. But the operator must be told.
+      // These look like slow callbacks, so they may hold up the others. But they must be reported to the operator.
       await expectLogged(cell, cell.role.flaws['hangs without a timeout']!, 30 * lease);
       await expectAlarm(cell);
       worker.send({ type: 'end hangs' });
@@ -33,7 +33,9 @@ export const faults: Fault[] = [
   },
 ];
 
-/** Bad items stand ahead of good ones. The good ones finish; the bad ones end, or are reported until somebody repairs them. */
+/**
+ * Bad items are ahead of good ones. The good ones finish; the bad ones end, or are reported until they are repaired.
+ */
 function badItems(name: string, flaw: Flaw, count: (cell: Cell) => number): Fault {
   const run = async (cell: Cell) => {
     cell.isSupervised = flaw.startsWith('kills');

@@ -5,7 +5,7 @@ import type { Worker } from './worker.ts';
 
 /** `drainTimeout`, `abortGrace` and the last try, in seconds. */
 export const stopLimit = 30 + 5 + 2;
-/** A lapsed lease, the maintenance turn that notices it, and a slow callback. */
+/** An expired lease, the maintenance turn that notices it, and a slow callback. */
 const recoveryLimit = 6 * lease;
 /** MikroORM's default pool, and the listener. */
 const maxConnections = 11;
@@ -40,7 +40,7 @@ export async function expectLogged(cell: Cell, cause: RegExp, limit = cell.role.
   await cell.until(`Visibility: nothing in the log matches ${cause}`, limit, isLogged, 1);
 }
 
-/** Visibility: the log tells of a fault of the process, in the role's words. */
+/** Visibility: the log reports a fault of the process, in the role's words. */
 export function expectSign(cell: Cell, sign: keyof Signs, limit?: number): Promise<void> {
   return expectLogged(cell, (cell.role.signs ?? signsOfExecutors)[sign], limit);
 }
@@ -83,7 +83,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   await expectProgress(cell, [...(await cell.role.states(cell)).keys()]);
 
   if ((await cell.itemsIn('failed', 'interrupted')).length > 0) {
-    // Failed jobs wait for a person; they don't make the process unhealthy.
+    // Failed jobs wait for an operator; they don't make the process unhealthy.
     await expectAlarm(cell, 0, ['health()']);
   }
   await expectAllClear(cell);

@@ -45,7 +45,7 @@ export class Worker {
     });
 
     const { stdin, stdout } = this.#child.process;
-    // A worker may kill itself while a command is on its way; `exit` tells of that.
+    // A worker may kill itself while a command is in flight; `exit` reports that.
     stdin!.on('error', () => {});
     readline.createInterface({ input: stdout! }).on('line', line => this.#receive(JSON.parse(line) as Report));
     void this.#child.exited.then(exit => {

@@ -14,7 +14,7 @@ import {
   type SpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 
-/** The real SDK, registered for the process, whose exporters keep what they get. */
+/** The real SDK, registered for the process, with in-memory exporters. */
 export class Recording {
   readonly #exporter = new InMemorySpanExporter();
   readonly #counter = new StartCounter();
@@ -33,13 +33,13 @@ export class Recording {
     metrics.setGlobalMeterProvider(this.#meters);
   }
 
-  /** Those that have ended, in the order of their beginning. */
+  /** The ended spans, in start order. */
   get spans(): readonly ReadableSpan[] {
     const started = ({ startTime: [seconds, nanos] }: ReadableSpan) => seconds * 1e9 + nanos;
     return this.#exporter.getFinishedSpans().toSorted((a, b) => started(a) - started(b));
   }
 
-  /** How many have begun and not ended, or ended twice. */
+  /** The number of spans that were started and not ended, or ended twice. */
   get unbalanced(): number {
     return this.#counter.open;
   }
@@ -59,7 +59,7 @@ export class Recording {
     return found[0]!;
   }
 
-  /** Runs a request of the host, as its server's instrumentation does. */
+  /** Runs an application request, as HTTP server instrumentation does. */
   async request<T>(name: string, work: (span: Span) => Promise<T>): Promise<T> {
     return trace.getTracer('host').startActiveSpan(name, async span => {
       try {
@@ -70,7 +70,7 @@ export class Recording {
     });
   }
 
-  /** What the metrics say now, by name; of each series its value, or what a histogram has counted. */
+  /** The current metrics by name: each series' value, or a histogram's count. */
   async metrics(): Promise<Record<string, Array<{ attributes: Attributes; value: number }>>> {
     this.#metrics.reset();
     await this.#meters.forceFlush();
@@ -110,7 +110,7 @@ class StartCounter implements SpanProcessor {
   async shutdown(): Promise<void> {}
 }
 
-/** Where a span belongs: the span above it, and those that it has links to. */
+/** A span's parent and links. */
 export function placeOf(span: ReadableSpan): { readonly parent: string | undefined; readonly links: string[] } {
   return { parent: span.parentSpanContext?.spanId, links: span.links.map(({ context }) => context.spanId) };
 }

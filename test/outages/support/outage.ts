@@ -3,7 +3,7 @@ import { World } from '../../executor/support/world.ts';
 import { dbNameOf, postgresUrl, type Driver } from '../../support/orm.ts';
 import { PostgresProxy } from './postgres-proxy.ts';
 
-/** A database that is away for a while, as one process sees it. */
+/** A temporary database outage, as one process sees it. */
 export interface Outage {
   readonly world: World;
   begin(): Promise<void>;
@@ -64,7 +64,7 @@ async function readOnly(onStatement?: () => void): Promise<Outage> {
 async function locked(journal: 'wal' | 'delete', onStatement?: () => void): Promise<Outage> {
   const world = await World.open('sqlite', { ...told(onStatement), file: true });
   await world.orm.em.fork().execute(`pragma journal_mode = ${journal}`);
-  // Who waited as long as the host would, with everything else at a stand, would outlast the test.
+  // A statement that blocked the event loop for the application's busy timeout would outlast the test.
   await world.orm.em.fork().execute('pragma busy_timeout = 70000');
   const { MikroORM } = await import('@mikro-orm/sqlite');
   const other = await MikroORM.init({ dbName: dbNameOf(world.orm), entities: world.orm.config.get('entities') as [] });

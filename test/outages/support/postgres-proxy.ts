@@ -2,11 +2,13 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { postgresUrl } from '../../support/orm.ts';
 
-/** Stands between a process and its PostgreSQL: the network, or the server, that is gone for a while. */
+/** A proxy between a process and PostgreSQL that simulates network and server outages. */
 export class PostgresProxy {
-  /** Connections that were asked for, had or not. */
+  /** The number of connection attempts, successful or not. */
   asked = 0;
-  /** Asked for each reply that ends a transaction, an implicit one too. If true, the connection is cut instead. */
+  /**
+   * Called for each reply that ends a transaction, including an implicit one. If true, the connection is cut instead.
+   */
   losesCommitReply = () => false;
   readonly #target: URL;
   readonly #server: net.Server;
@@ -39,25 +41,25 @@ export class PostgresProxy {
     return [...this.#pairs].find(([near]) => near.remotePort === clientPort)?.[1]?.localPort;
   }
 
-  /** Cuts every connection, and those that are asked for from now on. */
+  /** Cuts every connection, including new ones. */
   goAway(): void {
     this.#state = 'gone';
     this.#cutAll();
   }
 
-  /** Lets nothing through any more, in either direction, and tells nobody. */
+  /** Silently drops all traffic in both directions. */
   fallSilent(): void {
     this.#state = 'silent';
   }
 
-  /** What is connected is silent from now on, as behind a firewall that forgot it, and nobody is told. Others are let through. */
+  /** Silently drops the traffic of existing connections, like a firewall that expired them. New connections work. */
   forget(): void {
     for (const sockets of this.#pairs) {
       sockets.forEach(socket => socket?.removeAllListeners('data').pause());
     }
   }
 
-  /** What was sent meanwhile is lost with its connection. */
+  /** Data sent meanwhile is lost with its connection. */
   comeBack(): void {
     this.#cutAll();
     this.#state = 'there';

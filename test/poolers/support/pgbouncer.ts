@@ -5,13 +5,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { asNobody, freePort } from '../../../scripts/postgres-server.ts';
 
-// Debian puts it where only root's PATH leads.
+// Debian installs it in a folder that is only on root's PATH.
 const env = { ...process.env, PATH: `${process.env.PATH}${path.delimiter}/usr/sbin` };
 
-/** A PgBouncer in transaction mode, before every database of a server. */
+/** A PgBouncer in transaction mode, in front of every database of a server. */
 export class PgBouncer {
   static readonly isInstalled = spawnSync('pgbouncer', ['--version'], { env }).status === 0;
-  /** The way to the server through it. */
+  /** The server's address through the pooler. */
   readonly url: string;
   readonly #folder: string;
   readonly #process: ChildProcess;

@@ -1,7 +1,7 @@
 import type { MikroORM, Options } from '@mikro-orm/postgresql';
 import { defineJob, Job, jobEntities, Jobs } from '../../../src/index.ts';
 
-// Uses a bit of everything on an empty database, to be bundled with all that it needs. Prints what came of it.
+// Uses every feature briefly on an empty database and prints the results. It is bundled with its dependencies.
 const [driver, clientUrl, dbName] = process.argv.slice(2) as [string, string, string];
 const { MikroORM: Orm } = (await (driver === 'sqlite'
   ? import('@mikro-orm/sqlite')

@@ -3,7 +3,7 @@ import { defineJob, Job, jobEntities, Jobs } from '../../../src/index.ts';
 import { openOrm, type Driver } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 
-// A process that every start of `poison` kills, without a word to the database.
+// A process that every attempt of `poison` kills, without writing to the database.
 const [driver, dbName, mode] = process.argv.slice(2) as [Driver, string, string | undefined];
 const orm = await openOrm(driver, jobEntities, { dbName });
 const jobs = new Jobs({ orm });

@@ -4,8 +4,8 @@ import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { openOrm, type Driver } from '../../support/orm.ts';
 import { runUntilTerminated, shortLease } from './run-until-terminated.ts';
 
-// An executor with a short lease, whose jobs do one thing outside of the database, once: two lines in a file, with a moment
-// between them. The job `hangs` never comes to the second one.
+// An executor with a short lease, whose jobs have one external effect through job.once(): two lines in a file, with a
+// pause between them. The job `hangs` never writes the second line.
 const [driver, dbName, name, effects] = process.argv.slice(2) as [Driver, string, string, string];
 const orm = await openOrm(driver, jobEntities, { dbName, pool: { min: 0, max: 10 } });
 const jobs = new Jobs({ orm, logger: { info: () => {}, warn: () => {}, error: () => {} } });

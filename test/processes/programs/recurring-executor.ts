@@ -2,7 +2,7 @@ import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { openOrm, type Driver } from '../../support/orm.ts';
 import { runUntilTerminated } from './run-until-terminated.ts';
 
-// Fires what is recurring and runs nothing, until it is told to end.
+// Fires recurring jobs and runs none, until it is terminated.
 const [driver, dbName] = process.argv.slice(2) as [Driver, string];
 const orm = await openOrm(driver, jobEntities, { dbName });
 const jobs = new Jobs({ orm });

@@ -1,7 +1,7 @@
 import type { Executor } from '../../../src/executor/executor.ts';
 import { closeOrm, type TestOrm } from '../../support/orm.ts';
 
-/** Runs an executor until the process is told to end, and says when it has started. */
+/** Runs an executor until the process is terminated, and prints a line when it has started. */
 export async function runUntilTerminated(
   executor: Pick<Executor<unknown>, 'start' | 'stop'>,
   orm: TestOrm,
@@ -15,7 +15,7 @@ export async function runUntilTerminated(
   await closeOrm(orm);
 }
 
-/** What a test may wait for: a process that died is noticed within three seconds. */
+/** Intervals short enough for tests: a dead process is detected within three seconds. */
 export const shortLease = {
   progressInterval: 100,
   renewEvery: 300,

@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline';
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { closeOrm, openOrm } from '../../support/orm.ts';
 
-// Another process, without an executor: does what each line of its input says, and says so.
+// A process without an executor that runs each line of its input as a command, and confirms it.
 const [dbName] = process.argv.slice(2) as [string];
 const orm = await openOrm('postgresql', jobEntities, { dbName });
 const jobs = new Jobs({ orm });

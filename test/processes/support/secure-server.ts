@@ -8,7 +8,7 @@ import { asNobody, PostgresServer } from '../../../scripts/postgres-server.ts';
 const selfSigned = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=managed'];
 const access = ['hostssl all postgres all trust', 'hostssl all all all scram-sha-256'];
 
-/** A PostgreSQL as providers manage it: with TLS only, a certificate that nobody knows, and a password. */
+/** A PostgreSQL like a managed one: TLS only, with an untrusted certificate and a password. */
 export class SecureServer {
   /** For its user `app`, without the password. */
   readonly url: string;

@@ -9,7 +9,7 @@ import { adapterOf } from '../../support/adapter.ts';
 import { ManualClock } from '../../support/builders.ts';
 import { createOrm, dbNameOf, dropOrm, openOrm, type Driver, type TestOrm } from '../../support/orm.ts';
 
-/** A host application as one process has it: an ORM with connections of its own, and everything on it. */
+/** One application process: an ORM with its own connections, and everything built on it. */
 export interface Host {
   readonly driver: Driver;
   readonly orm: TestOrm;
@@ -25,7 +25,7 @@ export interface Several {
 
 const tables = ['durable_job_dependency', 'durable_job_attempt', 'durable_job', 'durable_executor', 'durable_job_queue', 'durable_recurring_job', 'durable_idempotency_claim', 'durable_job_audit', 'durable_job_statistics']; // prettier-ignore
 
-/** So many of them on one database that the tests of a block share; each test finds it empty. SQLite: one file. */
+/** Several hosts on one database shared by a describe block. Each test starts empty. SQLite uses one file. */
 export function useSeveral(driver: Driver, count: number, given: { readonly clock?: Clock } = {}): Several {
   const hosts: Host[] = [];
   const clock = new ManualClock();

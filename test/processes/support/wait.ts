@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { patience } from '../../support/until.ts';
 
-/** Looks again and again until the condition gives something. */
+/** Polls until the condition returns a truthy value. */
 export async function eventually<T>(look: () => T | Promise<T>, patienceMs?: number): Promise<NonNullable<T>> {
   const goOn = patience(() => String(look), patienceMs);
 

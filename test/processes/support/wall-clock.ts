@@ -26,8 +26,9 @@ export function changesOf(zone: string, firstYear: number, lastYear: number): Ch
 }
 
 /**
- * What docs/cron-jobs.md promises of a five-field expression between two instants (the first left out) with one change between
- * them: each minute is looked at, and the clock on the wall read. Knows numbers, lists, ranges, steps and *, no names.
+ * A reference implementation of docs/cron-jobs.md for a five-field expression between two instants (the first excluded)
+ * with one clock change between them: it reads the wall clock for each minute. Supports numbers, lists, ranges, steps
+ * and *, but no names.
  */
 export function occurrencesAround({ at, before, after }: Change, cron: string, from: number, to: number): number[] {
   const isListed = matcherOf(cron);

@@ -1,4 +1,4 @@
-// Opens the database as a command that only looks, and tries to write all the same. Prints why it couldn't.
+// Opens the database like a read-only command, tries to write, and prints the error.
 import { connect } from '../../../../src/cli/orm/connect.ts';
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} };

@@ -1,4 +1,4 @@
-// Builds what `npm run build` does, without declarations, into the folder of a package: node build.ts FOLDER
+// Builds the package like `npm run build`, without declarations, into a folder: node build.ts FOLDER
 import fs from 'node:fs';
 import path from 'node:path';
 import { build, type InlineConfig } from 'tsdown';

@@ -33,7 +33,7 @@ export interface Running {
   readonly said: (text: string) => Promise<void>;
 }
 
-/** The folder of an application that has these packages of MikroORM, and nothing else. */
+/** An application folder that has only these MikroORM packages. */
 export class Host {
   readonly folder = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-host-')));
 
@@ -58,13 +58,13 @@ export class Host {
     return this.starts(...args).ended;
   }
 
-  /** The same as a line of a shell, with `jobs` for the command. */
+  /** Runs a shell line there, with `jobs` as the command. */
   shell(line: string): Promise<Ended> {
     const command = `'${process.execPath}' '${path.join(builtPackage, 'dist/cli.mjs')}'`;
     return this.#run('sh', ['-c', line.replaceAll('jobs', command)]).ended;
   }
 
-  /** Runs a program of ours there. */
+  /** Runs a test program there. */
   runs(program: string, ...args: readonly string[]): Promise<Ended> {
     return this.#run(process.execPath, [path.join(root, program), ...args]).ended;
   }
@@ -99,7 +99,7 @@ export class Host {
   }
 }
 
-/** What jest sets, other programs believe: MikroORM then takes TypeScript for granted. */
+/** Other programs act on Jest's environment variables: MikroORM would assume that TypeScript is available. */
 function withoutJest(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(
     Object.entries(env).filter(([name]) => !/^(JEST|MIKRO_ORM|NODE_ENV|FORCE_COLOR)/.test(name)),

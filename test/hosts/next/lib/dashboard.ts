@@ -4,7 +4,7 @@ import { jobs } from './jobs';
 
 export const dashboard = createDashboard({ jobs });
 
-/** Stands for a login. */
+/** A fake login. */
 export async function user(): Promise<string | undefined> {
   return (await cookies()).get('user')?.value;
 }
