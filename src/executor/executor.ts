@@ -14,7 +14,7 @@ import { ConnectionBudget, reservedConnections } from '../core/loops/connection-
 import { settlesWithin } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/measured.ts';
-import { lastTryMs, StartedExecutor } from './started-executor.ts';
+import { finalWritesMs, StartedExecutor } from './started-executor.ts';
 
 /**
  * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.
@@ -134,7 +134,7 @@ export class Executor<Em = any> {
       () => {},
     );
 
-    if (await settlesWithin(started, drainTimeoutMs + abortGraceMs + lastTryMs)) {
+    if (await settlesWithin(started, drainTimeoutMs + abortGraceMs + finalWritesMs)) {
       return closed;
     }
     this.#host.logger.error(

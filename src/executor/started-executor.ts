@@ -10,10 +10,9 @@ import type { HandlerList } from './attempts/handler-list.ts';
 import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
 import { Claimer } from './claimer.ts';
 import { LeaseKeeper } from './maintenance/lease-keeper.ts';
-import { logUndecided } from './attempts/log-undecided.ts';
-import { mostUnsettled } from './attempts/most-unsettled.ts';
+import { emitStarted, logUndecided } from './attempts/attempt-events.ts';
 import { runDetached } from '../core/loops/run-detached.ts';
-import { heedHint } from './heed-hint.ts';
+import { handleNotification } from './handle-notification.ts';
 import { Poller } from './claims/poller.ts';
 import { ProblemPublisher } from './maintenance/problem-publisher.ts';
 import type { Problems } from '../core/events/problems.ts';
@@ -23,16 +22,15 @@ import { recoverInterrupted } from './maintenance/recover-interrupted.ts';
 import { recoverOrphans } from './maintenance/recover-orphans.ts';
 import type { RunningAttempt } from './attempts/running-attempt.ts';
 import { RunningAttempts } from './attempts/running-attempts.ts';
-import { SharedWork } from './maintenance/shared-work.ts';
-import { Settler } from './attempts/settler.ts';
+import { BackgroundTasks } from './maintenance/background-tasks.ts';
+import { maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { Slots, type SharedPool } from './claims/slots.ts';
 import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
-import { tellStarted } from './attempts/tell-started.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
 /** How long a shutdown waits for its final database writes after the shutdown deadline. */
-export const lastTryMs = 2000;
+export const finalWritesMs = 2000;
 
 /** One run of an executor, from start to stop: its registration, its poller and its attempts. */
 export class StartedExecutor<Em> {
@@ -58,10 +56,10 @@ export class StartedExecutor<Em> {
   /** Aborted when the executor holds no more jobs. Lease renewals continue until then. */
   readonly #released = new AbortController();
   /** Aborted at the shutdown deadline, which ends the retries of pending writes. */
-  readonly #budget = new AbortController();
+  readonly #shutdownDeadline = new AbortController();
   readonly #lease: LeaseKeeper;
   readonly #unknown: UnknownAttempts;
-  readonly #shared: SharedWork;
+  readonly #background: BackgroundTasks;
   #loops: Promise<unknown> = Promise.resolve();
   #renewing: Promise<void> = Promise.resolve();
   #unsubscribe: () => Promise<void> = () => Promise.resolve();
@@ -108,15 +106,15 @@ export class StartedExecutor<Em> {
       options,
       metadata,
       runningTokens: () => [...this.#running].map(run => run.token),
-      heed: (token, status) => this.#watcher.heed(token, status),
+      handleStatus: (token, status) => this.#watcher.handleStatus(token, status),
       onRenewed: attempts => this.#unknown.observe(attempts),
-      onLost: () => [...this.#running].forEach(run => this.#watcher.heed(run.token, 'ended')),
+      onLost: () => [...this.#running].forEach(run => this.#watcher.handleStatus(run.token, 'ended')),
       onHeld: () => {
         this.#poller.wake('anywhere');
-        this.#shared.schedulesAhead.suspect();
+        this.#background.scheduleRepair.suspect();
         this.#publisher.republish();
       },
-      onBack: () => {
+      onReconnected: () => {
         this.#settler.sendPostponed();
         this.#publisher.republish();
       },
@@ -132,10 +130,10 @@ export class StartedExecutor<Em> {
       lease: this.#lease,
       knows: token => this.#knows(token),
       onFound: () => this.#poller.requestReconcile(),
-      limit: 2 * options.concurrency + mostUnsettled(options.concurrency),
+      limit: 2 * options.concurrency + maxPendingOutcomes(options.concurrency),
     });
     const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };
-    this.#shared = new SharedWork({ ...shared, ...own }, this.#stopping.signal);
+    this.#background = new BackgroundTasks({ ...shared, ...own }, this.#stopping.signal);
     this.#poller = new Poller({
       claim: (limit, lanes) => this.#slots.claim(limit, () => this.#claimer.claim(limit, lanes)),
       begin: attempt => this.#begin(attempt),
@@ -144,7 +142,7 @@ export class StartedExecutor<Em> {
         return release(store, attempts, events);
       },
       reconcile: hasClaimFailed => this.#unknown.reconcile(hasClaimFailed),
-      onVain: () => this.#lease.doubt(),
+      onEmptyClaims: () => this.#lease.verifyNow(),
       freeSlots: () => this.#freeSlots,
       pollIntervalMs: options.pollIntervalMs,
       clock: host.clock,
@@ -163,7 +161,7 @@ export class StartedExecutor<Em> {
     try {
       await this.#lease.open();
       // Record the other executors before declaring any dead: live ones soon register again.
-      await this.#shared.clockCheck.look();
+      await this.#background.clockCheck.trustedTime();
       const recovered = await recoverOrphans(this.#host, leaseMs !== null);
       const { executorId } = this.#lease;
       events.emit({ event: 'executor_started', executorId, name, recovered, connections, concurrency });
@@ -173,19 +171,19 @@ export class StartedExecutor<Em> {
     }
 
     // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
-    const hinted = {
+    const targets = {
       poller: this.#poller,
-      scheduler: this.#shared.scheduler,
-      maintenance: this.#shared.maintenance,
+      scheduler: this.#background.scheduler,
+      maintenance: this.#background.maintenance,
       watcher: this.#watcher,
-      unserved: this.#shared.unserved,
+      unserved: this.#background.unserved,
       serves: (lane: DueLane) => this.#claimer.serves(lane),
     };
-    this.#unsubscribe = store.subscribe(hint => runDetached(() => heedHint(hinted, hint)));
+    this.#unsubscribe = store.subscribe(hint => runDetached(() => handleNotification(targets, hint)));
     if (pool !== null) this.#slots.join(pool);
     this.#loops = Promise.all([
-      this.#poller.run(this.#stopping.signal, this.#budget.signal),
-      this.#shared.run(),
+      this.#poller.run(this.#stopping.signal, this.#shutdownDeadline.signal),
+      this.#background.run(),
       this.#publisher.run(this.#stopping.signal),
     ]);
     this.#renewing = this.#lease.run(this.#released.signal);
@@ -196,19 +194,20 @@ export class StartedExecutor<Em> {
     const { drainTimeoutMs, abortGraceMs } = this.#options;
     const { environment } = this.#host;
     this.#stopping.abort();
-    const timer = setTimeout(() => this.#budget.abort(), Math.min(drainTimeoutMs + abortGraceMs, longestTimerMs));
+    const deadlineMs = Math.min(drainTimeoutMs + abortGraceMs, longestTimerMs);
+    const timer = setTimeout(() => this.#shutdownDeadline.abort(), deadlineMs);
 
     if (!(await settlesWithin(this.#running.whenEmpty(), drainTimeoutMs))) {
       [...this.#running].forEach(run => run.abort('stopped'));
       await settlesWithin(this.#running.whenEmpty(), abortGraceMs);
     }
-    const rest = this.#writeWhatIsLeft();
+    const flushed = this.#flushOnShutdown();
     if (!environment.isClosed) {
-      await sleep(null, this.#budget.signal, wake => void rest.then(wake, wake));
+      await sleep(null, this.#shutdownDeadline.signal, wake => void flushed.then(wake, wake));
     }
     // A handler may hold the only connection. Nothing can be written then, so the jobs are left to recovery.
-    if (!(await settlesWithin(rest, environment.isClosed ? 0 : lastTryMs))) {
-      this.#letGo();
+    if (!(await settlesWithin(flushed, environment.isClosed ? 0 : finalWritesMs))) {
+      this.#abandon();
     }
     clearTimeout(timer);
     this.#claimer.isolation.close();
@@ -216,7 +215,7 @@ export class StartedExecutor<Em> {
   }
 
   /** Abandons the shutdown, so that the executor doesn't keep the process alive while a call hangs. */
-  #letGo(): void {
+  #abandon(): void {
     const { environment, logger } = this.#host;
     const why = environment.isClosed
       ? 'the ORM was closed before the executor was stopped'
@@ -227,14 +226,14 @@ export class StartedExecutor<Em> {
     );
 
     // If the ORM was closed, the deadline hasn't passed yet, and writes would be retried forever.
-    this.#budget.abort();
+    this.#shutdownDeadline.abort();
     this.#released.abort();
-    this.#lease.letGo();
-    this.#settler.letGo();
+    this.#lease.abandon();
+    this.#settler.abandon();
     void this.#unsubscribe();
   }
 
-  async #writeWhatIsLeft(): Promise<void> {
+  async #flushOnShutdown(): Promise<void> {
     // First, to abort the handlers' transactions: they may hold all connections, and the next steps need one.
     this.#giveUpRunning();
     await this.#stalls.close();
@@ -242,8 +241,9 @@ export class StartedExecutor<Em> {
 
     await this.#loops;
     const attempts = [...this.#interrupted.values()].map(run => run.attempt);
-    const recovered = await recoverInterrupted(this.#host, this.#lease.executorId, attempts, this.#budget.signal);
-    const unsettled = await this.#settler.close(this.#budget.signal);
+    const deadline = this.#shutdownDeadline.signal;
+    const recovered = await recoverInterrupted(this.#host, this.#lease.executorId, attempts, deadline);
+    const unsettled = await this.#settler.close(deadline);
     await this.#statistics.close();
 
     await this.#unsubscribe();
@@ -257,7 +257,7 @@ export class StartedExecutor<Em> {
     const { events, logger } = this.#host;
     this.#slots.begun();
     this.#unknown.begin(attempt);
-    tellStarted(events, attempt, this.#lease.executorId);
+    emitStarted(events, attempt, this.#lease.executorId);
     this.#statistics.started(attempt);
     this.#runner.run(attempt).then(
       isSettled => {
@@ -275,7 +275,7 @@ export class StartedExecutor<Em> {
 
   get #freeSlots(): number {
     const { concurrency } = this.#options;
-    return Math.min(this.#slots.limit - this.#running.size, mostUnsettled(concurrency) - this.#settler.size);
+    return Math.min(this.#slots.limit - this.#running.size, maxPendingOutcomes(concurrency) - this.#settler.size);
   }
 
   #knows(token: string): boolean {

@@ -228,7 +228,7 @@ forEachDriver(driver => {
       await eventually(() => fault.hits > hits);
       const { executorId } = keeper;
 
-      keeper.letGo();
+      keeper.abandon();
       fault.release();
       await end();
 
@@ -272,11 +272,11 @@ forEachDriver(driver => {
       ),
       metadata: {},
       runningTokens: () => [...running],
-      heed: (token, status) => void heeded.set(token, status),
+      handleStatus: (token, status) => void heeded.set(token, status),
       onRenewed: () => {},
       onLost: () => void lost.push(systemClock.now()),
       onHeld: () => void held.push(systemClock.now()),
-      onBack: () => void backs.push(systemClock.now()),
+      onReconnected: () => void backs.push(systemClock.now()),
       clock,
       events: new EventStream(log),
       logger: log,

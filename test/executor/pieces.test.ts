@@ -148,7 +148,7 @@ test('capacity freed after the poller has stopped starts no timer', async () => 
     begin: () => {},
     release: async () => {},
     reconcile: async () => {},
-    onVain: () => {},
+    onEmptyClaims: () => {},
     freeSlots: () => 1,
     pollIntervalMs: 1,
     clock: systemClock,
@@ -160,7 +160,7 @@ test('capacity freed after the poller has stopped starts no timer', async () => 
   stopping.abort();
   await ended;
 
-  poller.roomMade();
+  poller.capacityFreed();
 
   expect(timers()).toBe(timersBefore);
 });
@@ -180,7 +180,7 @@ test('failing claims count as recovered after a successful claim, not while ther
     begin: () => {},
     release: async () => {},
     reconcile: async () => {},
-    onVain: () => {},
+    onEmptyClaims: () => {},
     freeSlots: () => 1,
     pollIntervalMs: 1,
     clock: systemClock,

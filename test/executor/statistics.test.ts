@@ -97,20 +97,20 @@ describe("an executor's statistics", () => {
 
   test('are written once a minute, and only where they changed', async () => {
     start();
-    await statistics.writeInTime();
+    await statistics.flushIfDue();
     expect(written).toEqual([]);
 
     clock.advance(minute);
-    await statistics.writeInTime();
-    await statistics.writeInTime();
+    await statistics.flushIfDue();
+    await statistics.flushIfDue();
     clock.advance(minute);
-    await statistics.writeInTime();
+    await statistics.flushIfDue();
     expect(written).toMatchObject([{ executorId: 'e', definitions: [{ name: 'a', started: 1 }] }]);
 
     start();
     clock.advance(5 * minute);
     start();
-    await statistics.writeInTime();
+    await statistics.flushIfDue();
     expect(written.slice(1).map(({ since, definitions }) => [since - written[0]!.since, definitions[0]!.started])).toEqual([
       [0, 2],
       [5 * minute * 1000, 1],
@@ -135,7 +135,7 @@ describe("an executor's statistics", () => {
     start();
     clock.advance(minute);
 
-    await expect(statistics.writeInTime()).rejects.toThrow('no');
+    await expect(statistics.flushIfDue()).rejects.toThrow('no');
     isRefusing = false;
     await statistics.close();
 

@@ -3,7 +3,7 @@ import { systemClock } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
 import type { Micros } from '../../src/core/basics/time.ts';
-import { ToldLanes } from '../../src/executor/claims/told-lanes.ts';
+import { NotifiedLanes } from '../../src/executor/claims/notified-lanes.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { turns } from './support/latch.ts';
@@ -13,7 +13,7 @@ const work = defineJob<object>()({ name: 'work' });
 const foreign = defineJob<object>()({ name: 'foreign' });
 
 test('after thousands of commits since its last claim, an executor keeps only a flag, not every notification', () => {
-  const told = new ToldLanes();
+  const told = new NotifiedLanes();
   told.take();
 
   for (let commit = 0; commit < 5000; commit++) {

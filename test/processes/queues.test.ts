@@ -19,7 +19,7 @@ const cap = 3;
 /** Options for a poller that polls once an hour. */
 const pollerParts = {
   reconcile: () => Promise.resolve(),
-  onVain: () => {},
+  onEmptyClaims: () => {},
   freeSlots: () => 5,
   pollIntervalMs: 3_600_000,
   clock: systemClock,
@@ -286,7 +286,7 @@ forEachDriver(driver => {
 
     test.each([
       ['here', 'slotFreed'],
-      ['elsewhere', 'roomMade'],
+      ['elsewhere', 'capacityFreed'],
     ] as const)(
       'uses the capacity freed by a job that ends %s while a claim still sees the limit reached',
       async (_, tell) => {
@@ -338,12 +338,12 @@ forEachDriver(driver => {
       });
 
       for (let told = 0; told < 2000; told++) {
-        poller.roomMade();
+        poller.capacityFreed();
         await nextTurn();
       }
       expect(claims).toBeLessThan(50);
       isFull = false;
-      poller.roomMade();
+      poller.capacityFreed();
 
       await eventually(() => begun.length === 1);
     });

@@ -4,7 +4,7 @@ import { defineJob } from '../../src/core/job/definition.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
-import { SchedulesAhead } from '../../src/executor/maintenance/schedules-ahead.ts';
+import { ScheduleRepair } from '../../src/executor/maintenance/schedule-repair.ts';
 import { dbNameOf, forEachDriver, openOrm } from '../support/orm.ts';
 import { hostOn, useSeveral, type Host } from './support/several.ts';
 import { eventually } from './support/wait.ts';
@@ -92,7 +92,7 @@ forEachDriver(driver => {
       await jobs.recurring.upsert('hourly', { cron: '0 * * * *', missed, job: work.create({}) });
 
       await fire(ahead, { now: () => clock.now() + 5 * hour * 1000 });
-      await new SchedulesAhead({ recurring, clock, clockSkewMs: 5000, logger: log }).putBack();
+      await new ScheduleRepair({ recurring, clock, clockSkewMs: 5000, logger: log }).run();
       for (let hours = 1; hours <= 6; hours++) {
         clock.advance(hour);
         await fire(hosts[0]!, clock);

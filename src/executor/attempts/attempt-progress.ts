@@ -28,8 +28,8 @@ export class AttemptProgress {
     const last = this.#current ?? begun;
     const next = { value, message: message === undefined ? last.message : checkedMessage(message) };
 
-    const isNews = next.value > last.value || (next.value === last.value && next.message !== last.message);
-    if (isNews) {
+    const hasChanged = next.value > last.value || (next.value === last.value && next.message !== last.message);
+    if (hasChanged) {
       this.#current = Object.freeze(next);
     }
   }

@@ -13,8 +13,8 @@ import type { HandlerList } from './handler-list.ts';
 import { Once, type OnceParts } from './once.ts';
 import { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
-import { runningJob, seenJob } from './running-job.ts';
-import type { Ended } from './settled-event.ts';
+import { runningJob, middlewareJob } from './running-job.ts';
+import type { Ended } from './attempt-events.ts';
 import { verdictFor, type Ending } from './verdict.ts';
 
 export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
@@ -142,7 +142,7 @@ export class AttemptRunner<Em> {
 
     return middleware.length === 0
       ? handler.run(job)
-      : throughMiddleware(middleware, seenJob(parts), () => handler.run(job));
+      : throughMiddleware(middleware, middlewareJob(parts), () => handler.run(job));
   }
 
   #conclude(

@@ -24,7 +24,7 @@ export class AttemptWatcher {
   readonly #closing = new AbortController();
   readonly #progressHealth: LoopHealth;
   readonly #statusHealth: LoopHealth;
-  readonly #hurry = new WakeUp();
+  readonly #woken = new WakeUp();
   #watching: Promise<void> | null = null;
   #isStatusWanted = false;
   /** Whether a cancel notification matched no running attempt. An in-flight claim may be about to return that job. */
@@ -61,10 +61,10 @@ export class AttemptWatcher {
   }
 
   /** Handles an attempt's status as reported by a lease renewal. */
-  heed(token: string, status: AttemptStatus): void {
+  handleStatus(token: string, status: AttemptStatus): void {
     const run = this.#running.get(token);
     if (run !== undefined) {
-      this.#heed(run, status);
+      this.#applyStatus(run, status);
     }
   }
 
@@ -74,7 +74,7 @@ export class AttemptWatcher {
   }
 
   /** Call on a cancel notification. It may be wrong or stale, so the cancel request is verified in the database. */
-  readMarkOf(key: JobKey): void {
+  checkCancelRequest(key: JobKey): void {
     if (this.#running.of(key).length > 0) {
       this.#readStatusNow();
     } else {
@@ -91,13 +91,13 @@ export class AttemptWatcher {
 
   #readStatusNow(): void {
     this.#isStatusWanted = true;
-    this.#hurry.notify();
+    this.#woken.notify();
   }
 
   async #tickWhileRunning(): Promise<void> {
     for (let tick = 1; this.#running.size > 0 && !this.#closing.signal.aborted; tick++) {
-      await this.#hurry.wait(this.#tickMs, this.#closing.signal);
-      this.#hurry.clear();
+      await this.#woken.wait(this.#tickMs, this.#closing.signal);
+      this.#woken.clear();
       if (!this.#closing.signal.aborted) {
         await this.#tick(tick);
       }
@@ -140,9 +140,9 @@ export class AttemptWatcher {
           run.progress.markSent(progress);
         }
         if (written) {
-          this.#tellProgressed(run, progress);
+          this.#emitProgressed(run, progress);
         }
-        this.#heed(run, status);
+        this.#applyStatus(run, status);
       });
       this.#progressHealth.worked();
     } catch (error) {
@@ -150,7 +150,7 @@ export class AttemptWatcher {
     }
   }
 
-  #tellProgressed({ attempt }: RunningAttempt, { value, message }: Progress): void {
+  #emitProgressed({ attempt }: RunningAttempt, { value, message }: Progress): void {
     if (this.#events.isHeard) {
       this.#events.emit({ event: 'attempt_progressed', ...eventAttempt(attempt), progress: value, message });
     }
@@ -164,7 +164,7 @@ export class AttemptWatcher {
 
     try {
       const statuses = await this.#store.status(runs.map(run => run.ref));
-      statuses.forEach((status, index) => this.#heed(runs[index]!, status));
+      statuses.forEach((status, index) => this.#applyStatus(runs[index]!, status));
       this.#statusHealth.worked();
     } catch (error) {
       this.#isStatusWanted = true;
@@ -172,7 +172,7 @@ export class AttemptWatcher {
     }
   }
 
-  #heed(run: RunningAttempt, status: AttemptStatus): void {
+  #applyStatus(run: RunningAttempt, status: AttemptStatus): void {
     switch (status) {
       case 'active':
         return;

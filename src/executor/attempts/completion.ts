@@ -8,7 +8,7 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Clock } from '../../core/basics/clock.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { RunningAttempt } from './running-attempt.ts';
-import { settledEvent } from './settled-event.ts';
+import { settledEvent } from './attempt-events.ts';
 import type { Ending } from './verdict.ts';
 
 /**
@@ -88,19 +88,19 @@ export class Completion<Em> {
   }
 
   async #commit<T extends string | void>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
-    const cut = this.#run.beginCompleting();
+    const transactionAbort = this.#run.beginCompleting();
 
     try {
-      const settle = (store: Pick<JobStore, 'settle'>, value: T) => this.#settle(store, value, cut);
-      const result = await this.#environment.transactional(em, work, settle, cut);
+      const settle = (store: Pick<JobStore, 'settle'>, value: T) => this.#settle(store, value, transactionAbort);
+      const result = await this.#environment.transactional(em, work, settle, transactionAbort);
       this.#isCommitted = true;
       this.#run.complete();
-      this.#tellSettled();
+      this.#emitSettled();
 
       return result;
     } catch (thrown) {
       // After an abort, the error of the cancelled statement is only a symptom: report the abort reason.
-      const error: unknown = cut.aborted ? cut.reason : thrown;
+      const error: unknown = transactionAbort.aborted ? transactionAbort.reason : thrown;
       this.#failure ??= { kind: 'threw', error };
       this.#run.failCompleting();
       throw error;
@@ -108,8 +108,8 @@ export class Completion<Em> {
   }
 
   /** Throws for everything but success, so that the transaction is rolled back. */
-  async #settle(store: Pick<JobStore, 'settle'>, value: unknown, cut: AbortSignal): Promise<void> {
-    cut.throwIfAborted();
+  async #settle(store: Pick<JobStore, 'settle'>, value: unknown, transactionAbort: AbortSignal): Promise<void> {
+    transactionAbort.throwIfAborted();
     this.#run.beginSettling();
     const settlement = this.#decide({ kind: 'returned', value });
     if (settlement.outcome !== 'succeeded') {
@@ -153,7 +153,7 @@ export class Completion<Em> {
     return this.#run.isCompleting ? 'had already called `transactional()`' : 'had ended with its handler';
   }
 
-  #tellSettled(): void {
+  #emitSettled(): void {
     if (this.#events.isHeard) {
       const ended = { attempt: this.#run.attempt, settlement: this.#settlement!, endedAt: this.#clock.now() };
       this.#events.emit(settledEvent(ended, 'succeeded'));

@@ -31,7 +31,7 @@ export class Once<Em> {
   readonly #run: RunningAttempt;
   readonly #lazy: LazyEm<Em>;
   readonly #parts: OnceParts<Em>;
-  readonly #atWork = new Set<string>();
+  readonly #runningKeys = new Set<string>();
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, parts: OnceParts<Em>) {
     this.#run = run;
@@ -52,15 +52,15 @@ export class Once<Em> {
     const limits = resolveOnce(key, options, work);
     this.#check();
     this.#refuseTransaction();
-    if (this.#atWork.has(key)) {
+    if (this.#runningKeys.has(key)) {
       throw new InvalidOptionError('key', "differ from the keys of this attempt's running `job.once()` calls", key);
     }
 
-    this.#atWork.add(key);
+    this.#runningKeys.add(key);
     try {
       return storedValue<T>(await this.#valueOf(key, limits, work));
     } finally {
-      this.#atWork.delete(key);
+      this.#runningKeys.delete(key);
     }
   }
 
@@ -81,7 +81,7 @@ export class Once<Em> {
 
       done ??= await this.#work(key, work);
       const { value } = done;
-      const write = () => idempotency.completeKey(this.#run.ref, key, value, this.#in(ttlMs));
+      const write = () => idempotency.completeKey(this.#run.ref, key, value, this.#timeAfter(ttlMs));
       if ((await this.#complete(key, write)) === 'completed') {
         return value;
       }
@@ -91,7 +91,7 @@ export class Once<Em> {
   async #claim(key: string, claimTtlMs: number) {
     this.#check();
     const { attempt } = this.#run;
-    const claim = await this.#parts.idempotency.claimKey(this.#run.ref, key, this.#in(claimTtlMs));
+    const claim = await this.#parts.idempotency.claimKey(this.#run.ref, key, this.#timeAfter(claimTtlMs));
 
     switch (claim.answer) {
       case 'claimed':
@@ -178,7 +178,7 @@ export class Once<Em> {
     return this.#run.isOver || this.#run.wasAborted('lost');
   }
 
-  #in(ms: number): number {
+  #timeAfter(ms: number): number {
     return this.#parts.clock.now() + microsOfMs(ms);
   }
 }

@@ -10,10 +10,10 @@ export class RunningAttempt {
   readonly progress = new AttemptProgress();
   readonly #aborts: AttemptAbortedError[] = [];
   /** Created lazily, when the signal is first read or aborted. */
-  #made: AbortController | null = null;
+  #lazyController: AbortController | null = null;
   #timeout: NodeJS.Timeout | undefined;
   #phase: 'running' | 'completing' | 'settling' | 'over' = 'running';
-  #cut: AbortController | null = null;
+  #transactionAbort: AbortController | null = null;
   #abandonment: AbortController | null = null;
 
   constructor(attempt: Attempt) {
@@ -34,7 +34,7 @@ export class RunningAttempt {
   }
 
   get #controller(): AbortController {
-    return (this.#made ??= new AbortController());
+    return (this.#lazyController ??= new AbortController());
   }
 
   /** Whether the outcome is decided or the attempt was given up. The handler can no longer affect it. */
@@ -80,7 +80,7 @@ export class RunningAttempt {
     }
     this.#controller.abort(reason);
     if (why !== 'stopped') {
-      this.#cut?.abort(reason);
+      this.#transactionAbort?.abort(reason);
     }
 
     return reason;
@@ -125,9 +125,9 @@ export class RunningAttempt {
    */
   beginCompleting(): AbortSignal {
     this.#phase = 'completing';
-    this.#cut = new AbortController();
+    this.#transactionAbort = new AbortController();
 
-    return this.#cut.signal;
+    return this.#transactionAbort.signal;
   }
 
   /** From here on, the result of the settlement statement decides the outcome. */

@@ -7,7 +7,7 @@ import type { Completion } from './completion.ts';
 import type { Once } from './once.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
-type Writing = 'progress' | 'transactional' | 'once';
+type WriteMethod = 'progress' | 'transactional' | 'once';
 
 interface JobParts<P, Em> {
   readonly run: RunningAttempt;
@@ -45,21 +45,21 @@ const emProperty = {
 /** Creates the `job` argument of a handler: a plain, frozen object whose functions can be destructured. */
 export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const { run, lazy, completion, once, logger } = parts;
-  const writing: Pick<RunningJob<P, Em>, Writing> = {
+  const writeMethods: Pick<RunningJob<P, Em>, WriteMethod> = {
     progress: progressOf(run, logger),
     transactional: work => completion.transactional(lazy.em, work),
     once: (key, options, work) => once().once(key, options, work),
   };
 
-  return Object.freeze(withGetters(Object.assign(fieldsOf(parts), writing), parts));
+  return Object.freeze(withGetters(Object.assign(fieldsOf(parts), writeMethods), parts));
 }
 
 /** Creates the `job` argument of middleware, which lacks the functions that write. */
-export function seenJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, Writing> {
+export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, WriteMethod> {
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }
 
-function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<RunningJob<P, Em>, Writing | Lazy> {
+function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<RunningJob<P, Em>, WriteMethod | Lazy> {
   return {
     scope: attempt.scope,
     id: attempt.id,

@@ -5,7 +5,7 @@ import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
-import { settledEvent, type Ended } from './settled-event.ts';
+import { settledEvent, type Ended } from './attempt-events.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
 /** The maximum batch size. With batches of 100, each job costs 20% more. */
@@ -50,10 +50,10 @@ export class Settler {
   readonly #closing = new AbortController();
   #sending: Promise<void> | null = null;
   /** In-flight writes of single outcomes whose job was locked. */
-  readonly #alone = new Set<Promise<void>>();
+  readonly #singleWrites = new Set<Promise<void>>();
   /** Whether the last write failed. Further failures aren't logged until one works. */
   #isFailing = false;
-  #hasLetGo = false;
+  #isAbandoned = false;
 
   /** @param onSettled called when an outcome no longer needs to be written */
   constructor(
@@ -107,14 +107,14 @@ export class Settler {
       await this.#settled.wait(null, budget);
     }
     this.sendPostponed();
-    await Promise.all([this.#sending, ...this.#alone]);
+    await Promise.all([this.#sending, ...this.#singleWrites]);
 
     return this.#giveUp();
   }
 
   /** Unrefs the retry timers, so that pending outcomes don't keep the process alive. */
-  letGo(): void {
-    this.#hasLetGo = true;
+  abandon(): void {
+    this.#isAbandoned = true;
     this.#entries.forEach(({ timer }) => timer?.unref());
   }
 
@@ -173,13 +173,13 @@ export class Settler {
     if (this.#stuck.delete(entry) && this.#stuck.size === 0) {
       this.#problems?.clear('settle_failed');
     }
-    this.#tell(entry, answer);
+    this.#report(entry, answer);
 
     this.#settled.notify();
     this.#onSettled(entry, answer);
   }
 
-  #tell(entry: Entry, answer: SettleAnswer): void {
+  #report(entry: Entry, answer: SettleAnswer): void {
     if (answer.answer !== 'settled') {
       const event = answer.answer === 'lost' ? 'attempt_lost' : 'attempt_missing';
       return this.#events.emit({ event, ...eventAttempt(entry.attempt) });
@@ -211,8 +211,8 @@ export class Settler {
   /** The store waits briefly for the lock, which would delay a whole batch. */
   #sendAlone(entry: Entry): void {
     entry.timer = undefined;
-    const sent = this.#sendGroup([entry]).finally(() => this.#alone.delete(sent));
-    this.#alone.add(sent);
+    const sent = this.#sendGroup([entry]).finally(() => this.#singleWrites.delete(sent));
+    this.#singleWrites.add(sent);
   }
 
   #postpone(entry: Entry, error: unknown): void {
@@ -236,7 +236,7 @@ export class Settler {
 
   #after(delayMs: number, entry: Entry, send: () => void): void {
     entry.timer = setTimeout(send, delayMs);
-    if (this.#hasLetGo) {
+    if (this.#isAbandoned) {
       entry.timer.unref();
     }
   }
@@ -257,4 +257,12 @@ export class Settler {
 function nextDelayMs(entry: Entry): number {
   entry.backOff ??= new Backoff(firstDelayMs, longestDelayMs);
   return entry.backOff.next();
+}
+
+/**
+ * The maximum number of outcomes waiting to be stored. At the limit, no more jobs start, because a crash would lose
+ * these outcomes. The limit scales with the concurrency.
+ */
+export function maxPendingOutcomes(concurrency: number): number {
+  return Math.min(Math.max(200, 2 * concurrency), 2000);
 }

@@ -10,7 +10,7 @@ import type { RunningAttempts } from './running-attempts.ts';
 
 const stalledAfterMs = 60_000;
 /** A query for due jobs that takes this long is probably waiting for a connection that the handlers hold. */
-const longestLookMs = 5000;
+const slowQueryMs = 5000;
 /** The maximum number of jobs listed in a log entry. */
 const maxNamed = 10;
 
@@ -44,8 +44,8 @@ export class StallWatch {
   readonly #observations = new WeakMap<RunningAttempt, Observation>();
   #timer: NodeJS.Timeout | undefined;
   #isStalled = false;
-  #lookedAt: Micros | null = null;
-  #looking: Promise<void> | null = null;
+  #queriedAt: Micros | null = null;
+  #query: Promise<void> | null = null;
 
   constructor(parts: StallWatchParts) {
     this.#parts = parts;
@@ -58,7 +58,7 @@ export class StallWatch {
 
   async close(): Promise<void> {
     this.#stopTicking();
-    await this.#looking;
+    await this.#query;
   }
 
   #stopTicking(): void {
@@ -108,18 +108,18 @@ export class StallWatch {
 
   #checkSlots(now: Micros): void {
     if (!this.#areAllSlotsIdle(now)) {
-      this.#lookedAt = null;
+      this.#queriedAt = null;
       return this.#setStalled(false);
     }
 
-    if (this.#looking !== null) {
-      this.#lookedAt ??= now;
-      return msBetween(this.#lookedAt, now) >= longestLookMs ? this.#setStalled(true) : undefined;
+    if (this.#query !== null) {
+      this.#queriedAt ??= now;
+      return msBetween(this.#queriedAt, now) >= slowQueryMs ? this.#setStalled(true) : undefined;
     }
 
-    if (this.#lookedAt === null || Math.abs(now - this.#lookedAt) >= 1000 * this.#parts.options.pollIntervalMs) {
-      this.#lookedAt = now;
-      this.#looking = this.#lookForDueJobs().finally(() => (this.#looking = null));
+    if (this.#queriedAt === null || Math.abs(now - this.#queriedAt) >= 1000 * this.#parts.options.pollIntervalMs) {
+      this.#queriedAt = now;
+      this.#query = this.#queryDueJobs().finally(() => (this.#query = null));
     }
   }
 
@@ -130,7 +130,7 @@ export class StallWatch {
     return running.size >= slots.limit && [...running].every(isIdle);
   }
 
-  async #lookForDueJobs(): Promise<void> {
+  async #queryDueJobs(): Promise<void> {
     const { nextDueAt, clock } = this.#parts;
     // A failed query counts as a due job: the handlers may be holding all connections, which is a stall too.
     const dueAt = await nextDueAt().catch(() => 0);

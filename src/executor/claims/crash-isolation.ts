@@ -10,7 +10,7 @@ import type { Problems } from '../../core/events/problems.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 
 /** How long suspects wait for other handlers to end, and how long a job is isolated after its second crash. */
-const patienceMs = 5000;
+const isolationMs = 5000;
 /** Each further crash multiplies the probation, until it exceeds the time the culprit needs to kill the process. */
 const probationFactor = 4;
 /** Deployments also count as interruptions. Without a limit, often interrupted jobs would run serially forever. */
@@ -71,7 +71,7 @@ export class CrashIsolation {
     const answer = await deciding.finally(() => undecided.delete(deciding));
 
     if (undecided.size > 0 && answer.attempts.some(({ isAfterCrash }) => isAfterCrash)) {
-      await settlesWithin(Promise.allSettled(undecided), patienceMs);
+      await settlesWithin(Promise.allSettled(undecided), isolationMs);
     }
     return answer;
   }
@@ -120,7 +120,7 @@ export class CrashIsolation {
     }
 
     // A running job may itself be about to kill the process for the first time.
-    const waitsForOthers = isBusy && this.#foundAt !== null && this.#isWithin(this.#foundAt, patienceMs);
+    const waitsForOthers = isBusy && this.#foundAt !== null && this.#isWithin(this.#foundAt, isolationMs);
     if (waitsForOthers || running.some(suspect => suspect.isOnProbation())) {
       return 'crashed_once';
     }
@@ -165,7 +165,7 @@ export class CrashIsolation {
     const history = historyOf(attempt);
     const suspicion = suspicionOf(history);
     const since = this.#parts.clock.now();
-    const grownMs = patienceMs * probationFactor ** (interruptionsOf(history) - 2);
+    const grownMs = isolationMs * probationFactor ** (interruptionsOf(history) - 2);
     const probationMs = suspicion === 'crashed_again' ? Math.min(grownMs, longestProbationMs) : 0;
 
     if (suspicion !== 'none') {

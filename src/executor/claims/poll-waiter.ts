@@ -5,12 +5,12 @@ import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
-import { RoomWatch } from './room-watch.ts';
-import { ToldLanes } from './told-lanes.ts';
+import { CapacityWatch } from './capacity-watch.ts';
+import { NotifiedLanes } from './notified-lanes.ts';
 
 export interface PollWaiterParts {
   /** Called when claims repeatedly return nothing although a job is due: the store may be rejecting this executor. */
-  readonly onVain: () => void;
+  readonly onEmptyClaims: () => void;
   readonly pollIntervalMs: number;
   readonly clock: Clock;
 }
@@ -44,10 +44,10 @@ const commonMisses = 2;
  */
 export class PollWaiter {
   readonly #parts: PollWaiterParts;
-  readonly #notified = new ToldLanes();
+  readonly #notified = new NotifiedLanes();
   readonly #jobDue = new WakeUp();
   readonly #slotFree = new WakeUp();
-  readonly #capacity = new RoomWatch(() => this.wake('anywhere'));
+  readonly #capacity = new CapacityWatch(() => this.wake('anywhere'));
   readonly #failures: Backoff;
   /** Backoff for polls that claimed nothing although a job was due, because another transaction holds it. */
   readonly #misses: Backoff;
@@ -189,7 +189,7 @@ export class PollWaiter {
     }
 
     if (this.#misses.failures >= commonMisses) {
-      this.#parts.onVain();
+      this.#parts.onEmptyClaims();
     }
     return this.#misses.next();
   }

@@ -58,7 +58,7 @@ export class Poller {
   }
 
   /** A job that counted against a concurrency limit has ended in another process. */
-  roomMade(): void {
+  capacityFreed(): void {
     this.#waiter.jobEndedElsewhere();
   }
 

@@ -75,7 +75,7 @@ export class AttemptStatistics {
   }
 
   /** Writes the changed counters at most once a minute. Call it frequently. */
-  async writeInTime(): Promise<void> {
+  async flushIfDue(): Promise<void> {
     const now = this.#parts.clock.now();
     if (Math.abs(now - this.#writtenAt) >= microsOfMs(writeEveryMs)) {
       this.#writtenAt = now;

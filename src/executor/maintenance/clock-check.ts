@@ -53,7 +53,7 @@ export class ClockCheck {
   }
 
   /** @returns null while pruning is suspended */
-  async look(): Promise<TrustedTime | null> {
+  async trustedTime(): Promise<TrustedTime | null> {
     const now = await this.#jumps.now();
     if (now === null) {
       return this.#suspend("this executor's clock has jumped ahead");

@@ -7,9 +7,9 @@ import type { Micros } from '../../core/basics/time.ts';
 import { FiringPass } from './firing-pass.ts';
 
 /** The maximum number of jobs created per transaction. On SQLite, the transaction blocks the process. */
-const jobsAtOnce = 250;
+const jobsPerTransaction = 250;
 /** How many cron expressions are evaluated before yielding to the event loop. */
-const plansAtOnce = 10;
+const plansPerTurn = 10;
 
 export interface FiringParts {
   readonly store: Pick<RecurringStore, 'dueRecurring' | 'fire' | 'fireAll'>;
@@ -40,7 +40,7 @@ export async function fireDue(
   stopping?: AbortSignal,
   pass: FiringPass = new FiringPass(),
 ): Promise<Fired> {
-  const { due, nextFireAt } = await pass.look(parts.store, parts.clock);
+  const { due, nextFireAt } = await pass.nextBatch(parts.store, parts.clock);
   const plans = await planned(parts, pass, due);
   const { fresh, probes, postponed } = pass.refused.partition(plans);
   const fire = (some: readonly Due[]) => fireGroups(parts, pass, some, stopping);
@@ -51,7 +51,7 @@ export async function fireDue(
   }
 
   const refused = plans.filter(({ job }) => pass.refused.has(job));
-  refused.forEach(({ job }) => pass.leave(job));
+  refused.forEach(({ job }) => pass.skip(job));
 
   return {
     nextFireAt: soonest([nextFireAt, ...fired.map(({ next }) => next)]),
@@ -81,7 +81,7 @@ async function fireGroups(
       } else {
         pass.refused.delete(job);
         fired.push(firing);
-        tell(parts, firing, answer);
+        emitFired(parts, firing, answer);
       }
     }
   }
@@ -94,7 +94,7 @@ async function planned({ clock, events }: FiringParts, pass: FiringPass, due: re
   const plans: Due[] = [];
 
   for (const [index, job] of due.entries()) {
-    if (index % plansAtOnce === plansAtOnce - 1) {
+    if (index % plansPerTurn === plansPerTurn - 1) {
       await nextTurn();
     }
 
@@ -105,7 +105,7 @@ async function planned({ clock, events }: FiringParts, pass: FiringPass, due: re
       const { fire, next } = pass.scheduleOf(job).plan(expected, clock.now(), missed, pass.since, lastFireAt);
       plans.push({ job, firing: { key: { scope, id }, expected, next, occurrences: fire } });
     } catch (error) {
-      if (pass.leaveBroken(job)) {
+      if (pass.skipBroken(job)) {
         events.emit({ event: 'schedule_broken', scope, id, error });
       }
     }
@@ -120,7 +120,7 @@ function* groupsOf(due: readonly Due[], isOneByOne: boolean): Generator<Due[]> {
 
   for (const one of due) {
     const { length } = one.firing.occurrences;
-    if (group.length > 0 && (isOneByOne || jobs + length > jobsAtOnce)) {
+    if (group.length > 0 && (isOneByOne || jobs + length > jobsPerTransaction)) {
       yield group;
       group = [];
       jobs = 0;
@@ -156,7 +156,7 @@ async function answersTo(
   }
 }
 
-function tell({ events }: FiringParts, { key, occurrences }: Firing, { won, created }: FireAnswer): void {
+function emitFired({ events }: FiringParts, { key, occurrences }: Firing, { won, created }: FireAnswer): void {
   if (won) {
     events.emit({ event: 'recurring_fired', ...key, created, skipped: occurrences.length - created });
   }

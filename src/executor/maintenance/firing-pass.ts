@@ -15,11 +15,11 @@ const maxSchedules = 1000;
 export class FiringPass {
   readonly refused = new RefusedFirings();
   /** The recurring jobs that were tried and are still due, with the time of that occurrence. */
-  readonly #left = new Map<string, Micros | null>();
+  readonly #skipped = new Map<string, Micros | null>();
   /** Caches parsed cron expressions: parsing is the most expensive step here, and many jobs share an expression. */
   readonly #schedules = new Map<string, Schedule>();
   /** The unreadable schedules that were already reported, by job key. */
-  readonly #told = new Map<string, string>();
+  readonly #reported = new Map<string, string>();
   #broken = 0;
   #hasMore = false;
   #since: Micros = 0;
@@ -40,28 +40,28 @@ export class FiringPass {
   }
 
   /** Returns the untried due jobs and the next due time. Continues the current pass, or begins a new one. */
-  async look(
+  async nextBatch(
     store: Pick<RecurringStore, 'dueRecurring'>,
     clock: Clock,
   ): Promise<Awaited<ReturnType<RecurringStore['dueRecurring']>>> {
-    const isGoingOn = this.#hasMore;
+    const isContinuing = this.#hasMore;
     this.#hasMore = false;
-    if (!isGoingOn) {
-      this.refused.keepOnly(this.#left);
-      this.#left.clear();
+    if (!isContinuing) {
+      this.refused.keepOnly(this.#skipped);
+      this.#skipped.clear();
       this.#broken = 0;
     }
 
-    const { due, nextFireAt } = await store.dueRecurring(batch + this.#left.size);
+    const { due, nextFireAt } = await store.dueRecurring(batch + this.#skipped.size);
     const now = clock.now();
-    this.#since = isGoingOn ? this.#since : now;
+    this.#since = isContinuing ? this.#since : now;
     this.#hasMore = nextFireAt !== null && nextFireAt <= now;
 
-    return { due: due.filter(job => this.#left.get(keyText(job)) !== job.nextFireAt), nextFireAt };
+    return { due: due.filter(job => this.#skipped.get(keyText(job)) !== job.nextFireAt), nextFireAt };
   }
 
-  leave(job: RecurringJob): void {
-    this.#left.set(keyText(job), job.nextFireAt);
+  skip(job: RecurringJob): void {
+    this.#skipped.set(keyText(job), job.nextFireAt);
   }
 
   /** @throws InvalidOptionError if this process can't parse the cron expression or doesn't know the time zone */
@@ -77,14 +77,14 @@ export class FiringPass {
   }
 
   /** Skips an unreadable recurring job. @returns whether this is the first time for its schedule */
-  leaveBroken(job: RecurringJob): boolean {
-    this.leave(job);
+  skipBroken(job: RecurringJob): boolean {
+    this.skip(job);
     this.#broken++;
 
-    const isNews = this.#told.get(keyText(job)) !== scheduleKey(job);
-    this.#told.set(keyText(job), scheduleKey(job));
+    const isUnreported = this.#reported.get(keyText(job)) !== scheduleKey(job);
+    this.#reported.set(keyText(job), scheduleKey(job));
 
-    return isNews;
+    return isUnreported;
   }
 }
 

@@ -22,7 +22,7 @@ export interface LeaseKeeperParts {
   /** The tokens of the running attempts. Read before a renewal, whose result can't include attempts claimed later. */
   readonly runningTokens: () => string[];
   /** Receives the status of each attempt that was running when the renewal began; `ended` if it is no longer listed. */
-  readonly heed: (token: string, status: 'active' | 'cancel_requested' | 'ended') => void;
+  readonly handleStatus: (token: string, status: 'active' | 'cancel_requested' | 'ended') => void;
   /** Receives all attempts that the store lists as running for this executor. */
   readonly onRenewed: (attempts: ReadonlyArray<{ readonly token: string }>) => void;
   /** Called when the lease is lost, and with it all running attempts. */
@@ -30,7 +30,7 @@ export interface LeaseKeeperParts {
   /** Called when jobs may be started again. */
   readonly onHeld: () => void;
   /** Called when the database is reachable again. */
-  readonly onBack: () => void;
+  readonly onReconnected: () => void;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
   readonly logger: Logger;
@@ -46,12 +46,12 @@ export class LeaseKeeper {
   readonly #parts: LeaseKeeperParts;
   readonly #health: LoopHealth;
   readonly #backOff: Backoff;
-  readonly #doubted = new WakeUp();
+  readonly #verifyRequested = new WakeUp();
   readonly #term: LeaseTerm;
   #executorId = '';
   #isHeld = false;
-  #hasLetGo = false;
-  /** The delay before the next renewal. Null: wait until `doubt()` is called. */
+  #isAbandoned = false;
+  /** The delay before the next renewal. Null: wait until `verifyNow()` is called. */
   #pauseMs: number | null;
   /** The latest expiry that the store may hold. A renewal with an earlier one means that the clock was set back. */
   #latestEnd: Micros = 0;
@@ -95,7 +95,7 @@ export class LeaseKeeper {
     liveExecutors.add(executorId);
     this.#executorId = executorId;
     await store.register({ id: executorId, name: options.name, host: hostname(), leaseUntil, metadata });
-    if (!this.#hasLetGo) {
+    if (!this.#isAbandoned) {
       this.#isHeld = true;
       this.#term.begin(leaseUntil);
     }
@@ -106,26 +106,26 @@ export class LeaseKeeper {
     let turn = Promise.resolve();
 
     while (!ended.aborted) {
-      await this.#doubted.wait(this.#pauseMs, ended);
-      this.#doubted.clear();
+      await this.#verifyRequested.wait(this.#pauseMs, ended);
+      this.#verifyRequested.clear();
       if (!ended.aborted) {
         this.#pauseMs = 0;
         turn = this.#turn();
         // A connection can hang for minutes after a network partition, so stop waiting and retry on another one.
-        await sleep(this.#patienceMs, ended, wake => void turn.then(wake));
+        await sleep(this.#renewalTimeoutMs, ended, wake => void turn.then(wake));
       }
     }
     await turn;
   }
 
   /** Verifies the registration immediately, because it may have been lost. */
-  doubt(): void {
-    this.#doubted.notify();
+  verifyNow(): void {
+    this.#verifyRequested.notify();
   }
 
   /** Stops all activity without waiting for a hanging call. The next start in this process may recover the jobs. */
-  letGo(): void {
-    this.#hasLetGo = true;
+  abandon(): void {
+    this.#isAbandoned = true;
     this.#isHeld = false;
     this.#term.close();
     liveExecutors.delete(this.#executorId);
@@ -133,7 +133,7 @@ export class LeaseKeeper {
 
   /** Deregisters the executor, leaving its remaining jobs to recovery. Logs errors instead of rejecting. */
   async close(): Promise<void> {
-    this.letGo();
+    this.abandon();
 
     try {
       await this.#retire();
@@ -149,7 +149,7 @@ export class LeaseKeeper {
     try {
       await (this.#isHeld ? this.#renew() : this.#registerAnew());
       if (this.#backOff.hasFailed) {
-        this.#parts.onBack();
+        this.#parts.onReconnected();
       }
       this.#backOff.reset();
       this.#pauseMs = this.#pauseAfter(began);
@@ -164,7 +164,7 @@ export class LeaseKeeper {
     const known = this.#parts.runningTokens();
     const leaseUntil = this.#term.nextEnd();
     if (leaseUntil === null) {
-      return this.#lookForRow();
+      return this.#checkRegistration();
     }
 
     const executorId = this.#executorId;
@@ -172,7 +172,7 @@ export class LeaseKeeper {
     const keepsLater = leaseUntil >= this.#latestEnd;
     this.#latestEnd = Math.max(this.#latestEnd, leaseUntil);
     const answer = await this.#parts.store.renew(executorId, leaseUntil, { keepsLater });
-    if (this.#hasLetGo || executorId !== this.#executorId) {
+    if (this.#isAbandoned || executorId !== this.#executorId) {
       return;
     }
     if (answer.answer === 'lapsed' || !this.#isHeld) {
@@ -181,7 +181,7 @@ export class LeaseKeeper {
     }
     // Overtaken by a later renewal: a store that ignores `keepsLater` has just shortened the lease.
     if (ordinal < this.#lastAnswered) {
-      return this.doubt();
+      return this.verifyNow();
     }
 
     // Even a late renewal is valid: the store renews only an executor that wasn't declared dead, so it owns its jobs.
@@ -192,22 +192,22 @@ export class LeaseKeeper {
     if (wasOverdue && this.isHeld) {
       this.#parts.onHeld();
     }
-    this.#heed(known, answer);
+    this.#reportStatuses(known, answer);
     this.#parts.onRenewed(answer.attempts);
   }
 
   /** Without a lease there is nothing to renew, so this only checks that the executor's row still exists. */
-  async #lookForRow(): Promise<void> {
+  async #checkRegistration(): Promise<void> {
     const active = await this.#parts.store.executors?.({ onlyActive: true });
-    if (active !== undefined && !active.some(({ id }) => id === this.#executorId) && !this.#hasLetGo) {
+    if (active !== undefined && !active.some(({ id }) => id === this.#executorId) && !this.#isAbandoned) {
       this.#lose();
       await this.#registerAnew();
     }
   }
 
-  #heed(known: readonly string[], { attempts }: Extract<RenewAnswer, { answer: 'renewed' }>): void {
+  #reportStatuses(known: readonly string[], { attempts }: Extract<RenewAnswer, { answer: 'renewed' }>): void {
     const statuses = new Map(attempts.map(({ token, status }) => [token, status]));
-    known.forEach(token => this.#parts.heed(token, statuses.get(token) ?? 'ended'));
+    known.forEach(token => this.#parts.handleStatus(token, statuses.get(token) ?? 'ended'));
   }
 
   /** Gives up the registration permanently, so that its lost attempts can't become valid again. */
@@ -227,7 +227,7 @@ export class LeaseKeeper {
 
   async #replaceRegistration(): Promise<void> {
     await this.#retire();
-    if (!this.#hasLetGo) {
+    if (!this.#isAbandoned) {
       await this.open();
       this.#parts.onHeld();
     }
@@ -249,7 +249,7 @@ export class LeaseKeeper {
    * How long a renewal may hang before another is sent concurrently. Each takes a connection, so this happens only a
    * few times per lease.
    */
-  get #patienceMs(): number | null {
+  get #renewalTimeoutMs(): number | null {
     const { leaseMs } = this.#parts.options;
     return leaseMs === null || !this.#isHeld ? null : Math.min(leaseMs / 4, this.#term.lastTryInMs ?? Infinity);
   }

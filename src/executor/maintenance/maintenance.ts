@@ -55,8 +55,8 @@ export class Maintenance {
       const isWoken = this.#woken.isPending;
       this.#woken.clear();
       this.#pauseMs = this.#intervalMs;
-      const isItsTurn = ({ every, isUnfinished }: GuardedPart) => isWoken || isUnfinished || turn % every === 0;
-      for (const part of this.#parts.filter(isItsTurn)) {
+      const isDue = ({ every, isUnfinished }: GuardedPart) => isWoken || isUnfinished || turn % every === 0;
+      for (const part of this.#parts.filter(isDue)) {
         await runGuarded(part);
         if (stopping.aborted) {
           return;

@@ -11,7 +11,7 @@ import type { ClockCheck } from './clock-check.ts';
 /** After this many rows, or this long, pruning yields to the other maintenance tasks. */
 const maxRowsPerTurn = 20_000;
 const maxTurnMs = 15_000;
-const restMs = 600_000;
+const pauseMs = 600_000;
 /** Rows of stopped and lapsed executors are kept so that operators can inspect the last few days. */
 const executorsKeptMs = 7 * 86_400_000;
 
@@ -20,7 +20,7 @@ export interface PrunerParts {
   readonly retention: ResolvedRetention;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly clockCheck: Pick<ClockCheck, 'look'>;
+  readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
 /**
@@ -29,7 +29,7 @@ export interface PrunerParts {
 export class Pruner {
   readonly #parts: PrunerParts;
   readonly #batches = new PruneBatches();
-  #restsUntil: Micros = 0;
+  #pausedUntil: Micros = 0;
 
   constructor(parts: PrunerParts) {
     this.#parts = parts;
@@ -38,16 +38,16 @@ export class Pruner {
   async run(stopping: AbortSignal): Promise<void> {
     const { clock, clockCheck, logger } = this.#parts;
     // Checked between pruning runs too, so that a suspension is reported and cleared without delay.
-    const time = await clockCheck.look();
-    const restLeft = this.#restsUntil - clock.now();
+    const time = await clockCheck.trustedTime();
+    const pauseLeft = this.#pausedUntil - clock.now();
     // A clock that was set back must not postpone pruning beyond the interval.
-    if (time === null || (restLeft > 0 && restLeft <= microsOfMs(restMs))) {
+    if (time === null || (pauseLeft > 0 && pauseLeft <= microsOfMs(pauseMs))) {
       return;
     }
 
     const { jobs, executors, isDone } = await this.#prune(stopping, time.at);
     if (isDone && time.isNow) {
-      this.#restsUntil = time.at + microsOfMs(restMs);
+      this.#pausedUntil = time.at + microsOfMs(pauseMs);
     }
     if (jobs + executors > 0) {
       logger.info({ event: 'pruned', jobs, executors }, 'pruned jobs and executors whose retention period had ended');

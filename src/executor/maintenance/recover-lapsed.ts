@@ -1,7 +1,7 @@
 import type { Micros } from '../../core/basics/time.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { tellRecovered } from './recover.ts';
+import { emitRecovered } from './recover.ts';
 
 const pageSize = 500;
 
@@ -26,7 +26,7 @@ export async function recoverLapsed(
     if (lapsed.length > 0) {
       events.emit({ event: 'executors_lapsed', lapsed });
     }
-    recovered.forEach(one => tellRecovered(events, one, 'lease_lapsed'));
+    recovered.forEach(one => emitRecovered(events, one, 'lease_lapsed'));
 
     total += recovered.length;
     if (recovered.length < pageSize) {

@@ -56,15 +56,15 @@ async function recoverRunning(
 
   for (;;) {
     const page = await store.running({ unleased: true, limit: pageSize + kept.size });
-    const news = page.filter(({ token }) => !kept.has(token));
-    if (news.length === 0) {
+    const unseen = page.filter(({ token }) => !kept.has(token));
+    if (unseen.length === 0) {
       return recovered;
     }
 
-    const orphans = news.filter(({ executorId }) => !isAlive(executorId));
+    const orphans = unseen.filter(({ executorId }) => !isAlive(executorId));
     const answers = await recover(store, orphans, 'instance_restart', events);
     const done = orphans.filter((_, index) => isRecovered(answers[index]));
-    news.forEach(({ token }) => kept.add(token));
+    unseen.forEach(({ token }) => kept.add(token));
     done.forEach(({ token }) => kept.delete(token));
     recovered += done.length;
   }

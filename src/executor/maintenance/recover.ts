@@ -22,14 +22,14 @@ export async function recover(
     if (answer === 'attempt_missing') {
       events.emit({ event: 'attempt_missing', ...eventAttempt(attempts[index]!) });
     } else if (isRecovered(answer)) {
-      tellRecovered(events, { attempt: attempts[index]!, state: answer }, reason);
+      emitRecovered(events, { attempt: attempts[index]!, state: answer }, reason);
     }
   }
 
   return answers;
 }
 
-export function tellRecovered(
+export function emitRecovered(
   events: EventStream,
   { attempt, state }: { readonly attempt: EventAttempt; readonly state: Recovered['state'] },
   failureReason: FailureReason,

@@ -7,7 +7,7 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 const longestAfterFailureMs = 5000;
 const shortestAfterFailureMs = 1000;
 /** A job scheduled by another process must be found within a minute, after which its occurrence counts as missed. */
-const longestRestMs = 59_000;
+const longestSleepMs = 59_000;
 
 export interface SchedulerParts extends FiringParts {
   /** The longest sleep, so that changes by other processes are noticed. Capped at a minute. */
@@ -43,20 +43,20 @@ export class Scheduler {
   /** @returns how long to sleep, in ms */
   async #fireDue(stopping: AbortSignal): Promise<number> {
     const { clock } = this.#parts;
-    const intervalMs = Math.min(this.#parts.intervalMs, longestRestMs);
+    const intervalMs = Math.min(this.#parts.intervalMs, longestSleepMs);
 
     try {
       const { nextFireAt, errors } = await fireDue(this.#parts, stopping, this.#pass);
       this.#reportBroken();
-      const restMs = nextFireAt === null ? intervalMs : Math.ceil((nextFireAt - clock.now()) / 1000) + 1;
+      const sleepMs = nextFireAt === null ? intervalMs : Math.ceil((nextFireAt - clock.now()) / 1000) + 1;
       if (errors.length === 0) {
         this.#health.worked();
-        return Math.min(Math.max(restMs, 0), intervalMs);
+        return Math.min(Math.max(sleepMs, 0), intervalMs);
       }
 
       this.#health.failed(errors[0]);
       // Failed jobs stay due. Without a minimum delay, more than a batch of them would cause a busy loop.
-      return Math.min(Math.max(restMs, shortestAfterFailureMs), longestAfterFailureMs, intervalMs);
+      return Math.min(Math.max(sleepMs, shortestAfterFailureMs), longestAfterFailureMs, intervalMs);
     } catch (error) {
       this.#health.failed(error);
       return Math.min(intervalMs, longestAfterFailureMs);

@@ -10,11 +10,11 @@ interface Parts {
   readonly clock: Clock;
   readonly logger: Logger;
   /** How long other executors have to start, or to be replaced. */
-  readonly patienceMs: number;
+  readonly graceMs: number;
 }
 
 /** The check is rare, because a store without `lanes()` has to count all queued jobs. */
-const restMs = 3_600_000;
+const checkEveryMs = 3_600_000;
 const maxNamed = 3;
 
 /**
@@ -25,11 +25,11 @@ export class UnservedWarning {
   readonly #parts: Parts;
   readonly #suspected = new Set<string>();
   readonly #warned = new Set<string>();
-  #looksAt: Micros;
+  #nextCheckAt: Micros;
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.#looksAt = this.#soon();
+    this.#nextCheckAt = this.#soon();
   }
 
   /** Schedules a check soon, because there are new jobs that this executor doesn't handle. */
@@ -37,18 +37,18 @@ export class UnservedWarning {
     const fresh = jobs.map(keyOf).filter(key => !this.#suspected.has(key));
     if (fresh.length > 0) {
       fresh.forEach(key => this.#suspected.add(key));
-      this.#looksAt = Math.min(this.#looksAt, this.#soon());
+      this.#nextCheckAt = Math.min(this.#nextCheckAt, this.#soon());
     }
   }
 
   async run(): Promise<void> {
     const { store, clock } = this.#parts;
     const now = clock.now();
-    if (now < this.#looksAt || !hasQueries(store)) {
+    if (now < this.#nextCheckAt || !hasQueries(store)) {
       return;
     }
 
-    this.#looksAt = now + microsOfMs(restMs);
+    this.#nextCheckAt = now + microsOfMs(checkEveryMs);
     // Nothing is queued: an idle executor sends only this query.
     if ((await store.lanes?.())?.lanes.length === 0) {
       return;
@@ -74,7 +74,7 @@ export class UnservedWarning {
   }
 
   #soon(): Micros {
-    return this.#parts.clock.now() + microsOfMs(this.#parts.patienceMs);
+    return this.#parts.clock.now() + microsOfMs(this.#parts.graceMs);
   }
 }
 

@@ -6,7 +6,7 @@ import type { Scheduler } from './maintenance/scheduler.ts';
 import type { UnservedWarning } from './maintenance/unserved-warning.ts';
 import type { Poller } from './claims/poller.ts';
 
-export interface Hinted {
+export interface NotificationTargets {
   readonly poller: Poller;
   readonly scheduler: Scheduler;
   readonly maintenance: Maintenance;
@@ -16,18 +16,18 @@ export interface Hinted {
 }
 
 /** Dispatches a store notification (hint) to the executor component that handles it. */
-export function heedHint(parts: Hinted, hint: StoreHint): void {
+export function handleNotification(parts: NotificationTargets, hint: StoreHint): void {
   const { poller, scheduler, maintenance, watcher } = parts;
 
   switch (hint.kind) {
     case 'due':
-      return heedDue(parts, hint.lanes ?? 'anywhere');
+      return handleDue(parts, hint.lanes ?? 'anywhere');
     case 'recurring':
       return scheduler.wake();
     case 'room':
-      return poller.roomMade();
+      return poller.capacityFreed();
     case 'cancel':
-      return watcher.readMarkOf(hint.key);
+      return watcher.checkCancelRequest(hint.key);
     case 'missed':
       poller.wake('anywhere');
       scheduler.wake();
@@ -36,7 +36,7 @@ export function heedHint(parts: Hinted, hint: StoreHint): void {
   }
 }
 
-function heedDue({ poller, unserved, serves }: Hinted, lanes: DueLanes): void {
+function handleDue({ poller, unserved, serves }: NotificationTargets, lanes: DueLanes): void {
   if (lanes === 'anywhere') {
     return poller.wake(lanes);
   }

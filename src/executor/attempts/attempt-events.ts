@@ -2,13 +2,21 @@ import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { dateOf, msBetween, type Micros } from '../../core/basics/time.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 
 /** An attempt that has ended and whose settlement is yet to be stored. */
 export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;
   readonly endedAt: Micros;
+}
+
+export function emitStarted(events: EventStream, attempt: Attempt, executorId: string): void {
+  if (events.isHeard) {
+    events.emit({ event: 'attempt_started', ...eventAttempt(attempt), executorId, waitMs: waitMsOf(attempt) });
+  }
 }
 
 export function settledEvent({ attempt, settlement, endedAt }: Ended, state: JobState): JobsEvent<'attempt_settled'> {
@@ -27,6 +35,13 @@ export function settledEvent({ attempt, settlement, endedAt }: Ended, state: Job
   };
 }
 
-export function waitMsOf({ scheduledFor, startedAt }: Attempt): number {
+export function logUndecided(logger: Logger, attempt: Attempt, error: unknown): void {
+  logger.error(
+    { event: 'attempt_undecided', ...attemptFields(attempt), error },
+    'could not determine the outcome of an attempt; the job stays running',
+  );
+}
+
+function waitMsOf({ scheduledFor, startedAt }: Attempt): number {
   return msBetween(scheduledFor, startedAt);
 }

@@ -5,7 +5,7 @@ import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import { microsOfMs } from '../../core/basics/time.ts';
 
-export interface PutBackParts {
+export interface ScheduleRepairParts {
   readonly recurring: Pick<RecurringStore, 'farthest' | 'putBack'>;
   /** How far other executors' clocks may be ahead of this one. */
   readonly clockSkewMs: number;
@@ -14,49 +14,41 @@ export interface PutBackParts {
 }
 
 /** An executor whose clock is ahead may keep firing for a few maintenance turns after it was noticed. */
-const turnsOfSuspicion = 5;
+const turnsToCheck = 5;
 
 /**
  * An executor whose clock is far ahead fires recurring jobs early and advances their schedules for all executors. This
  * resets them to the next occurrence by the local clock. It runs after the start, and after this executor was wrongly
  * declared dead.
  */
-export class SchedulesAhead {
-  readonly #parts: PutBackParts;
+export class ScheduleRepair {
+  readonly #parts: ScheduleRepairParts;
   #turnsLeft = 1;
 
-  constructor(parts: PutBackParts) {
+  constructor(parts: ScheduleRepairParts) {
     this.#parts = parts;
   }
 
   /** Signals that another executor's clock may be ahead. */
   suspect(): void {
-    this.#turnsLeft = turnsOfSuspicion;
+    this.#turnsLeft = turnsToCheck;
   }
 
   /** Call in every maintenance turn. */
-  async putBack(): Promise<void> {
+  async run(): Promise<void> {
     const { recurring } = this.#parts;
     if (this.#turnsLeft === 0 || recurring.farthest === undefined) {
       return;
     }
 
     for (const farthest of await recurring.farthest()) {
-      await this.#putBack(farthest);
+      await this.#reset(farthest);
       await nextTurn();
     }
     this.#turnsLeft--;
   }
 
-  async #putBack({
-    cron,
-    timeZone,
-    nextFireAt,
-  }: {
-    cron: string;
-    timeZone: string;
-    nextFireAt: number;
-  }): Promise<void> {
+  async #reset({ cron, timeZone, nextFireAt }: { cron: string; timeZone: string; nextFireAt: number }): Promise<void> {
     const { recurring, clock, clockSkewMs, logger } = this.#parts;
     const schedule = readable(cron, timeZone);
     const now = clock.now();

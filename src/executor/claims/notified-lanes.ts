@@ -2,15 +2,15 @@ import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
 
 /** Bounds the buffer: while all slots are taken, any number of notifications may arrive. */
-const mostKept = 1000;
+const maxBuffered = 1000;
 
 /** Buffers the notifications since the last claim: the lanes with due jobs, or `'anywhere'` if they are unknown. */
-export class ToldLanes {
+export class NotifiedLanes {
   #lanes: DueLane[] = [];
   #mayBeAnywhere = true;
 
   add(lanes: DueLanes): void {
-    if (lanes === 'anywhere' || this.#lanes.length >= mostKept) {
+    if (lanes === 'anywhere' || this.#lanes.length >= maxBuffered) {
       this.#mayBeAnywhere = true;
       this.#lanes = [];
     } else if (!this.#mayBeAnywhere) {

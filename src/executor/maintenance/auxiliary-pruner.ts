@@ -10,21 +10,21 @@ import { turnBudget } from './pruner.ts';
 
 const statisticsKeptMs = 7 * 86_400_000;
 
-export interface SidePrunerParts {
+export interface AuxiliaryPrunerParts {
   readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'>;
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
-  readonly clockCheck: Pick<ClockCheck, 'look'>;
+  readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
 /** Prunes idempotency keys, statistics and the audit trail. Each method returns whether it has finished. */
-export class SidePruner {
-  readonly #parts: SidePrunerParts;
+export class AuxiliaryPruner {
+  readonly #parts: AuxiliaryPrunerParts;
   readonly #keys = new PruneBatches();
   readonly #statistics = new PruneBatches();
   readonly #audit = new PruneBatches();
 
-  constructor(parts: SidePrunerParts) {
+  constructor(parts: AuxiliaryPrunerParts) {
     this.#parts = parts;
   }
 
@@ -55,7 +55,7 @@ export class SidePruner {
     prune: (time: TrustedTime, limit: number) => Promise<number>,
   ): Promise<boolean> {
     for (const hasTime = turnBudget(); hasTime() && !stopping.aborted; await nextTurn()) {
-      const time = await this.#parts.clockCheck.look();
+      const time = await this.#parts.clockCheck.trustedTime();
       if (time === null || !(await batches.next(limit => prune(time, limit)))) {
         return time?.isNow ?? false;
       }

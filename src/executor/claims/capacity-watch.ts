@@ -5,27 +5,27 @@ import { Backoff } from '../../core/loops/backoff.ts';
  * Tracks whether a concurrency limit is blocking jobs. If so, wakes the poller whenever a job ends, as that may free
  * capacity. Many executors are notified when a job ends elsewhere, but few get the capacity, so the others back off.
  */
-export class RoomWatch {
-  readonly #look: () => void;
-  readonly #vainLooks = new Backoff(10, 250);
+export class CapacityWatch {
+  readonly #wake: () => void;
+  readonly #emptyPolls = new Backoff(10, 250);
   #isHeldBack = false;
   /** A wake-up requested while no job was known to be blocked. The in-flight claim may still see the limit reached. */
   #postponed: (() => void) | null = null;
   #pauseMs = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(look: () => void) {
-    this.#look = look;
+  constructor(wake: () => void) {
+    this.#wake = wake;
   }
 
   /** A job has ended in this process. */
   endedHere(): void {
-    this.#heed(this.#look);
+    this.#wakeIfHeldBack(this.#wake);
   }
 
   /** A job has ended in another process. */
   endedElsewhere(): void {
-    this.#heed(() => this.#lookAfterPause());
+    this.#wakeIfHeldBack(() => this.#wakeAfterPause());
   }
 
   /** Call when a claim starts. It sees all jobs that ended earlier, so no deferred wake-up is needed. */
@@ -37,9 +37,9 @@ export class RoomWatch {
   claimed({ attempts, isHeldBack }: ClaimAnswer): void {
     this.#isHeldBack = isHeldBack;
     if (isHeldBack && attempts.length === 0) {
-      this.#pauseMs = this.#vainLooks.next();
+      this.#pauseMs = this.#emptyPolls.next();
     } else {
-      this.#vainLooks.reset();
+      this.#emptyPolls.reset();
       this.#pauseMs = 0;
     }
 
@@ -54,22 +54,22 @@ export class RoomWatch {
     clearTimeout(this.#timer);
   }
 
-  #heed(look: () => void): void {
+  #wakeIfHeldBack(wake: () => void): void {
     if (this.#isHeldBack) {
-      look();
+      wake();
     } else {
-      this.#postponed = look;
+      this.#postponed = wake;
     }
   }
 
-  #lookAfterPause(): void {
+  #wakeAfterPause(): void {
     if (this.#pauseMs === 0) {
-      return this.#look();
+      return this.#wake();
     }
 
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
-      this.#look();
+      this.#wake();
     }, this.#pauseMs);
   }
 }

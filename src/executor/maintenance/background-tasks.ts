@@ -16,22 +16,22 @@ import { Pruner } from './pruner.ts';
 import { recoverLapsed } from './recover-lapsed.ts';
 import { resolveAwaiting, turnsPerSweep } from './resolve-awaiting.ts';
 import { Scheduler } from './scheduler.ts';
-import { SchedulesAhead } from './schedules-ahead.ts';
-import { SidePruner } from './side-pruner.ts';
+import { ScheduleRepair } from './schedule-repair.ts';
+import { AuxiliaryPruner } from './auxiliary-pruner.ts';
 import type { UnknownAttempts } from './unknown-attempts.ts';
 import { UnservedWarning } from './unserved-warning.ts';
 
 /** Timers may fire early, before the lease has expired. */
 const lapseSlackMs = 50;
 
-export interface SharedWorkParts {
+export interface BackgroundTasksParts {
   readonly store: JobStore & Partial<JobQueries>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
   readonly lease: Pick<LeaseKeeper, 'isOverdue'>;
   readonly unknown: Pick<UnknownAttempts, 'poll'>;
-  readonly statistics: Pick<AttemptStatistics, 'writeInTime'>;
+  readonly statistics: Pick<AttemptStatistics, 'flushIfDue'>;
   readonly clock: Clock;
   readonly events: EventStream;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
@@ -39,22 +39,22 @@ export interface SharedWorkParts {
 }
 
 /** An executor's periodic work: the shared tasks (recovery, pruning, recurring jobs) and its own bookkeeping. */
-export class SharedWork {
+export class BackgroundTasks {
   readonly clockCheck: ClockCheck;
-  readonly schedulesAhead: SchedulesAhead;
+  readonly scheduleRepair: ScheduleRepair;
   readonly unserved: UnservedWarning;
   readonly scheduler: Scheduler;
   readonly maintenance: Maintenance;
-  readonly #parts: SharedWorkParts;
+  readonly #parts: BackgroundTasksParts;
   readonly #stopping: AbortSignal;
 
-  constructor(parts: SharedWorkParts, stopping: AbortSignal) {
+  constructor(parts: BackgroundTasksParts, stopping: AbortSignal) {
     const { leaseMs, clockSkewMs, maintenanceIntervalMs } = parts.options;
     this.#parts = parts;
     this.#stopping = stopping;
     this.clockCheck = new ClockCheck({ ...parts, leaseMs });
-    this.schedulesAhead = new SchedulesAhead({ ...parts, clockSkewMs });
-    this.unserved = new UnservedWarning({ ...parts, patienceMs: maintenanceIntervalMs / 3 });
+    this.scheduleRepair = new ScheduleRepair({ ...parts, clockSkewMs });
+    this.unserved = new UnservedWarning({ ...parts, graceMs: maintenanceIntervalMs / 3 });
     this.scheduler = new Scheduler({ ...parts, store: parts.recurring, intervalMs: 2 * maintenanceIntervalMs });
     this.maintenance = new Maintenance(this.#steps(), maintenanceIntervalMs, parts.events, parts.problems);
   }
@@ -67,17 +67,17 @@ export class SharedWork {
   #steps(): MaintenancePart[] {
     const { store, options, unknown, statistics } = this.#parts;
     const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
-    const [pruner, sidePruner] = [new Pruner(pruning), new SidePruner(pruning)];
+    const [pruner, auxiliaryPruner] = [new Pruner(pruning), new AuxiliaryPruner(pruning)];
 
     return [
       { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed() },
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
-      { name: 'fire', every: 1, run: () => this.schedulesAhead.putBack() },
+      { name: 'fire', every: 1, run: () => this.scheduleRepair.run() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
       { name: 'prune', every: 1, run: () => pruner.run(this.#stopping) },
-      { name: 'prune_keys', every: 120, run: () => sidePruner.pruneKeys(this.#stopping) },
-      { name: 'prune_history', every: 240, run: () => sidePruner.pruneHistory(this.#stopping) },
-      { name: 'statistics', every: 1, run: () => statistics.writeInTime() },
+      { name: 'prune_keys', every: 120, run: () => auxiliaryPruner.pruneKeys(this.#stopping) },
+      { name: 'prune_history', every: 240, run: () => auxiliaryPruner.pruneHistory(this.#stopping) },
+      { name: 'statistics', every: 1, run: () => statistics.flushIfDue() },
       { name: 'unserved', every: 1, run: () => this.unserved.run() },
     ];
   }
