@@ -3,7 +3,7 @@ import type { BulkAnswer, BulkOptions } from './jobs/bulk-options.ts';
 import { cancelAll } from './jobs/cancel-all.ts';
 import { summed, type JobCounts } from './jobs/job-counts.ts';
 import { findJobs } from './jobs/find-jobs.ts';
-import { checkedFilter, readableBy } from './jobs/job-filter.ts';
+import { checkedFilter } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -89,9 +89,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     find: (id: string) => withStores('admin.find()', async ({ jobs }) => findJobs(jobs, id)),
     counts: (filter: JobFilter = {}) => {
-      return withStores('admin.counts()', async ({ jobs }) =>
-        summed(await jobs.counts(readableBy(jobs, checkedFilter(filter)))),
-      );
+      return withStores('admin.counts()', async ({ jobs }) => summed(await jobs.counts(checkedFilter(filter))));
     },
     count: (filter: JobFilter = {}, options: { readonly upTo?: number } = {}) => {
       return withStores('admin.count()', async ({ jobs }) => {

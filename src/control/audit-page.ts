@@ -1,11 +1,11 @@
-import { supported } from './supported.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { dateOf } from '../core/basics/time.ts';
-import { auditActions, type AuditEntry, type AuditFilter, type AuditQueries } from '../core/contracts/audit-queries.ts';
+import { auditActions, type AuditEntry, type AuditFilter } from '../core/contracts/audit-queries.ts';
 import { asOption, checkedInstant, checkedInteger } from '../core/job/option-checks.ts';
 import { checkedScope } from '../core/job/scope.ts';
 import { checkedList, type MessagePageOptions } from './messages/message-pages.ts';
+import type { Store } from '../core/contracts/store.ts';
 
 /** One page of the audit trail. */
 export interface AuditPage {
@@ -26,18 +26,11 @@ const knownFields: ReadonlyArray<keyof AuditFilter> = [
 ]; // prettier-ignore
 
 /** Reads one page of the audit trail, with the cursor of the next. */
-export async function auditPage(
-  store: AuditQueries,
-  filter: AuditFilter,
-  options: MessagePageOptions,
-): Promise<AuditPage> {
+export async function auditPage(store: Store, filter: AuditFilter, options: MessagePageOptions): Promise<AuditPage> {
   const { cursor, limit = defaultLimit } = checkKnown(options, ['cursor', 'limit']);
   checkedInteger('limit', limit, 1, maxLimit);
   const after = cursor === undefined ? null : checkedEntryId('cursor', cursor);
-  const { entries, next, searchedTo } = await supported(
-    store.audit?.(checkedFilter(filter), { after, limit }),
-    'filter',
-  );
+  const { entries, next, searchedTo } = await store.audit(checkedFilter(filter), { after, limit });
 
   return Object.freeze({
     entries: Object.freeze([...entries]),

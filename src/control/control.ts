@@ -3,7 +3,7 @@ import { cancelAll } from './jobs/cancel-all.ts';
 import { purgeFinished } from './jobs/purge-finished.ts';
 import { summed, type JobCounts } from './jobs/job-counts.ts';
 import { familyOf } from './jobs/find-jobs.ts';
-import { checkedFilter, filterFieldsInScope, readableBy } from './jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -103,7 +103,7 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
       });
     },
     counts: (filter: Omit<JobFilter, 'scope'> = {}) => {
-      return withStores('counts()', async ({ jobs }) => summed(await jobs.counts(readableBy(jobs, inScope(filter)))));
+      return withStores('counts()', async ({ jobs }) => summed(await jobs.counts(inScope(filter))));
     },
     whyWaiting: (id: string) => {
       return withStores('whyWaiting()', async stores => {

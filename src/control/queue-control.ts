@@ -1,11 +1,12 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import type { JobCount, JobQueries } from '../core/contracts/queries/job-queries.ts';
+import type { JobCount } from '../core/contracts/queries/job-queries.ts';
 import { activeStates } from '../core/job/states.ts';
 import { summed } from './jobs/job-counts.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
+import type { Store } from '../core/contracts/store.ts';
 
 /** Names who performs an action, for the audit trail and `changedBy`. `actor` has up to 255 characters. */
 export interface ActorOption {
@@ -63,7 +64,7 @@ export function queueControlOf(withStores: WithStores): QueueControl {
 }
 
 /** Counts one state at a time: each has its own index, whereas a query for all of them scans the whole table. */
-async function loadOf(jobs: JobQueries, queue: string): Promise<QueueLoad & void> {
+async function loadOf(jobs: Store, queue: string): Promise<QueueLoad & void> {
   const counts: JobCount[] = [];
   for (const state of activeStates) {
     counts.push(...(await jobs.counts({ queues: [queue], states: [state] })));

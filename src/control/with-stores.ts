@@ -1,19 +1,16 @@
 import type { Logger } from '../core/basics/logger.ts';
 import type { InboxQueries } from '../core/contracts/messages/inbox-queries.ts';
-import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
-import type { LaneQueries } from '../core/contracts/queries/lane-queries.ts';
-import type { JobStore } from '../core/contracts/job-store.ts';
 import type { OutboxQueries } from '../core/contracts/messages/outbox-queries.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
-import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { EventEmitter } from '../core/events/emit-job-events.ts';
 import type { MessagingProblems } from '../core/events/messaging-problems.ts';
+import type { RecurringAdminStore, Store } from '../core/contracts/store.ts';
 
 /** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
 export interface ControlStores {
-  readonly jobs: JobStore & JobQueries & Required<LaneQueries>;
+  readonly jobs: Store;
   readonly queues: QueueStore;
-  readonly recurring: RecurringStore;
+  readonly recurring: RecurringAdminStore;
   readonly events: EventEmitter;
   readonly logger: Logger;
   /** This and the following members are absent for the memory store, which has neither messages nor a schema. */

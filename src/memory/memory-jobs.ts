@@ -30,7 +30,7 @@ import { Executor } from '../executor/executor.ts';
 import type { RunningHost } from '../executor/executor-host.ts';
 import { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryEnvironment } from './memory-environment.ts';
-import { memoryStores } from './memory-stores.ts';
+import { internalMemoryStores } from './memory-stores.ts';
 import { MemoryTestBench } from './memory-test-bench.ts';
 
 export interface MemoryJobsOptions {
@@ -102,7 +102,7 @@ export class MemoryJobs extends WithoutScope {
     const clock = new SettableClock(checkedClock(ownClock));
     const logger = guardedLogger(checkedLogger(given));
     const database = new MemoryDatabase(logger);
-    const stores = memoryStores(clock, database);
+    const stores = internalMemoryStores(clock, database);
     const { jobs, queues, recurring, idempotency } = stores;
     const environment = new MemoryEnvironment(jobs);
     const events = new EventStream(logger);

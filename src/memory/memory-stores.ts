@@ -1,9 +1,10 @@
 import { CreationClock, type Clock } from '../core/basics/clock.ts';
 import { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryIdempotencyStore } from './memory-idempotency-store.ts';
-import { MemoryJobStore } from './memory-job-store.ts';
+import type { MemoryJobStore } from './memory-job-store.ts';
 import { MemoryQueueStore } from './memory-queue-store.ts';
 import { MemoryRecurringStore } from './memory-recurring-store.ts';
+import { MemoryAdminStore } from './memory-admin-store.ts';
 
 export interface MemoryStores {
   readonly jobs: MemoryJobStore;
@@ -19,10 +20,15 @@ export interface MemoryStores {
  * @default an empty one
  */
 export function memoryStores(clock: Clock, database: MemoryDatabase = new MemoryDatabase()): MemoryStores {
+  return internalMemoryStores(clock, database);
+}
+
+/** Like `memoryStores`, typed with the internal members of the job store. */
+export function internalMemoryStores(clock: Clock, database: MemoryDatabase) {
   const parts = { database, clock, creationClock: new CreationClock(clock) };
 
   return Object.freeze({
-    jobs: new MemoryJobStore(parts),
+    jobs: new MemoryAdminStore(parts),
     queues: new MemoryQueueStore(parts),
     recurring: new MemoryRecurringStore(parts),
     idempotency: new MemoryIdempotencyStore(parts),

@@ -7,21 +7,18 @@ import { controlOf } from '../../src/control/control.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
-import type { RecurringStore } from '../../src/core/contracts/recurring-store.ts';
 
 const sendMail = defineJob<{ to: string }>()({ name: 'mail.send' });
 
 const silence = new EventStream(consoleLogger);
 
-/** A store that answers every call with what it was asked, and has no calls for children, which are optional. */
+/** A store that records its calls, and in which no job has cancelled children. */
 function world() {
   const asked: unknown[][] = [];
   const entered: string[] = [];
   const store = new Proxy({} as ControlStores['jobs'], {
     get: (_, method) =>
-      ['returnFamily', 'cancelledChildren'].includes(method as string)
-        ? undefined
-        : async (...args: unknown[]) => void asked.push([method, ...args]),
+      method === 'cancelledChildren' ? async () => 0 : async (...args: unknown[]) => void asked.push([method, ...args]),
   });
 
   const withStores: WithStores = (operation, work) => {
@@ -29,7 +26,7 @@ function world() {
     return work({
       jobs: store,
       queues: {} as QueueStore,
-      recurring: {} as RecurringStore,
+      recurring: {} as ControlStores['recurring'],
       events: silence,
       logger: consoleLogger,
     });
@@ -95,17 +92,6 @@ test('without options a cancel has no reason and a retry no time', async () => {
   await control('').retry('a', { at: undefined });
 
   expect(asked.map(([, , options]) => options)).toEqual([{}, {}, {}, {}]);
-});
-
-test('a store that cannot requeue children reports that, and nothing changes', async () => {
-  const { asked, control } = world();
-
-  for (const call of [control('').retry, control('').resurrect]) {
-    const refused = { code: 'INVALID_OPTION', option: 'children', message: expect.stringContaining('this store') };
-    await expect(call('a', { children: true })).rejects.toMatchObject(refused);
-  }
-
-  expect(asked).toEqual([]);
 });
 
 test('every call passes its name to the entry check before it reaches the store', async () => {

@@ -2,11 +2,8 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';
 import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
-import type { JobQueries } from '../../src/core/contracts/queries/job-queries.ts';
 import type { JobOrder } from '../../src/core/contracts/queries/operator-queries.ts';
-import { bulk } from '../../src/control/jobs/bulk.ts';
 import type { PageOptions } from '../../src/control/jobs/job-page.ts';
-import { listPage } from '../../src/control/jobs/job-page.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import type { Jobs } from '../../src/jobs.ts';
@@ -316,14 +313,3 @@ describe('in memory', () => {
     expect((await jobs.admin.list(filter, page)).jobs.map(({ id }) => id).join(' ')).toBe(expected);
   });
 });
-
-test('search filters are rejected for a store without search support', async () => {
-  const store = { list: () => Promise.reject(new Error('it was asked')) } as unknown as JobQueries;
-  const refused = { code: 'INVALID_OPTION' };
-
-  for (const [filter, page] of [[{ text: 'x' }, {}], [{}, { order: 'ended' }], [{ ids: [] }, {}]] as const) {
-    await expect(listPage(store, filter, page)).rejects.toMatchObject(refused);
-  }
-  const change = () => Promise.reject(new Error('it was changed'));
-  await expect(bulk(store, { text: 'x' }, { limit: 1 }, change)).rejects.toMatchObject(refused);
-}); // prettier-ignore

@@ -3,12 +3,11 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { BriefJob, SearchAnswer } from '../../core/contracts/queries/operator-queries.ts';
 import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { dateOf } from '../../core/basics/time.ts';
-import { supported } from '../supported.ts';
+import type { JobLister } from '../../core/contracts/store.ts';
 
 /** Dead letters with the same definition and failure reason, whose errors differ only in numbers and ids. */
 export interface DeadLetterGroup {
@@ -57,10 +56,9 @@ type Traits = readonly [
 ];
 
 /** Groups the `newest` most recently finished jobs that match the filter. */
-export async function groupsOf(store: ListedQueries, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
+export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
   const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
-  const found = store.searchBriefly?.(filter, request) ?? store.search?.(filter, request);
-  const { jobs, next, searchedTo } = await supported(found, 'newest');
+  const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);
 
   return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
@@ -104,7 +102,7 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
 export interface GroupedJobs {
   readonly filter: JobFilter;
   readonly pattern: string | null;
-  readonly in: (store: ListedQueries) => ListedQueries;
+  readonly in: (store: JobLister) => JobLister;
 }
 
 /** @throws InvalidOptionError if `id` isn't a valid group id */
@@ -122,25 +120,31 @@ export function jobsOfGroup(id: string): GroupedJobs {
       // The bound is exclusive, and `last` is truncated to milliseconds.
       finishedBefore: new Date(last + 1),
     },
-    in: store => ({
-      list: async (filter, page) => {
-        const found = [];
-        for (let { after } = page; found.length < page.limit;) {
-          const listed = await store.list(filter, { after, limit: lookedAtOnce });
-          found.push(...listed.filter(({ job }) => isMember(job)));
-          if (listed.length < lookedAtOnce) {
-            break;
-          }
-          after = listed.at(-1)!.position;
-        }
+    in: store => listerOfMembers(store, isMember),
+  };
+}
 
-        return found.slice(0, page.limit);
-      },
-      ...(store.search !== undefined && {
-        search: (filter, request) =>
-          pageOfMembers(limit => store.search!(filter, { ...request, limit }), isMember, request.limit),
-      }),
-    }),
+function listerOfMembers(store: JobLister, isMember: (job: JobSnapshot) => boolean): JobLister {
+  const search: JobLister['search'] = (filter, request) => {
+    return pageOfMembers(limit => store.search(filter, { ...request, limit }), isMember, request.limit);
+  };
+
+  return {
+    list: async (filter, page) => {
+      const found = [];
+      for (let { after } = page; found.length < page.limit;) {
+        const listed = await store.list(filter, { after, limit: lookedAtOnce });
+        found.push(...listed.filter(({ job }) => isMember(job)));
+        if (listed.length < lookedAtOnce) {
+          break;
+        }
+        after = listed.at(-1)!.position;
+      }
+
+      return found.slice(0, page.limit);
+    },
+    search,
+    searchBriefly: search,
   };
 }
 

@@ -6,17 +6,17 @@ import { bulk, knownBulkOptions } from '../jobs/bulk.ts';
 import type { ChildrenOption } from '../jobs/job-control.ts';
 import { purgeFinished } from '../jobs/purge-finished.ts';
 import { resurrectMany, retryMany, returnFamilies } from '../jobs/change-many.ts';
-import { checkedFilter, filterFieldsInScope, isListOf, readableBy } from '../jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope, isListOf } from '../jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from '../jobs/job-page.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { warnOfUndefined } from '../jobs/undefined-filter.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
+import type { JobLister } from '../../core/contracts/store.ts';
 
 /**
  * Selects dead letters of a scope, as `JobFilter` selects jobs. `states` accepts `failed`, `interrupted` and
@@ -92,7 +92,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     work: (found: JobFilter, stores: Found) => Promise<T>,
   ) => {
     return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
-      const found = readableBy(jobs, filterOf(filter, scope));
+      const found = filterOf(filter, scope);
       if (changing.includes(operation)) {
         warnOfUndefined(logger, `deadLetters.${operation}()`, filter);
       }
@@ -154,7 +154,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
 /** The stores and filter that a dead-letter call uses. */
 interface Found extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The queries that list its jobs, restricted to the group if there is one. */
-  readonly listed: ListedQueries;
+  readonly listed: JobLister;
   /** The filter to record in the audit trail. */
   readonly noted: object;
 }

@@ -1,5 +1,6 @@
 import type { BulkOptions } from './bulk-options.ts';
-import type { AuditAction, AuditQueries, DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { AuditAction, DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** Returns the actor and call id of a bulk call. Called before each batch; the first call writes the audit entry. */
 export type BulkActor = () => Promise<DoneBy>;
@@ -9,7 +10,7 @@ export type BulkActor = () => Promise<DoneBy>;
  * @param options read only when the call begins to change something, because they aren't validated until then
  */
 export function bulkActor(
-  store: Pick<AuditQueries, 'noteCall'>,
+  store: Pick<Store, 'noteCall'>,
   action: AuditAction,
   given: object,
   options: BulkOptions,
@@ -22,7 +23,7 @@ export function bulkActor(
     if (actor === undefined) {
       return {};
     }
-    noted ??= store.noteCall?.({ actor, action, scope, details: { filter, ...others } });
+    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others } });
 
     return { actor, callId: (await noted) ?? undefined };
   };

@@ -2,13 +2,12 @@ import { checkKnown } from '../../core/basics/known-options.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { checkedActor } from '../queue-control.ts';
-import { readableBy } from './job-filter.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ChangeMany } from './change-many.ts';
 import type { BulkOptions, BulkAnswer } from './bulk-options.ts';
+import type { JobLister } from '../../core/contracts/store.ts';
 
 const maxBulk = 1000;
 /** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
@@ -21,14 +20,13 @@ export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'pre
  * @param isOpen whether a job, as it was read, can be changed; other jobs are skipped
  */
 export async function bulk(
-  store: ListedQueries,
+  store: JobLister,
   filter: JobFilter,
   options: BulkOptions,
   change: ChangeMany,
   isOpen: (job: JobSnapshot) => boolean = () => true,
 ): Promise<BulkAnswer> {
   const { limit, preview, onProgress } = checkedBulk(options);
-  readableBy(store, filter);
   const soFar = { matched: 0, affected: 0 };
   const left: Array<readonly JobKey[]> = [];
 

@@ -4,8 +4,6 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import {
   isBack,
@@ -15,6 +13,7 @@ import {
   emitRetried,
   type EventEmitter,
 } from '../../core/events/emit-job-events.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** Changes those of the jobs that can be changed and still match the filter. */
 export type ChangeMany = (
@@ -27,40 +26,37 @@ export type ChangeMany = (
 }>;
 
 export function cancelMany(
-  store: JobStore,
+  store: Store,
   events: EventEmitter,
   how: { readonly reason?: string },
   doer: BulkActor,
 ): ChangeMany {
   return changeMany(doer, {
-    together: (keys, by) => store.cancelAll?.(keys, { ...how, ...by }),
-    alone: (key, by) => store.cancel(key, { ...how, ...by }),
+    apply: (keys, by) => store.cancelAll(keys, { ...how, ...by }),
     isChanged: isCancelled,
     tell: (key, answer, { actor }) => emitCancelled(events, key, answer, { ...how, actor }),
   });
 }
 
 /** Deletes finished jobs, except parents of awaiting jobs and jobs that another transaction has locked. */
-export function purgeMany(store: JobStore, states: readonly FinishedState[], doer: BulkActor): ChangeMany {
+export function purgeMany(store: Store, states: readonly FinishedState[], doer: BulkActor): ChangeMany {
   return async (keys, onlyIf) => ({
     affected: await store.purge(keys, states, { ...(await doer()), onlyIf }),
     unchanged: [],
   });
 }
 
-export function retryMany(store: JobStore, events: EventEmitter, doer: BulkActor): ChangeMany {
+export function retryMany(store: Store, events: EventEmitter, doer: BulkActor): ChangeMany {
   return changeMany(doer, {
-    together: (keys, by) => store.retryAll?.(keys, by),
-    alone: (key, by) => store.retry(key, by),
+    apply: (keys, by) => store.retryAll(keys, by),
     isChanged: isBack,
     tell: (key, answer, by) => emitRetried(events, key, answer, by),
   });
 }
 
-export function resurrectMany(store: JobStore, events: EventEmitter, doer: BulkActor): ChangeMany {
+export function resurrectMany(store: Store, events: EventEmitter, doer: BulkActor): ChangeMany {
   return changeMany(doer, {
-    together: (keys, by) => store.resurrectAll?.(keys, by),
-    alone: (key, by) => store.resurrect(key, by),
+    apply: (keys, by) => store.resurrectAll(keys, by),
     isChanged: isBack,
     tell: (key, answer, by) => emitResurrected(events, key, answer, by),
   });
@@ -71,7 +67,7 @@ export function resurrectMany(store: JobStore, events: EventEmitter, doer: BulkA
  * are requeued in one batch.
  */
 export function returnFamilies(
-  store: JobStore & Pick<JobQueries, 'areParents' | 'cancelledChildren'>,
+  store: Store,
   events: EventEmitter,
   budget: 'rest' | 'fresh',
   doer: BulkActor,
@@ -85,9 +81,9 @@ export function returnFamilies(
     const how = { budget, ...(await doer()), onlyIf };
     const childless: JobKey[] = [];
     const left = keys.filter(isLeft);
-    const areParents = await store.areParents?.(left);
+    const areParents = await store.areParents(left);
     for (const [index, key] of left.entries()) {
-      if (areParents?.[index] === false || (await store.cancelledChildren?.(key)) === 0) {
+      if (!areParents[index] || (await store.cancelledChildren(key)) === 0) {
         childless.push(key);
       } else {
         const { answer, children } = await requeueWithDescendants(store, events, key, how);
@@ -108,21 +104,19 @@ export function returnFamilies(
 }
 
 interface Change<Answer> {
-  /** The batch operation. Returns undefined if the store doesn't implement it. */
-  readonly together: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]> | undefined;
-  readonly alone: (key: JobKey, by: DoneBy & Conditional) => Promise<Answer>;
+  readonly apply: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]>;
   readonly isChanged: (answer: Answer) => boolean;
   readonly tell: (key: JobKey, answer: Answer, by: DoneBy) => void;
 }
 
-function changeMany<Answer>(doer: BulkActor, { together, alone, isChanged, tell }: Change<Answer>): ChangeMany {
+function changeMany<Answer>(doer: BulkActor, { apply, isChanged, tell }: Change<Answer>): ChangeMany {
   return async (keys, onlyIf) => {
     const by = { ...(await doer()), onlyIf };
-    const answers = await together(keys, by);
+    const answers = await apply(keys, by);
     const unchanged: JobKey[] = [];
 
     for (const [index, key] of keys.entries()) {
-      const answer = answers === undefined ? await alone(key, by) : answers[index]!;
+      const answer = answers[index]!;
       tell(key, answer, by);
       if (!isChanged(answer)) {
         unchanged.push(key);

@@ -32,7 +32,6 @@ import {
   retryAndEmit,
 } from '../../core/events/emit-job-events.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
-import { supported } from '../supported.ts';
 import { undefinedKeysOf } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 
@@ -191,7 +190,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     },
     repair: (id: string, options: RepairOptions) => {
       return withStores('repair()', async ({ jobs }) => {
-        return supported(jobs.repair?.(keyOf(id), checkedRepair(checkKnown(options, knownOfRepair))), 'id');
+        return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownOfRepair)));
       });
     },
     runNow: (id: string, options: ActorOption & OnlyIfOption = {}) => {

@@ -3,7 +3,6 @@ import { failureReasons } from '../../core/job/failure-reason.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { asOption, checkedInstant, checkedText } from '../../core/job/option-checks.ts';
 import { searchConditions, type JobFilter, searchedTexts } from '../../core/contracts/queries/job-filter.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import { checkedScope } from '../../core/job/scope.ts';
 import { jobStates } from '../../core/job/states.ts';
 import { checkedId, checkedMetadata, checkedName } from '../../core/job/submission-checks.ts';
@@ -34,20 +33,6 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
     asOption('scope', filter.scope, checkedScope);
   }
   checkSearch(filter);
-
-  return filter;
-}
-
-/**
- * Checks that the store supports the filter. A store without `search` may predate the search conditions, and by
- * ignoring them would change jobs that don't match.
- * @throws InvalidOptionError
- */
-export function readableBy(store: Pick<JobQueries, 'search'>, filter: JobFilter): JobFilter {
-  const unknown = searchConditions.find(condition => filter[condition] !== undefined);
-  if (unknown !== undefined && store.search === undefined) {
-    throw new InvalidOptionError(unknown, 'be omitted, because this store does not support search', filter[unknown]);
-  }
 
   return filter;
 }

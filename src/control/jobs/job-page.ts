@@ -1,14 +1,13 @@
 import { cursorOf, positionOf, searchCursorOf, searchPositionOf } from '../cursor.ts';
-import { readableBy } from './job-filter.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { dateOf } from '../../core/basics/time.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { searchConditions, type JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
 import { jobOrders, type JobOrder } from '../../core/contracts/queries/operator-queries.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { finishedStates, type JobState } from '../../core/job/states.ts';
+import type { JobLister } from '../../core/contracts/store.ts';
 
 /** Pagination and order of a job list. */
 export interface PageOptions {
@@ -53,18 +52,16 @@ const maxExamined = 1_000_000;
 const knownPageOptions: ReadonlyArray<keyof PageOptions> = ['cursor', 'limit', 'order', 'examine'];
 
 /** Reads one page of jobs, with the cursor of the next. */
-export async function listPage(store: ListedQueries, filter: JobFilter, options: PageOptions): Promise<JobPage> {
+export async function listPage(store: JobLister, filter: JobFilter, options: PageOptions): Promise<JobPage> {
   const { limit = defaultLimit, order, examine } = checkKnown(options, knownPageOptions);
   checkedInteger('limit', limit, 1, maxLimit);
   const isSearch = [order, examine, ...searchConditions.map(field => filter[field])].some(given => given !== undefined);
 
-  return isSearch
-    ? searchPage(store, readableBy(store, filter), { ...options, limit })
-    : plainPage(store, filter, { ...options, limit });
+  return isSearch ? searchPage(store, filter, { ...options, limit }) : plainPage(store, filter, { ...options, limit });
 }
 
 async function plainPage(
-  store: ListedQueries,
+  store: JobLister,
   filter: JobFilter,
   { cursor, limit }: PageOptions & { limit: number },
 ): Promise<JobPage> {
@@ -80,17 +77,10 @@ async function plainPage(
 }
 
 async function searchPage(
-  store: ListedQueries,
+  store: JobLister,
   filter: JobFilter,
   { cursor, limit, order = 'created', examine }: PageOptions & { limit: number },
 ): Promise<JobPage> {
-  if (store.search === undefined) {
-    throw new InvalidOptionError(
-      'order',
-      'be omitted, like `examine`, because this store does not support search',
-      order,
-    );
-  }
   if (!jobOrders.includes(order)) {
     throw new InvalidOptionError('order', `be one of ${jobOrders.join(', ')}`, order);
   }

@@ -3,14 +3,14 @@ import { bulk } from './bulk.ts';
 import { bulkActor } from './bulk-actor.ts';
 import { purgeMany } from './change-many.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
 import { finishedStates } from '../../core/job/states.ts';
 import type { ControlStores } from '../with-stores.ts';
+import type { JobLister } from '../../core/contracts/store.ts';
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The queries that list the jobs. @default jobs */
-  readonly listed?: ListedQueries;
+  readonly listed?: JobLister;
   /** The filter to record in the audit trail. @default the filter */
   readonly noted?: object;
 }

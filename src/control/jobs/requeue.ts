@@ -1,21 +1,16 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Conditional, FamilyAnswer, FamilyReturn } from '../../core/contracts/bulk-changes.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
 import { emitResurrected, emitRetried, type EventEmitter } from '../../core/events/emit-job-events.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** Requeues a job and the descendants that were cancelled because of it, and emits an event for each. */
 export async function requeueWithDescendants(
-  store: JobStore,
+  store: Store,
   events: EventEmitter,
   key: JobKey,
   how: FamilyReturn & Conditional,
 ): Promise<FamilyAnswer> {
-  if (store.returnFamily === undefined) {
-    throw new InvalidOptionError('children', "be omitted, because this store can't requeue children", true);
-  }
-
   const family = await store.returnFamily(key, how);
   const tell = how.budget === 'rest' ? emitRetried : emitResurrected;
   tell(events, key, family.answer, how);
@@ -29,12 +24,12 @@ export async function requeueWithDescendants(
  * children that stay cancelled, so an event does. They are counted first, so that a failed count changes nothing.
  */
 export async function requeueWithoutChildren<Answer extends string>(
-  store: JobQueries,
+  store: Store,
   events: EventEmitter,
   key: JobKey,
   bringBack: () => Promise<Answer>,
 ): Promise<Answer> {
-  const children = (await store.cancelledChildren?.(key)) ?? 0;
+  const children = await store.cancelledChildren(key);
   const answer = await bringBack();
   if (children > 0 && ['queued', 'awaiting', 'succeeded'].includes(answer)) {
     events.emit({ event: 'children_left_cancelled', ...key, children });

@@ -4,7 +4,7 @@ import { describeKey, JobsError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
-import type { ControlStores } from '../with-stores.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** The job didn't finish within the `timeout` of `wait()`. */
 export class WaitTimeoutError extends JobsError {
@@ -29,7 +29,7 @@ const longestPauseMs = 500;
  * Polls until a job has finished. For scripts and tests, not for requests.
  * @throws WaitTimeoutError
  */
-export async function waitForEnd(jobs: ControlStores['jobs'], key: JobKey, timeout: Duration): Promise<JobSnapshot> {
+export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): Promise<JobSnapshot> {
   const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
 
   let seen: JobSnapshot | null = null;
@@ -58,7 +58,7 @@ export async function waitForEnd(jobs: ControlStores['jobs'], key: JobKey, timeo
  * Whether the job is deleted on success (`keep: 'nothing'`); any other job disappears only if somebody deletes it. A
  * job that has disappeared since the last poll counts as deleted on success.
  */
-async function leavesOnSuccess(jobs: ControlStores['jobs'], key: JobKey): Promise<boolean> {
-  const details = await jobs.details?.(key);
-  return details === null || details?.keep === 'nothing';
+async function leavesOnSuccess(jobs: Store, key: JobKey): Promise<boolean> {
+  const details = await jobs.details(key);
+  return details === null || details.keep === 'nothing';
 }

@@ -6,7 +6,6 @@ import type {
   OutboxMessageSnapshot,
   OutboxQueries,
 } from '../../core/contracts/messages/outbox-queries.ts';
-import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
 import type { EventEmitter } from '../../core/events/emit-job-events.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { checkedInstant, checkedText } from '../../core/job/option-checks.ts';
@@ -17,6 +16,7 @@ import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
 import { bulkBatch, checkedBulk } from '../jobs/bulk.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
 import { warnOfUndefined } from '../jobs/undefined-filter.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** One page of outgoing messages. */
 export interface OutboxPage {
@@ -50,7 +50,7 @@ type WithOutbox = <T>(
   operation: string,
   work: (stores: {
     readonly outbox: OutboxQueries;
-    readonly jobs: Pick<AuditQueries, 'noteCall'>;
+    readonly jobs: Pick<Store, 'noteCall'>;
     readonly events: EventEmitter;
     readonly logger: Logger;
   }) => Promise<T>,

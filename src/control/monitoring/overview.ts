@@ -17,6 +17,7 @@ import { messageProblems, stuckCriteria, type MessageFacts, type MessageLimits }
 import { countOf, maxCounted, type Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** The thresholds of `admin.overview()`. */
 export interface OverviewOptions {
@@ -172,11 +173,11 @@ async function readFacts(
   };
 }
 
-async function justFinishedIn(jobs: ControlStores['jobs'], nowMs: number): Promise<readonly JobSnapshot[]> {
+async function justFinishedIn(jobs: Store, nowMs: number): Promise<readonly JobSnapshot[]> {
   const filter = { states: ['succeeded', 'failed'], finishedFrom: new Date(nowMs - idleAfterMs) } as const;
-  const found = await jobs.search?.(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
+  const found = await jobs.search(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
 
-  return found?.jobs ?? [];
+  return found.jobs;
 }
 
 const deadStates = ['failed', 'interrupted'] as const;

@@ -1,4 +1,3 @@
-import { supported } from '../supported.ts';
 import type { Clock } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
@@ -10,10 +9,10 @@ import type {
   PeriodCounts,
   PeriodNumbers,
   Statistics,
-  StatisticsQueries,
   AttemptCounts,
 } from '../../core/contracts/queries/statistics-queries.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** The time range of `admin.statistics()`. */
 export interface StatisticsOptions {
@@ -28,11 +27,7 @@ const defaultMs = 3 * 3_600_000;
 const maxMs = 8 * 86_400_000;
 
 /** Aggregates the counters that executors have stored. */
-export async function statisticsOf(
-  store: StatisticsQueries,
-  options: StatisticsOptions,
-  clock: Clock,
-): Promise<Statistics> {
+export async function statisticsOf(store: Store, options: StatisticsOptions, clock: Clock): Promise<Statistics> {
   const { from, to } = checkKnown(options, ['from', 'to']);
   const end = to === undefined ? clock.now() : checkedInstant('to', to);
   const begin = from === undefined ? Math.max(0, end - microsOfMs(defaultMs)) : checkedInstant('from', from);
@@ -41,7 +36,7 @@ export async function statisticsOf(
   }
 
   const first = begin - (begin % microsOfMs(periodMs));
-  return summed(await supported(store.statistics?.(first, end), 'from'), first, end);
+  return summed(await store.statistics(first, end), first, end);
 }
 
 function summed(counted: readonly PeriodCounts[], first: Micros, end: Micros): Statistics {

@@ -5,6 +5,7 @@ import { isBeforeIn, obstacleFor, serversOf, turnFor, type WaitingReason } from 
 import { waitingText } from './waiting-text.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
+import type { Store } from '../../core/contracts/store.ts';
 
 /** Why a job isn't running, and what to do about it. */
 export type WhyWaiting = WaitingReason & {
@@ -52,7 +53,7 @@ async function reasonFor(
   return turnFor(job, await jobs.countBefore(key, isBeforeIn(job, servers, allSettings), maxCount), servers);
 }
 
-async function runningIn(jobs: Stores['jobs'], queue: string, maxRunning: number): Promise<number> {
+async function runningIn(jobs: Store, queue: string, maxRunning: number): Promise<number> {
   const { count } = await jobs.countUpTo({ states: ['running'], queues: [queue] }, Math.max(maxRunning, maxCount));
   return count;
 }

@@ -7,9 +7,8 @@ import {
 } from './recurring-snapshot.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
-import { supported } from '../supported.ts';
+import type { RecurringAdminStore } from '../../core/contracts/store.ts';
 
 /** Pagination of `admin.recurring()`. */
 export interface RecurringPageOptions extends OccurrencesOption {
@@ -32,7 +31,7 @@ const maxLimit = 200;
 
 /** Reads one page of the recurring jobs of all scopes, with the cursor of the next. */
 export async function recurringPage(
-  store: RecurringStore,
+  store: RecurringAdminStore,
   options: RecurringPageOptions,
   now: Micros,
 ): Promise<RecurringPage> {
@@ -40,7 +39,7 @@ export async function recurringPage(
   checkedInteger('limit', limit, 1, maxLimit);
   const count = occurrencesOf(others);
   const after = cursor === undefined ? null : keyOfCursor(cursor);
-  const listed = await supported(store.pageOfRecurring?.(after, limit + 1), 'page');
+  const listed = await store.pageOfRecurring(after, limit + 1);
   const page = listed.slice(0, limit);
 
   return Object.freeze({

@@ -12,8 +12,8 @@ export interface Conditional {
 }
 
 /**
- * Operations on many jobs in few statements. All are optional: without one, the jobs are changed one at a time. Results
- * are returned in the order of the keys, and each job is changed independently.
+ * Operations on many jobs in few statements. All are optional: executors never call them. Results are
+ * returned in the order of the keys, and each job is changed independently.
  */
 export interface BulkChanges {
   /** Like `cancel`. */
@@ -32,8 +32,7 @@ export interface BulkChanges {
    * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget`, all descendants that
    * were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on another job that
    * ended without succeeding, including one that was cancelled directly. If the job itself is active or has succeeded,
-   * only the descendants are requeued. With `onlyIf`, they are requeued only if the job is. Without this method,
-   * `children: true` throws.
+   * only the descendants are requeued. With `onlyIf`, they are requeued only if the job is.
    */
   returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }

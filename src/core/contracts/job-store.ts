@@ -30,6 +30,9 @@ export type { ExecutorRegistration, Recovered, RecoverLapsedAnswer } from './exe
  * more. All timestamps come from the store's `Clock`, never from the database.
  *
  * A lost race is reported in the return value, at the item's position. Invalid input throws.
+ *
+ * The public store contract is frozen: this interface, `JobQueries`, `QueueStore`, `RecurringStore` and
+ * `IdempotencyStore` get no new members. Features that need more from a store are available on the built-in stores only.
  */
 export interface JobStore extends BulkChanges, Repairs {
   readonly capabilities: StoreCapabilities;

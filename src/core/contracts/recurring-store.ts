@@ -87,10 +87,7 @@ export interface RecurringStore {
   getRecurring(key: JobKey): Promise<RecurringJob | null>;
   /** Ordered by next occurrence, then id; those without a next occurrence come last. */
   listRecurring(scope: string): Promise<RecurringJob[]>;
-  /**
-   * Lists the recurring jobs of all scopes in a stable order, starting after `after`. Without it, operators must read
-   * one scope at a time.
-   */
+  /** Lists the recurring jobs of all scopes in a stable order, starting after `after`. Executors never call it. */
   pageOfRecurring?(after: JobKey | null, limit: number): Promise<RecurringJob[]>;
   /** Leaves the jobs that it already created. Returns false if the key is unknown. */
   removeRecurring(key: JobKey, by?: DoneBy): Promise<boolean>;

@@ -27,10 +27,7 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
    *   rejects
    */
   backlog(late?: AbortSignal): Promise<Backlog[]>;
-  /**
-   * Counts the children of a job that are cancelled because of a parent. Without it, `children_left_cancelled` isn't
-   * emitted.
-   */
+  /** Counts the children of a job that are cancelled because of a parent. */
   cancelledChildren?(key: JobKey): Promise<number>;
   /**
    * Returns, for up to a few hundred jobs, whether each has children. It saves a `cancelledChildren` call for each job.

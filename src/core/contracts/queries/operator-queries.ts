@@ -5,13 +5,13 @@ import type { JobSnapshot } from '../../job/snapshot.ts';
 import type { JobFilter } from './job-filter.ts';
 
 /**
- * Queries for operators whose cost barely depends on the number of stored jobs. All methods are optional: a call that
- * needs a missing one throws `InvalidOptionError`.
+ * Queries for operators whose cost barely depends on the number of stored jobs. All methods are optional: executors
+ * never call them.
  */
 export interface OperatorQueries {
   /** Lists matching jobs in the given order, from a cursor. Each statement scans a bounded number of jobs. */
   search?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
-  /** Like `search`, with fewer fields, for calls that aggregate many jobs. Without it, `search` is used. */
+  /** Like `search`, with fewer fields, for calls that aggregate many jobs. */
   searchBriefly?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
   /** Returns the jobs with this id in any scope, newest first. */
   find?(id: string): Promise<JobSnapshot[]>;

@@ -1,0 +1,66 @@
+import type { JobKey } from '../core/basics/job-key.ts';
+import type { DoneBy } from '../core/contracts/audit-queries.ts';
+import type { Conditional, ReturnAnswer } from '../core/contracts/bulk-changes.ts';
+import type { CancelAnswer, RetryAnswer } from '../core/contracts/operator-answers.ts';
+import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
+import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/operator-queries.ts';
+import type { Store } from '../core/contracts/store.ts';
+import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
+
+/** Completes `MemoryJobStore`, which is public, to the internal `Store` contract that `control` needs. */
+export class MemoryAdminStore extends MemoryJobStore implements Store {
+  readonly #database: MemoryStoreParts['database'];
+
+  constructor(parts: MemoryStoreParts) {
+    super(parts);
+    this.#database = parts.database;
+  }
+
+  async cancelAll(keys: readonly JobKey[], how: Parameters<Store['cancelAll']>[1]): Promise<CancelAnswer[]> {
+    const answers: CancelAnswer[] = [];
+    for (const key of keys) {
+      answers.push(await this.cancel(key, how));
+    }
+
+    return answers;
+  }
+
+  async retryAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]> {
+    return requeueAll(keys, key => this.retry(key, how));
+  }
+
+  async resurrectAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]> {
+    return requeueAll(keys, key => this.resurrect(key, how));
+  }
+
+  async searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {
+    return this.search(filter, request);
+  }
+
+  async areParents(keys: readonly JobKey[]): Promise<boolean[]> {
+    return keys.map(key => this.#database.jobs.childrenOf(key).length > 0);
+  }
+}
+
+/** Repeats the jobs that a parent blocked until none is left or none changes, so that the key order doesn't matter. */
+async function requeueAll(
+  keys: readonly JobKey[],
+  requeue: (key: JobKey) => Promise<RetryAnswer>,
+): Promise<ReturnAnswer[]> {
+  const answers = keys.map((): ReturnAnswer => null);
+
+  for (let left = [...keys.keys()]; left.length > 0;) {
+    const blocked: number[] = [];
+    for (const index of left) {
+      const answer = await requeue(keys[index]!);
+      if (answer === 'queued' || answer === 'awaiting') {
+        answers[index] = answer;
+      } else if (answer === 'parents_not_succeeded') {
+        blocked.push(index);
+      }
+    }
+    left = blocked.length < left.length ? blocked : [];
+  }
+
+  return answers;
+}
