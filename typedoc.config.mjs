@@ -1,6 +1,6 @@
 import { Converter } from 'typedoc';
 
-// `npm run docs:api` writes the API reference to api-docs/, with one module for each subpath of the package.
+// `npm run docs -- api` writes the API reference to api-docs/, with one module for each subpath of the package.
 export default {
   entryPoints: [
     'src/index.ts',

@@ -1,7 +1,7 @@
 /*
  * Is a claim as fast when the table is full of jobs that it must not take?
  *
- *   npm run bench:claim-growth -- [--scale 1] [--repeats 200]
+ *   npm run bench -- claim-growth [--scale 1] [--repeats 200]
  *
  * Beside a small table with nothing but due jobs: one that also has a million finished, 200,000 failed and 500,000 future jobs, and
  * 200,000 older due ones of definitions that nobody runs, at the head of the queue.

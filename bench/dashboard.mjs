@@ -1,7 +1,7 @@
 /*
  * How many statements does each page of the dashboard take, and how long, with a million jobs and with ten?
  *
- *   npm run bench:dashboard -- [--jobs 1000000,10000000] [--repeats 30]
+ *   npm run bench -- dashboard [--jobs 1000000,10000000] [--repeats 30]
  *
  * SQLite gets the first of the sizes; what counts there is the longest statement, for which the process stands still.
  *

@@ -1,18 +1,19 @@
-// Installs the peers, builds the library, then runs what the first argument names: `main`, `claim-growth`,
-// `relay`, `telemetry` or `dashboard`.
+// Installs the peers, builds the library, then runs a benchmark: by default the comparison with other job queues.
+//   npm run bench [-- [claim-growth|dashboard|relay|telemetry] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import { programOf, runProgram } from '../scripts/dispatch.mjs';
 
 const root = path.join(import.meta.dirname, '..');
-const [program = 'main'] = process.argv.splice(2, 1);
+const names = ['main', 'claim-growth', 'dashboard', 'relay', 'telemetry'];
+const [program, args] = programOf(Object.fromEntries(names.map(name => [name, `bench/${name}.mjs`])), 'bench/main.mjs');
 
 if (!isInstalled()) {
   run('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'], import.meta.dirname);
 }
 run('npx', ['tsdown', '--log-level', 'error', '--no-dts', '--format', 'esm', '--out-dir', 'bench/dist'], root);
-// In this process, which is the one that an interruption reaches.
-await import(`./${program}.mjs`);
+await runProgram(program, args);
 
 function isInstalled() {
   const changedAt = file => fs.statSync(path.join(import.meta.dirname, file), { throwIfNoEntry: false })?.mtimeMs ?? 0;

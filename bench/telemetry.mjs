@@ -1,7 +1,7 @@
 /*
  * What OpenTelemetry costs: CPU of Node for each job of a drain on SQLite in memory.
  *
- *   npm run bench:telemetry -- [--count 20000] [--repeats 5]
+ *   npm run bench -- telemetry [--count 20000] [--repeats 5]
  */
 import { MikroORM } from '@mikro-orm/sqlite';
 import { metrics } from '@opentelemetry/api';

@@ -20,8 +20,8 @@ async function compare(expected) {
 
     report(`examples, their tests and ${runs.length + 2} runs`, [
       ...ofDashboard,
-      ...failuresOf('example:test'),
-      ...failuresOf('example:tasks', 'demo', ...data),
+      ...failuresOf('test'),
+      ...failuresOf('tasks', 'demo', ...data),
       ...runs.flatMap(args => difference(expected, args)),
     ]);
   });
@@ -39,9 +39,9 @@ function difference(expected, args) {
   }
 }
 
-function failuresOf(script, ...args) {
+function failuresOf(...args) {
   try {
-    run('npm', ['run', '--silent', script, '--', ...args], { timeout: 120_000 });
+    run('npm', ['run', '--silent', 'example', '--', ...args], { timeout: 120_000 });
     return [];
   } catch (error) {
     return [error.message];
@@ -49,7 +49,7 @@ function failuresOf(script, ...args) {
 }
 
 async function failuresOfDashboard() {
-  const shop = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', 'examples/dashboard-shop/main.ts', '--port', '0'], {
+  const shop = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', 'scripts/example.mjs', 'dashboard', '--port', '0'], {
     cwd: root,
     stdio: ['ignore', 'pipe', 'inherit'],
     timeout: 120_000,
@@ -63,7 +63,7 @@ async function failuresOfDashboard() {
   const [code] = await ended;
 
   return [
-    ...(page.includes('problems need attention') ? [] : [`example:dashboard showed\n${page}`]),
-    ...(code === 0 ? [] : [`example:dashboard ended with ${code}`]),
+    ...(page.includes('problems need attention') ? [] : [`the dashboard example showed\n${page}`]),
+    ...(code === 0 ? [] : [`the dashboard example ended with ${code}`]),
   ];
 }

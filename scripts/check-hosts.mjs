@@ -1,5 +1,5 @@
 // Installs the library in the ways in which people do, into copies of the applications in test/hosts, and runs them.
-//   npm run check:hosts [-- <part of a way's name>…]
+//   npm run check -- hosts [<part of a way's name>…]
 import { exec } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';

@@ -1,33 +1,44 @@
 // Everything that has to hold before a change is merged. CI runs the same list, `npm test` first.
-//   node scripts/check.mjs [--except <script>]…
-// Ends with `N passed, M failed`: every test of both suites, and each other step as one.
+//   npm run check [-- --except <step>]…    every step; ends with `N passed, M failed`, counting each test and each other step
+//   npm run check -- <step> [<its arguments>…]
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { exitWithChoices } from './dispatch.mjs';
 import { root } from './run.mjs';
 
-const steps = [
-  'format:check',
-  'lint',
-  'check:files',
-  'typecheck',
-  'typecheck:v6',
-  'test',
-  'test:rest',
-  'test:v6',
-  'test:browser',
-  'check:package',
-  'check:hosts',
-  'example:check',
-];
+const node = [process.execPath, '--disable-warning=ExperimentalWarning'];
+const npm = ['npm', 'run', '--silent'];
+const suite = name => [...npm, 'test', '--', '--suite', name];
 
-const except = process.argv.slice(2).filter((argument, index, all) => all[index - 1] === '--except');
-// CI hands the file in, with the counts of what it ran before.
+const steps = {
+  format: ['prettier', '--check', '.', '--log-level', 'warn'],
+  lint: [...npm, 'lint', '--'],
+  files: [...node, 'scripts/check-files.mjs'],
+  typecheck: [...npm, 'typecheck', '--'],
+  'typecheck-v6': [...node, 'scripts/typecheck-v6.mjs'],
+  test: suite('quick'),
+  rest: suite('rest'),
+  v6: suite('v6'),
+  browser: suite('browser'),
+  package: [...node, 'scripts/check-package.mjs'],
+  hosts: [...node, 'scripts/check-hosts.mjs'],
+  examples: [...node, 'scripts/check-example.mjs'],
+};
+
+const args = process.argv.slice(2);
+const only = args[0]?.startsWith('-') ? undefined : args.shift();
+const except = args.filter((argument, index, all) => all[index - 1] === '--except');
+const unknown = [only ?? [], except].flat().find(step => !Object.hasOwn(steps, step));
+if (unknown !== undefined) exitWithChoices('A step', Object.keys(steps), unknown);
+
+// CI passes this file in, with the counts of what it ran before.
 const counts =
   process.env.TEST_COUNTS ?? path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-counts-')), 'counts');
 
-for (const step of steps.filter(step => !except.includes(step))) runStep(step);
+if (only !== undefined) runStep(only, args);
+else for (const step of Object.keys(steps).filter(step => !except.includes(step))) runStep(step);
 
 const [passed, failed] = total();
 if (!process.env.TEST_COUNTS) fs.rmSync(path.dirname(counts), { recursive: true });
@@ -35,10 +46,11 @@ if (!process.env.TEST_COUNTS) fs.rmSync(path.dirname(counts), { recursive: true 
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1;
 
-function runStep(step) {
-  console.log(`\n== npm run ${step}`);
+function runStep(step, stepArgs = []) {
+  console.log(`\n== ${step}`);
   const before = total();
-  const { status } = spawnSync('npm', ['run', '--silent', step], {
+  const [command, ...commandArgs] = steps[step];
+  const { status } = spawnSync(command, [...commandArgs, ...stepArgs], {
     cwd: root,
     stdio: 'inherit',
     env: { ...process.env, REQUIRE_SERVERS: '1', DRIVERS: undefined, TEST_COUNTS: counts },

@@ -12,7 +12,7 @@ export function factsPage() {
   return [
     '# Conformance facts',
     `The ${count} conformance tests (facts) of the store contract. The test suite runs them in memory, and all that don't need \`deleteAttempt\` also on SQLite and PostgreSQL. To run them on a custom store, see [Writing a store](writing-a-store.md).`,
-    '`npm run conformance:facts` generates this page from the titles of the tests.',
+    '`npm run docs -- conformance` generates this page from the titles of the tests.',
     ...factGroups.flatMap(({ subject, facts }) => [`## ${subject}`, facts.map(line).join('\n')]),
   ]
     .join('\n\n')
@@ -30,7 +30,7 @@ function main() {
 
   if (process.argv.includes('--check')) {
     console.log(
-      isStale ? 'docs/stores/conformance-facts.md is stale: npm run conformance:facts' : 'conformance facts: ok',
+      isStale ? 'docs/stores/conformance-facts.md is stale: npm run docs -- conformance' : 'conformance facts: ok',
     );
     process.exitCode = isStale ? 1 : 0;
   } else {

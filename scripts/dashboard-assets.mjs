@@ -1,31 +1,41 @@
 // Writes the dashboard's script, styles and icon as strings into a module, so that no bundler needs a loader for them.
-//   node scripts/dashboard-assets.mjs
+// `npm run build` and `npm test` run this first. The module is committed, because examples run from the sources.
 import fs from 'node:fs';
 import path from 'node:path';
-import { root } from './run.mjs';
+import { root, run } from './run.mjs';
 
-const folder = path.join(root, 'src/dashboard');
-const target = path.join(folder, 'assets.ts');
-const sources = { script: 'client.js', styles: 'styles.css', icon: 'icon.svg' };
+const target = 'src/dashboard/assets.ts';
+const sources = {
+  script: 'src/dashboard/browser/client.js',
+  styles: 'src/dashboard/browser/styles.css',
+  icon: 'src/dashboard/browser/icon.svg',
+};
 
-/** What is wrong with the module that is stored; nothing if it fits its sources. */
-export function staleAssets() {
-  const isFresh = fs.existsSync(target) && fs.readFileSync(target, 'utf8') === moduleOfAssets();
-  return isFresh ? [] : ['src/dashboard/assets.ts is stale: run `node scripts/dashboard-assets.mjs`'];
+/** Leaves an up-to-date module untouched, so that its modification time triggers no rebuild. */
+export function writeAssets() {
+  const file = path.join(root, target);
+  const text = moduleOfAssets(source => fs.readFileSync(path.join(root, source), 'utf8'));
+
+  if (!fs.existsSync(file) || fs.readFileSync(file, 'utf8') !== text) fs.writeFileSync(file, text);
 }
 
-function moduleOfAssets() {
-  const lines = Object.entries(sources).map(([name, file]) => {
-    const text = withoutIndentation(fs.readFileSync(path.join(folder, 'browser', file), 'utf8'));
-    return `export const ${name} = ${JSON.stringify(text)};\n`;
-  });
+/** Checks git's index, because the tests have already regenerated the module in the working tree. */
+export function staleAssets() {
+  const read = file => run('git', ['show', `:${file}`]);
+  return read(target) === moduleOfAssets(read) ? [] : [`${target} is stale in git: run \`npm run build\` and add it`];
+}
+
+function moduleOfAssets(read) {
+  const lines = Object.entries(sources).map(
+    ([name, file]) => `export const ${name} = ${JSON.stringify(withoutIndentation(read(file)))};\n`,
+  );
 
   return ['// Generated from browser/ by scripts/dashboard-assets.mjs: change it there.\n', ...lines].join('');
 }
 
-/** A third of the text. */
+/** Indentation is a third of the size. */
 function withoutIndentation(text) {
   return text.replace(/^\s+/gm, '');
 }
 
-if (process.argv[1] === import.meta.filename) fs.writeFileSync(target, moduleOfAssets());
+if (process.argv[1] === import.meta.filename) writeAssets();

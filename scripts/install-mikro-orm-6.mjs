@@ -10,7 +10,7 @@ if (!isInstalled()) {
     cwd: folder,
     stdio: 'inherit',
   });
-  process.exitCode = status ?? 1;
+  if (status !== 0) process.exit(status ?? 1);
 }
 
 function isInstalled() {

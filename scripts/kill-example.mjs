@@ -1,5 +1,5 @@
 // Kills the example at random moments, over and over, and looks whether every message has its rows and jobs exactly once.
-//   npm run example:kill -- [--rounds 100] [--postgres] [--seed 1]
+//   npm run example -- kill [--rounds 100] [--postgres] [--seed 1]
 // PostgreSQL is one of its own, or the one that TEST_PG_URL names.
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';

@@ -2,6 +2,7 @@
 // without a word, so the list of files that the compiler read is looked at, too.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
+import './install-mikro-orm-6.mjs';
 
 const root = path.join(import.meta.dirname, '..');
 const { status, stdout } = spawnSync('tsc', ['--noEmit', '-p', 'tsconfig.v6.json', '--listFiles'], {

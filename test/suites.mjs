@@ -1,5 +1,5 @@
 // Which tests run when, as options of jest. `npm test` is for every change, so it has to end within minutes;
-// `npm run test:rest` runs what it leaves out, and `npm run check` both.
+// `npm test -- --suite rest` runs what it leaves out, and `npm run check` both.
 
 /** What waits more than it computes, or proves what rarely breaks. */
 const rest = [
@@ -35,7 +35,7 @@ const rest = [
   'test/unit-of-work/lost-connection.test.ts',
 ];
 
-/** `npm test` runs these on SQLite, and `npm run test:rest` on PostgreSQL. */
+/** `npm test` runs these on SQLite, and `npm test -- --suite rest` on PostgreSQL. */
 const onOneDatabase = [
   'test/executor/',
   'test/opentelemetry/',

@@ -1,7 +1,7 @@
 /*
  * A shop with a dashboard, until you press Ctrl+C. Everything is in memory.
  *
- *   npm run example:dashboard -- [--port 3000]
+ *   npm run example -- dashboard [--port 3000]
  */
 import http from 'node:http';
 import { parseArgs } from 'node:util';
@@ -35,7 +35,7 @@ server.listen(Number(values.port), '127.0.0.1', () => {
   console.log(`http://localhost:${(server.address() as { port: number }).port}/jobs`);
 });
 server.once('error', error => {
-  console.error(`${error.message}. To use another port, run: npm run example:dashboard -- --port 3001`);
+  console.error(`${error.message}. To use another port, run: npm run example -- dashboard --port 3001`);
   stop();
   process.exitCode = 1;
 });

@@ -1,4 +1,4 @@
-// How an application tests its jobs, in any test runner: npm run example:test
+// How an application tests its jobs, in any test runner: npm run example -- test
 import type { EntityManager, MikroORM } from '@mikro-orm/core';
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';

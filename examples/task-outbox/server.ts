@@ -1,7 +1,7 @@
 /*
  * Stands for the remote platform: a task server on 127.0.0.1, which keeps its tasks in memory.
  *
- *   npm run example:task-server -- [--port <number>] [--lose-answers <share>] [--busy <share>] [--forbid]
+ *   npm run example -- task-server [--port <number>] [--lose-answers <share>] [--busy <share>] [--forbid]
  */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';

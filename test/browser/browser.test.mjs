@@ -1,5 +1,5 @@
 // The dashboard in a real browser: by mouse, by keyboard, on a phone, without scripts, and with hostile text.
-//   npm run test:browser
+//   npm test -- --suite browser
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';

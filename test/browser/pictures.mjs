@@ -1,5 +1,5 @@
 // The pictures of the dashboard that the docs show. With a folder: every page there, light, dark and as on a phone.
-//   npm run dashboard:pictures [-- <folder>]
+//   npm run docs -- pictures [<folder>]
 import fs from 'node:fs';
 import path from 'node:path';
 import { addresses } from './addresses.mjs';

@@ -25,7 +25,7 @@ export interface OpenOptions extends OrmOptions {
 
 export const drivers = (process.env.DRIVERS ?? 'sqlite,postgresql').split(',') as Driver[];
 
-/** The major under test: 6 when started by `npm run test:v6`. */
+/** The major under test: 6 when started by `npm test -- --suite v6`. */
 export const mikroOrmMajor = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 
 export function forEachDriver(define: (driver: Driver) => void): void {

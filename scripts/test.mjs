@@ -1,0 +1,28 @@
+// Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
+//   npm test [-- [--suite quick|rest|v6|browser|matrix] <its arguments>…]
+import { spawnSync } from 'node:child_process';
+import { writeAssets } from './dashboard-assets.mjs';
+import { exitWithChoices, runProgram } from './dispatch.mjs';
+import { root } from './run.mjs';
+
+const jest = 'node_modules/jest/bin/jest.js';
+const suites = {
+  quick: args => runProgram(jest, args),
+  rest: args => runProgram(jest, ['-c', 'jest.rest.config.mjs', ...args]),
+  v6: async args => {
+    await import('./install-mikro-orm-6.mjs');
+    await runProgram(jest, ['-c', 'jest.v6.config.mjs', ...args]);
+  },
+  browser: args => {
+    const command = ['--disable-warning=ExperimentalWarning', '--test', ...args, 'test/browser/*.test.mjs'];
+    process.exitCode = spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit' }).status ?? 1;
+  },
+  matrix: args => runProgram('test/matrix/main.ts', args),
+};
+
+const args = process.argv.slice(2);
+const suite = args.includes('--suite') ? args.splice(args.indexOf('--suite'), 2)[1] : 'quick';
+if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suites), suite);
+
+writeAssets();
+await suites[suite](args);
