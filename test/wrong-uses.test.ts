@@ -103,7 +103,7 @@ const noOptions: WrongUse[] = [
   ['no work for consume()', 'work', ({ unitOfWork }) => unitOfWork.consume(message, 'billing')],
   ['a controller for a signal', 'signal', ({ unitOfWork }) => unitOfWork.execute(nothing, { signal: new AbortController() })],
   ['no em for stage()', 'em', ({ jobs }) => jobs.stage(undefined, sendMail.create({}))],
-  ['a function that is no handler', 'handlers', ({ jobs }) => jobs.executor({ handlers: [nothing] })],
+  ['a function that is not a registered handler', 'handlers', ({ jobs }) => jobs.executor({ handlers: [nothing] })],
   ['a function for middleware', 'middleware', ({ jobs }) => jobs.executor({ handlers: [handler], middleware: nothing })],
   ['no function for events.subscribe()', 'listener', ({ events }) => events.subscribe()],
   ['no function for handler()', 'handler of mail.send', ({ jobs }) => jobs.handler(sendMail)],
@@ -118,29 +118,29 @@ const hosts: WrongUse[] = [
   ['a logger without all methods', 'logger', ({ orm }) => jobsWith({ orm, logger: { warn: log } })],
   ['a logger that is null', 'logger', ({ orm }) => jobsWith({ orm, logger: null })],
   ['a clock that is empty', 'clock', ({ orm }) => jobsWith({ orm, clock: {} })],
-  ['a clock that answers a Date', 'clock', ({ orm }) => jobsWith({ orm, clock: { now: () => new Date() } })],
+  ['a clock that returns a Date', 'clock', ({ orm }) => jobsWith({ orm, clock: { now: () => new Date() } })],
   ['a clock of fractions', 'clock', ({ orm }) => jobsWith({ orm, clock: { now: () => 0.5 } })],
   ['notifications of something', 'notifications', ({ orm }) => jobsWith({ orm, notifications: {} })],
   ['notifications of more', 'notifications', ({ orm }) => jobsWith({ orm, notifications: { connectionString: 'x', url: 'y' } })],
-  ['a trace that is no function', 'trace', ({ orm }) => jobsWith({ orm, trace: 'x' })],
+  ['a trace that is not a function', 'trace', ({ orm }) => jobsWith({ orm, trace: 'x' })],
   ['unitOfWork of nothing', 'unitOfWork', ({ orm }) => jobsWith({ orm, unitOfWork: null })],
   ['a lifetime for messages', 'retry.lifetime', ({ orm }) => jobsWith({ orm, unitOfWork: { retry: { lifetime: '1d' } } })],
   ['a memory logger that is empty', 'logger', () => new MemoryJobs({ logger: {} } as object)],
-  ['a memory trace that is no function', 'trace', () => new MemoryJobs({ trace: 'x' } as object)],
+  ['a memory trace that is not a function', 'trace', () => new MemoryJobs({ trace: 'x' } as object)],
   ['a memory clock that is empty', 'clock', () => new MemoryJobs({ clock: {} } as object)],
 ]; // prettier-ignore
 
 const filters: WrongUse[] = [
-  ['a state that is none', 'states', ({ admin }) => admin.cancelAll({ states: ['faild'] }, { limit: 1 })],
-  ['a reason that is none', 'reasons', ({ admin }) => admin.cancelAll({ reasons: ['time_out'] }, { limit: 1 })],
-  ['a state that is no list', 'states', ({ scope }) => scope.list({ states: 'failed' })],
+  ['an unknown state', 'states', ({ admin }) => admin.cancelAll({ states: ['faild'] }, { limit: 1 })],
+  ['an unknown reason', 'reasons', ({ admin }) => admin.cancelAll({ reasons: ['time_out'] }, { limit: 1 })],
+  ['a state that is not an array', 'states', ({ scope }) => scope.list({ states: 'failed' })],
   ['queues that are numbers', 'queues', ({ admin }) => admin.counts({ queues: [1] })],
   ['an instant that is text', 'createdFrom', ({ admin }) => admin.list({ createdFrom: '2030-01-01' })],
   ['an instant that is invalid', 'createdBefore', ({ admin }) => admin.list({ createdBefore: new Date(NaN) })],
-  ['a scope that is no text', 'scope', ({ admin }) => admin.list({ scope: 5 })],
-  ['a recurring id that is no text', 'recurringId', ({ admin }) => admin.list({ recurringId: 5 })],
-  ['a name beside names', 'name', ({ deadLetters }) => deadLetters.purge({ name: 'a', names: ['b'] }, { limit: 1 })],
-  ['a reason that is no list', 'reasons', ({ deadLetters }) => deadLetters.retry({ reasons: 'timeout' }, { limit: 1 })],
+  ['a scope that is not a string', 'scope', ({ admin }) => admin.list({ scope: 5 })],
+  ['a recurring id that is not a string', 'recurringId', ({ admin }) => admin.list({ recurringId: 5 })],
+  ['a name together with names', 'name', ({ deadLetters }) => deadLetters.purge({ name: 'a', names: ['b'] }, { limit: 1 })],
+  ['a reason that is not an array', 'reasons', ({ deadLetters }) => deadLetters.retry({ reasons: 'timeout' }, { limit: 1 })],
   ['a reason over 1 KiB', 'reason', ({ admin }) => admin.cancelAll({}, { limit: 1, reason: 'x'.repeat(1025) })],
   ['an actor that is empty', 'actor', ({ deadLetters }) => deadLetters.retry({}, { limit: 1, actor: '' })],
   ['a missed that is more', 'missed', ({ recurring }) => recurring.upsert('a', { ...daily, missed: { upTo: 1, from: 1 } })],
@@ -214,9 +214,9 @@ forEachDriver(driver => {
   }); // prettier-ignore
 
   describe.each([
-    ['what is no options', noOptions],
-    ['what is no host', hosts],
-    ['what is no filter', filters],
+    ['invalid options arguments', noOptions],
+    ['invalid setup', hosts],
+    ['invalid filters', filters],
   ])('%s', (_, uses) => {
     test.each(uses)('%s is rejected before any SQL, as %s', async (_, option, call) => {
       const error = await refusal(call);

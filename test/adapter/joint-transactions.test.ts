@@ -170,7 +170,7 @@ forEachDriver(driver => {
 
   if (driver === 'sqlite') {
     test.each([
-      ['what waits', ['before']],
+      ['a call that waits', ['before']],
       ['a first call that waits', []],
     ])('%s for a connection of a closed ORM blocks nothing after the ORM reconnects', async (_, before) => {
       await dropOrm(orm);

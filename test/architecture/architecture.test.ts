@@ -12,7 +12,7 @@ const root = path.join(import.meta.dirname, '../..');
 const tree = readTree(root, ['src', 'migrations']);
 const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as Manifest;
 
-test('the sources are where this test looks', () => {
+test('the source files are found', () => {
   expect([...tree.keys()]).toEqual(expect.arrayContaining(['src/index.ts', 'src/jobs.ts', 'migrations/index.ts']));
   expect(tree.size).toBeGreaterThan(100);
 });
@@ -21,7 +21,7 @@ type Files = Readonly<Record<string, string>>;
 interface Case {
   readonly title: string;
   readonly rule: Rule;
-  /** A tree that breaks the rule, beside what doesn't, and what is said about it. */
+  /** A source tree with violations and valid files, and the expected messages. */
   readonly broken: Files;
   readonly said: readonly string[];
 }
@@ -107,7 +107,7 @@ const cases: readonly Case[] = [
     ],
   },
   {
-    title: 'every package comes with ours, or is a peer of it',
+    title: 'every imported package is a dependency or a peer dependency',
     rule: rules.packagesAreInstalledWithUs,
     broken: {
       'src/core/a.ts': `import 'node:os';\nimport { v7 } from 'uuid';\nimport { z } from 'zod';`,
@@ -139,7 +139,7 @@ const cases: readonly Case[] = [
     ],
   },
   {
-    title: 'chance is an argument; only jobs.ts and memory-jobs.ts hand it in',
+    title: 'randomness is an argument; only jobs.ts and memory-jobs.ts supply it',
     rule: rules.chanceIsHandedIn,
     broken: {
       'src/jobs.ts': 'const random = Math.random;',
@@ -155,7 +155,7 @@ const cases: readonly Case[] = [
     ],
   },
   {
-    title: 'what is exported has its name written out',
+    title: 'every export is named explicitly',
     rule: rules.nothingIsExportedUnnamed,
     broken: {
       'src/index.ts': `export * from './jobs.ts';\nexport { a } from './core/a.ts';\nexport * as b from './core/b.ts';`,
@@ -168,7 +168,7 @@ const cases: readonly Case[] = [
     ],
   },
   {
-    title: 'the public list is a list, and nothing else',
+    title: 'the public index contains only re-exports',
     rule: rules.theIndexOnlyExports,
     broken: {
       'src/index.ts': `export { a } from './core/a.ts';\nimport './jobs.ts';\nexport const b = 1;\nexport { b };`,
@@ -193,7 +193,7 @@ const cases: readonly Case[] = [
     said: ['src/core/aB.ts', 'src/core/a_b.ts'],
   },
   {
-    title: 'a layer that no longer imports a package has none listed',
+    title: 'a layer lists no package that it does not import',
     rule: rules.listedPackagesAreUsed,
     broken: {
       ...Object.fromEntries(tree),
@@ -205,17 +205,18 @@ const cases: readonly Case[] = [
 ];
 
 describe.each(cases)('$title', ({ rule, broken, said }) => {
-  test('here', () => {
+  test('holds for the sources', () => {
     expect(rule(tree, manifest)).toEqual([]);
   });
 
-  test('and this test would see it', () => {
+  test('is reported when it is violated', () => {
     expect(rule(new Map(Object.entries(broken)), manifest)).toEqual(said);
   });
 });
 
-// npm looks for the newest release of an optional one that has a range, and refuses to install where that wants a newer MikroORM.
-test('an optional package has no range of versions', () => {
+// npm resolves an optional peer with a range to its newest release, and fails the install if that requires a newer
+// MikroORM.
+test('an optional peer dependency has no version range', () => {
   const optional = Object.keys(manifest.peerDependenciesMeta ?? {});
 
   expect(optional).toEqual([
@@ -241,7 +242,7 @@ test('a layer imports only layers that are listed above it, so none import each 
   expect(wrong).toEqual([]);
 });
 
-test('every rule is one of these', () => {
+test('every rule has a test case', () => {
   const known: unknown[] = cases.map(({ rule }) => rule);
 
   expect(Object.entries(rules).filter(([, rule]) => !known.includes(rule))).toEqual([]);

@@ -67,7 +67,7 @@ forEachDriver(driver => {
 
   test.each([
     ['a long line', `Error: ${'no card 😀 '.repeat(60)}`],
-    ['a line as long as what is compared', `${'x'.repeat(299)}\r\n    at charge.ts:5`],
+    ['a line as long as the compared prefix', `${'x'.repeat(299)}\r\n    at charge.ts:5`],
   ])('a group lists its jobs, although its pattern covers only part of their errors: %s', async (_, error) => {
     await fail('e', error);
     await fail('f', error);

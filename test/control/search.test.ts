@@ -16,7 +16,7 @@ const receipt = defineJob<object>()({ name: 'receipt.send', queue: 'mail' });
 
 const minute = 60_000;
 
-/** The jobs of some orders; `7` and `77` show whether a text is taken for another one. */
+/** The jobs of several orders; `7` and `77` reveal false substring matches. */
 async function arrange(jobs: Jobs | MemoryJobs, clock: ManualClock): Promise<void> {
   await jobs.store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
   const add = async (submission: Submission) => {

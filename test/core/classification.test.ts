@@ -141,7 +141,7 @@ describe('any other thrown value is transient', () => {
     ['a proxy of a function', new Proxy(refuse, { get: refuse, has: refuse })],
     ['a revoked proxy', revoked],
     ['a cause that throws', Object.defineProperty(new Error('x'), 'cause', { get: refuse })],
-    ['errors that are no list', Object.assign(new Error('x'), { errors: { length: 1e9 } })],
+    ['errors that are not an array', Object.assign(new Error('x'), { errors: { length: 1e9 } })],
     ['an endless graph', endless()],
   ])('%s', (_, thrown) => {
     expect(classify(thrown, now)).toEqual(transient);

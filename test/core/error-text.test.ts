@@ -49,7 +49,7 @@ describe('the stored error text has', () => {
   test.each([
     ['that a handler threw', ['theirs', 'ours', 'core', 'ours', 'theirs'], ['theirs', 'core', 'theirs']],
     ['that we threw', ['ours', 'ours', 'theirs', 'ours'], ['ours', 'ours', 'theirs']],
-    ['of nobody else', ['ours', 'ours'], ['ours', 'ours']],
+    ['with library frames only', ['ours', 'ours'], ['ours', 'ours']],
   ])('the frames of an error %s, without the library frames that called the handler', (_, frames, kept) => {
     const files = {
       theirs: '    at charge (file:///app/src/charge.ts:5:11)',
@@ -132,7 +132,7 @@ describe('any thrown value is converted to text', () => {
     ['a proxy of a function whose traps throw', new Proxy(refuse, throwingTraps), /^not an error: \[Function/],
     ['a proxy of an error whose traps throw', new Proxy(new Error('hidden'), throwingTraps), /^not an error: Error: hidden/],
     ['a revoked proxy', revoked, 'not an error: <Revoked Proxy>'],
-    ['an object that refuses to be shown', { get [Symbol.toStringTag]() { return refuse(); } }, `not an error: of type object, it can't be shown`],
+    ['an object that cannot be printed', { get [Symbol.toStringTag]() { return refuse(); } }, `not an error: of type object, it can't be shown`],
     ['an object with an inspection of its own', { [inspect.custom]: refuse }, /^not an error: \{/],
     ['a frozen error', Object.freeze(new Error('frozen')), /^Error: frozen\n/],
     ['an error with a BigInt', Object.assign(new Error('big'), { amount: 10n }), /^Error: big\n/],
@@ -142,10 +142,10 @@ describe('any thrown value is converted to text', () => {
     ['an error whose stack throws', withThrowing('stack'), 'Error: x'],
     ['an error whose name throws', withThrowing('name'), /^Error: x\n/],
     ['an error whose cause throws', withThrowing('cause'), /^Error: x\n/],
-    ['an error with a message that is no text', Object.assign(new Error('x'), { message: { a: 1 } }), /^Error: \(no message\)\n/],
-    ['an error with a name that is no text', Object.assign(new Error('x'), { name: 7 }), /^Error: x\n/],
+    ['an error with a non-string message', Object.assign(new Error('x'), { message: { a: 1 } }), /^Error: \(no message\)\n/],
+    ['an error with a non-string name', Object.assign(new Error('x'), { name: 7 }), /^Error: x\n/],
     ['an error that has itself as its cause', selfCaused(), /^Error: x\n(?!.*caused by)/s],
-    ['an error whose errors are no list', Object.assign(new Error('x'), { errors: 'many' }), /^Error: x\n(?!.*caused by)/s],
+    ['an error whose errors are not an array', Object.assign(new Error('x'), { errors: 'many' }), /^Error: x\n(?!.*caused by)/s],
     ['an AggregateError of anything', new AggregateError([undefined, null, 'text', 5]), /caused by: text\ncaused by: not an error: 5$/],
   ])('%s', (_, thrown, expected) => {
     const text = errorText(thrown);

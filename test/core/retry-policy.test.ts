@@ -82,12 +82,12 @@ test('without jitter the delay is deterministic', () => {
 
 test.each<[string, unknown, string]>([
   ['a factor below 1', { factor: 0.99 }, 'retry.factor'],
-  ['a factor that is no number', { factor: NaN }, 'retry.factor'],
+  ['a factor that is not a number', { factor: NaN }, 'retry.factor'],
   ['an endless factor', { factor: Infinity }, 'retry.factor'],
   ['a factor as text', { factor: '2' }, 'retry.factor'],
   ['a negative jitter', { jitter: -0.01 }, 'retry.jitter'],
   ['a jitter above 1', { jitter: 1.01 }, 'retry.jitter'],
-  ['a jitter that is no number', { jitter: NaN }, 'retry.jitter'],
+  ['a jitter that is not a number', { jitter: NaN }, 'retry.jitter'],
   ['a jitter as text', { jitter: '0.5' }, 'retry.jitter'],
   ['a jitter of null', { jitter: null }, 'retry.jitter'],
   ['a cap below the base', { base: '2s', cap: '1s' }, 'retry.cap'],

@@ -197,8 +197,8 @@ describe('limits', () => {
     ['a negative delay', 'delay', { delay: -1 }],
     ['a delay of more than a hundred years', 'delay', { delay: '36526d' }],
     ['a delay of null', 'delay', { delay: null }],
-    ['a delay beside an id', 'delay', { id: 'a', delay: '30s' }],
-    ['a delay beside an instant', 'delay', { notBefore: new Date(5), delay: '30s' }],
+    ['a delay together with an id', 'delay', { id: 'a', delay: '30s' }],
+    ['a delay together with a not-before', 'delay', { notBefore: new Date(5), delay: '30s' }],
     ['a parent as an id', 'after', { after: ['order-1'] }],
     ['a parent of another scope', 'after', { after: [{ scope: 'tenant', id: 'order-1' }] }],
     ['a retry of true', 'retry', { retry: true }],
@@ -207,7 +207,7 @@ describe('limits', () => {
     ['a retry that is too long', 'retry.base', { retry: { base: '36526d' } }],
     ['64 KiB of labels and a byte', 'metadata', { metadata: { k: text(65_537 - '{"k":""}'.length) } }],
     ['64 KiB of labels in bytes, not characters', 'metadata', { metadata: { k: '租'.repeat(21_843) } }],
-    ['a label that is no text', 'metadata', { metadata: { attempts: 5 } }],
+    ['a label that is not a string', 'metadata', { metadata: { attempts: 5 } }],
     ['a label that is undefined', 'metadata', { metadata: { by: undefined } }],
     ['a label with a lone surrogate', 'metadata', { metadata: { by: '\ud800' } }],
     ['a label with NUL', 'metadata', { metadata: { by: '\u0000' } }],
@@ -308,7 +308,7 @@ describe('limits', () => {
   test.each<[string, (submission: Submission) => { readonly notBefore: Date | null }]>([
     ['spread', submission => ({ ...submission })],
     ['a structured clone', structuredClone],
-    ['what stands on it', submission => Object.create(submission) as Submission],
+    ['an object that inherits from it', submission => Object.create(submission) as Submission],
     ['the same one', submission => submission],
   ])('%s returns its time as a new Date', (_, copied) => {
     const submission = sendMail.create({}, { id: 'a', notBefore: new Date(5) });

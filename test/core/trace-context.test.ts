@@ -12,22 +12,22 @@ const work = defineJob<object>()({ name: 'work' });
 test.each<[string, unknown, TraceContext | null]>([
   ['a parent alone', { traceParent }, { traceParent }],
   ['a parent with a state', { traceParent, traceState: 'a=1,b@c=2' }, { traceParent, traceState: 'a=1,b@c=2' }],
-  ['what else is in it is not kept', { traceParent, baggage: 'x' }, { traceParent }],
-  ['a version to come', { traceParent: `cc${traceParent.slice(2)}-more` }, { traceParent: `cc${traceParent.slice(2)}-more` }],
+  ['other fields are dropped', { traceParent, baggage: 'x' }, { traceParent }],
+  ['a future version', { traceParent: `cc${traceParent.slice(2)}-more` }, { traceParent: `cc${traceParent.slice(2)}-more` }],
   ['version 00 with more at its end', { traceParent: `${traceParent}-more` }, null],
   ['version ff', { traceParent: `ff${traceParent.slice(2)}` }, null],
   ['a trace id of zeros', { traceParent: `00-${'0'.repeat(32)}-b7ad6b7169203331-01` }, null],
   ['a parent id of zeros', { traceParent: `00-0af7651916cd43dd8448eb211c80319c-${'0'.repeat(16)}-01` }, null],
   ['upper case', { traceParent: traceParent.toUpperCase() }, null],
   ['a parent longer than its column', { traceParent: `cc${traceParent.slice(2)}-${'x'.repeat(80)}` }, null],
-  ['a parent that is no text', { traceParent: 5 }, null],
-  ['a state that is no text', { traceParent, traceState: 5 }, { traceParent }],
+  ['a parent that is not a string', { traceParent: 5 }, null],
+  ['a state that is not a string', { traceParent, traceState: 5 }, { traceParent }],
   ['an empty state', { traceParent, traceState: '' }, { traceParent }],
   ['a state with a line break', { traceParent, traceState: 'a=1\n' }, { traceParent }],
   ['a state longer than its column', { traceParent, traceState: 'a'.repeat(513) }, { traceParent }],
   ['nothing', undefined, null],
   ['null', null, null],
-  ['a text', traceParent, null],
+  ['a string', traceParent, null],
 ])('a trace context is read leniently: %s', (_, value, expected) => {
   expect(traceContextOf(value)).toEqual(expected);
 }); // prettier-ignore

@@ -126,8 +126,8 @@ describe('when nothing holds a job back', () => {
     ['an executor has other problems', turnFor(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
     ['it has crashed once', turnFor(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
     ['it has crashed twice', turnFor(crashed(2), none, [worker]), { reason: 'about_to_start', isCrashSuspect: true }, 'one at a time'],
-    ['one executor has room', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
-    ['an executor doesn’t say how many it runs', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['one executor has free capacity', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['an executor doesn\'t report its concurrency', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
   ]; // prettier-ignore
 
   test.each(turns)('%s', (_, found, expected, text) => {

@@ -34,8 +34,8 @@ const hash = 'b'.repeat(64);
 const refused: [title: string, check: string, row: Row][] = [
   ['a job is in a state of the model', 'durable_job_state_check', aJob({ state: 'scheduled' })],
   ['a queued job has no attempt token', 'durable_job_queued_check', aJob({ attempt_token: 'token' })],
-  ['a queued job has no cancel mark', 'durable_job_queued_check', aJob({ cancel_requested_at: 1 })],
-  ['a queued job has starts left', 'durable_job_queued_check', aJob({ attempt_count: 3, attempt_limit: 3 })],
+  ['a queued job has no cancel request', 'durable_job_queued_check', aJob({ cancel_requested_at: 1 })],
+  ['a queued job has attempts left', 'durable_job_queued_check', aJob({ attempt_count: 3, attempt_limit: 3 })],
   ['a running job has an attempt token', 'durable_job_running_check', aRunningJob({ attempt_token: null })],
   ['a running job has an executor', 'durable_job_running_check', aRunningJob({ executor_id: null })],
   ...finishedStates.map((state): [string, string, Row] => [
@@ -64,11 +64,11 @@ const refused: [title: string, check: string, row: Row][] = [
 
   ['an executor is in a state of the model', 'durable_executor_state_check', anExecutor({ state: 'idle' })],
 
-  ['the cap of a queue is not 0', 'durable_job_queue_cap_check', aQueue({ max_running: 0 })],
-  ['the cap of a queue is not below 0', 'durable_job_queue_cap_check', aQueue({ max_running: -1 })],
+  ["a queue's concurrency limit is not 0", 'durable_job_queue_cap_check', aQueue({ max_running: 0 })],
+  ["a queue's concurrency limit is not below 0", 'durable_job_queue_cap_check', aQueue({ max_running: -1 })],
 
   [
-    'a recurring job holds or requeues what was interrupted',
+    "a recurring job's onInterrupt is hold or requeue",
     'durable_recurring_job_interrupt_check',
     aRecurringJob({ on_interrupt: 'fail' }),
   ],
@@ -114,7 +114,7 @@ const refused: [title: string, check: string, row: Row][] = [
     aCompletedClaim({ result_expires_at: null }),
   ],
   [
-    'an idempotency claim in progress is no result',
+    'an idempotency claim in progress has no result expiry',
     'durable_idempotency_claim_result_check',
     anIdempotencyClaim({ result_expires_at: 1 }),
   ],
@@ -193,13 +193,13 @@ const accepted: [title: string, table: string, row: Row][] = [
   ['a completed idempotency claim without a value', 'durable_idempotency_claim', aCompletedClaim()],
   ['a recurring job that requeues', 'durable_recurring_job', aRecurringJob({ on_interrupt: 'requeue' })],
   ['a limit for all missed', 'durable_recurring_job', aRecurringJob({ missed: 'all', missed_limit: 1 })],
-  ['a queue without a cap', 'durable_job_queue', aQueue()],
-  ['a queue with a cap of 1', 'durable_job_queue', aQueue({ max_running: 1 })],
+  ['a queue without a concurrency limit', 'durable_job_queue', aQueue()],
+  ['a queue with a concurrency limit of 1', 'durable_job_queue', aQueue({ max_running: 1 })],
   ['a paused queue', 'durable_job_queue', aQueue({ paused: true })],
   ['a job at full progress', 'durable_job', aRunningJob({ progress: 100 })],
   ['a job at its last start', 'durable_job', aRunningJob({ attempt_count: 3, attempt_limit: 3 })],
   ['an active job with a unique key', 'durable_job', aJob({ unique_hash: hash })],
-  ['a running job with a cancel mark', 'durable_job', aRunningJob({ cancel_requested_at: 1 })],
+  ['a running job with a cancel request', 'durable_job', aRunningJob({ cancel_requested_at: 1 })],
   ['a succeeded job with a result', 'durable_job', aFinishedJob({ result_ref: 'invoice/1' })],
 ];
 

@@ -63,8 +63,8 @@ forEachDriver(driver => {
   test.each<[string, JobMiddleware<EntityManager>, Partial<JobSnapshot>]>([
     ['throws a PermanentError', () => Promise.reject(new PermanentError('x')), { state: 'failed', failureReason: 'permanent_error' }],
     ['throws', async (_, next) => { await next(); throw new Error('after'); }, { state: 'failed', failureReason: 'handler_error' }],
-    ['answers a string', async (_, next) => `${String(await next())}!`, { state: 'succeeded', resultRef: 'ref!' }],
-    ['answers what can be no result', async () => 'x'.repeat(3000), { state: 'failed', failureReason: 'result_invalid' }],
+    ['returns a string', async (_, next) => `${String(await next())}!`, { state: 'succeeded', resultRef: 'ref!' }],
+    ['returns an invalid result', async () => 'x'.repeat(3000), { state: 'failed', failureReason: 'result_invalid' }],
     ['throws at once', () => { throw new Error('sync'); }, { state: 'failed', failureReason: 'handler_error' }],
     ['doesn’t wait for next', async (_, next) => void next(), { state: 'succeeded', resultRef: 'ref' }],
     ['calls next twice', async (_, next) => { await next(); return next(); }, { state: 'failed', failureReason: 'handler_error' }],

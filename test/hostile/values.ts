@@ -59,8 +59,8 @@ export const plainValues: ReadonlyArray<readonly [title: string, value: unknown]
   ['lone surrogates', ['\ud800', '\udc00', { '\ud800': '\udfff' }, '\udc00\ud800']],
   ['NUL', ['\0', { '\0': '\0\0' }]],
   ['line separators', '\u2028\u2029'],
-  ['what looks like JSON', '{"a":"\\u0000"}'],
-  ['what looks like a date', at.toJSON()],
+  ['a string that looks like JSON', '{"a":"\\u0000"}'],
+  ['a string that looks like a date', at.toJSON()],
   ['a frozen object', Object.freeze({ a: Object.freeze([1]) })],
   ['an object of another realm', JSON.parse(runInNewContext('JSON.stringify({ a: [1, { b: null }] })'))],
 ]; // prettier-ignore
@@ -83,9 +83,9 @@ export const writtenValues: ReadonlyArray<readonly [title: string, value: unknow
   ['hidden members', Object.defineProperty({ b: 1 }, 'a', { value: 1, enumerable: false }), '{"b":1}'],
   ['a getter', { get a() { return [1]; } }, '{"a":[1]}'],
   ['a toJSON', { a: { toJSON: (key: string) => `of ${key}` } }, '{"a":"of a"}'],
-  ['a toJSON that gives an object', { toJSON: () => ({ a: 1 }) }, '{"a":1}'],
+  ['a toJSON that returns an object', { toJSON: () => ({ a: 1 }) }, '{"a":1}'],
   ['a toJSON that leaves its member out', { a: { toJSON: () => undefined }, b: 1 }, '{"b":1}'],
-  ['a toJSON that is no function', { toJSON: 1 }, '{"toJSON":1}'],
+  ['a toJSON that is not a function', { toJSON: 1 }, '{"toJSON":1}'],
   ['a Map with a toJSON', Object.assign(new Map([[1, 2]]), { toJSON: () => ['map'] }), '["map"]'],
   ['a list with members', Object.assign([1], { extra: 2 }), '[1]'],
   ['arguments', (function (..._: unknown[]) { return arguments; })(1, 2), '{"0":1,"1":2}'], // eslint-disable-line prefer-rest-params
@@ -135,7 +135,7 @@ export const lostValues: ReadonlyArray<readonly [title: string, value: unknown]>
   ['a symbol in a list', [Symbol('a')]],
   ['a gap in a list', sparse],
   ['nothing but gaps', new Array(3)],
-  ['a toJSON that gives nothing, in a list', [{ toJSON: () => undefined }]],
+  ['a toJSON that returns nothing, in an array', [{ toJSON: () => undefined }]],
   ['a Map', new Map([['a', 1]])],
   ['a Map deep inside', { a: [{ b: new Map() }] }],
   ['a Map of another realm', runInNewContext('[new Map([[1, 2]])]')],
@@ -148,7 +148,7 @@ export const lostValues: ReadonlyArray<readonly [title: string, value: unknown]>
   ['a typed array', { a: new Uint8Array([1]) }],
   ['an ArrayBuffer', [new ArrayBuffer(1)]],
   ['a DataView', [new DataView(new ArrayBuffer(1))]],
-  ['a toJSON that gives a Map', { toJSON: () => new Map() }],
+  ['a toJSON that returns a Map', { toJSON: () => new Map() }],
 ]; // prettier-ignore
 
 /** JSON texts that are stored byte for byte, whatever a parser makes of them. */

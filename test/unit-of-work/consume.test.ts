@@ -351,7 +351,7 @@ forEachDriver(driver => {
     const oddities: [string, unknown][] = [
       ['undefined', undefined],
       ['null', null],
-      ['a text', 'text'],
+      ['a string', 'text'],
       [
         'an object whose getters throw',
         Object.defineProperty({}, 'message', {

@@ -79,7 +79,7 @@ forEachDriver(driver => {
       ['text that SQL and JSON have to escape', `'"\\ \n\t\u0000\u2028 ? ?? :a $1 \\' returning x; -- /* */`],
       ['emoji and other characters of two units', '👩‍👩‍👧 𝒳 日本語 ä'],
       ['nothing', ''],
-      ['what is no JSON at all', '<xml/>'],
+      ['content that is not JSON', '<xml/>'],
     ])('keeps its content byte for byte: %s', async (_, content) => {
       await add({ content });
 

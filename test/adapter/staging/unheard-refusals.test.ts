@@ -131,7 +131,7 @@ forEachDriver(driver => {
         await staged.catch(() => {});
       },
     ],
-    ['looked at among others', (em: EntityManager) => Promise.allSettled([refusedStage(host, em)])],
+    ['handled by Promise.allSettled()', (em: EntityManager) => Promise.allSettled([refusedStage(host, em)])],
   ])('a rejection that is %s leaves the transaction to the caller', async (_, work) => {
     await host.orm.em.fork().transactional(async em => {
       em.persist(anOrder('order-1'));

@@ -46,8 +46,8 @@ const wrong: [title: string, field: string, make: () => unknown][] = [
   ['an id that is a number', 'id', create({ id: 1 })],
   ['an id that is null', 'id', create({ id: null })],
   ['an id with a relative delay', 'delay', create({ id: 'a', delay: '30s' })],
-  ['a delay beside a not-before', 'delay', create({ delay: '30s', notBefore: new Date() })],
-  ['a delay that is no duration', 'delay', create({ delay: '30 parsecs' })],
+  ['a delay together with a not-before', 'delay', create({ delay: '30s', notBefore: new Date() })],
+  ['a delay that is not a duration', 'delay', create({ delay: '30 parsecs' })],
   ['a delay below zero', 'delay', create({ delay: -1 })],
   ['a delay beyond a hundred years', 'delay', create({ delay: 36_526 * 86_400_000 })],
   ['a queue that is empty', 'queue', create({ queue: '' })],
@@ -71,7 +71,7 @@ const wrong: [title: string, field: string, make: () => unknown][] = [
   ['a not-before after 2255', 'notBefore', create({ notBefore: new Date(Date.UTC(2255, 0, 1) + 1) })],
   ['a not-before as text', 'notBefore', create({ notBefore: '2030-01-01' })],
   ['a timeout of nothing', 'timeout', create({ timeout: 0 })],
-  ['a timeout beyond what timers can', 'timeout', create({ timeout: '25d' })],
+  ['a timeout above the maximum timer delay', 'timeout', create({ timeout: '25d' })],
   ['a retry policy with a bad factor', 'retry.factor', create({ retry: { factor: 0 } })],
   ['a retry policy with a bad duration', 'retry.base', create({ retry: { base: '2 s' } })],
   ['an onInterrupt of another word', 'onInterrupt', create({ onInterrupt: 'retry' })],
@@ -110,12 +110,8 @@ const wrong: [title: string, field: string, make: () => unknown][] = [
   ['raw JSON of 1,000,001 bytes', 'payload', json(`"${'x'.repeat(999_999)}"`)],
   ['a payload that does not fit its schema', 'payload', () => invoice.create({ id: 1 } as never)],
   ['raw JSON that does not fit its schema', 'payload', () => invoice.createFromJson('{"id":1}')],
-  ['a schema that answers later', 'schema', () => checkedLater.create({ id: 'a' })],
-  [
-    'a schema that answers with something to wait for',
-    'schema',
-    () => schemaOf(() => ({ then: () => {} })).create({} as never),
-  ],
+  ['an asynchronous schema', 'schema', () => checkedLater.create({ id: 'a' })],
+  ['a schema that returns a thenable', 'schema', () => schemaOf(() => ({ then: () => {} })).create({} as never)],
   [
     'a schema that throws',
     'payload',
@@ -133,7 +129,7 @@ const wrong: [title: string, field: string, make: () => unknown][] = [
   ],
   ['a submission that went through JSON', 'submission', () => JSON.parse(JSON.stringify(aSubmission()))],
   ['null in place of a submission', 'submission', () => null],
-  ['a text in place of a submission', 'submission', () => 'mail.send'],
+  ['a string in place of a submission', 'submission', () => 'mail.send'],
 ];
 
 forEachDriver(driver => {

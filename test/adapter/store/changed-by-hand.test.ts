@@ -61,8 +61,8 @@ forEachDriver(driver => {
     withoutQueuedCheck(on);
 
     test.each<[what: string, columns: StoredRow]>([
-      ['whose starts are spent', { attempt_count: 3 }],
-      ['with a cancel mark', { cancel_requested_at: 1 }],
+      ['whose attempts are exhausted', { attempt_count: 3 }],
+      ['with a cancel request', { cancel_requested_at: 1 }],
     ])('a queued job %s is not started', async (_, columns) => {
       const key = await aDueJob(on, { maxAttempts: 3 });
       await setColumns(on.orm, key, columns);

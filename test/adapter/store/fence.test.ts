@@ -69,7 +69,7 @@ const calls: Array<{
 /** Each way in which an attempt can lose its job: the resulting state, and the reference that is then stale. */
 const losses: Array<{ loss: string; lose: (on: TestJobs, attempt: Attempt) => Promise<AttemptRef> }> = [
   {
-    loss: 'has a token of nobody',
+    loss: 'has an unknown token',
     lose: async (_, attempt) => ({ ...refOf(attempt), token: '00000000-0000-4000-8000-000000000000' }),
   },
   { loss: 'has an empty token', lose: async (_, attempt) => ({ ...refOf(attempt), token: '' }) },
@@ -164,7 +164,7 @@ forEachDriver(driver => {
   test.each<[row: string, change: string]>([
     ['is gone', 'delete from durable_job_attempt'],
     ['has another token', `update durable_job_attempt set token = 'another'`],
-    ['says that it has ended', `update durable_job_attempt set state = 'interrupted', ended_at = 1`],
+    ['is marked as ended', `update durable_job_attempt set state = 'interrupted', ended_at = 1`],
   ])('the job row decides whether an attempt is active, even if the attempt row %s', async (_, change) => {
     for (const { ask, owner } of calls) {
       const attempt = await aRunningJob(on);

@@ -21,17 +21,22 @@ const cases: Case[] = [
   ...(
     [
       ['all jobs, the newest first', {}, 'created', 'durable_job_listing'],
-      ['a text among all jobs', { text: 'x' }, 'created', 'durable_job_listing'],
+      ['a text search among all jobs', { text: 'x' }, 'created', 'durable_job_listing'],
       ['a queue that has no jobs', { queues: ['x'] }, 'created', 'durable_job_listing'],
       ['awaiting jobs', { states: ['awaiting'] }, 'created', 'durable_job_awaiting'],
       ['a scope', { scope: '', text: 'x' }, 'created', 'durable_job_pkey'],
       ['ids in all scopes', { ids: ['a', 'b'] }, 'created', 'durable_job_pkey'],
       ['ids that begin alike', { idPrefix: 'finished-39' }, 'created', 'durable_job_pkey'],
       ['a recurring job', { scope: '', recurringId: 'x' }, 'created', 'durable_job_recurring'],
-      ['what ended last', {}, 'ended', 'durable_job_finished'],
-      ['a text among failed jobs', { states: ['failed', 'succeeded'], text: 'x' }, 'ended', 'durable_job_finished'],
-      ['what is due first', {}, 'due', 'durable_job_claim'],
-      ['a text among queued jobs', { text: 'x' }, 'due', 'durable_job_claim'],
+      ['the most recently finished jobs', {}, 'ended', 'durable_job_finished'],
+      [
+        'a text search among failed jobs',
+        { states: ['failed', 'succeeded'], text: 'x' },
+        'ended',
+        'durable_job_finished',
+      ],
+      ['the next due jobs', {}, 'due', 'durable_job_claim'],
+      ['a text search among queued jobs', { text: 'x' }, 'due', 'durable_job_claim'],
     ] satisfies Array<[string, JobFilter, JobOrder, string]>
   ).map(([what, filter, order, index]) => ({
     call: `search for ${what}`,

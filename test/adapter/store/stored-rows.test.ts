@@ -57,7 +57,7 @@ const ofAttempts: Array<Move<Attempt>> = [
     attempts: [{}],
   },
   {
-    move: 'a release with a cancel mark',
+    move: 'a release with a cancel request',
     from: marked,
     make: ({ store }, attempt) => store.release([attempt]),
     job: { state: 'cancelled', ...unowned, ...over, ...toBeCancelled, progress: 0, progress_message: null },
@@ -78,7 +78,7 @@ const ofAttempts: Array<Move<Attempt>> = [
     attempts: [{}, { state: 'interrupted', ...lapsed, ended_at: now }],
   },
   {
-    move: 'a recovery with a cancel mark',
+    move: 'a recovery with a cancel request',
     from: marked,
     make: ({ store }, attempt) => store.recover([attempt], { requeue: 'always', reason: 'lease_lapsed' }),
     job: { state: 'cancelled', ...unowned, ...over, ...toBeCancelled },
