@@ -169,7 +169,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       stage: (transaction, ...given) => this.stage(transaction, ...(given as [Submission])),
       traced: options => this.#tracing.appliedTo(options),
       telemetry,
-      tellMessages: () => adapter.tellMessages(),
+      notifyRelays: () => adapter.notifyRelays(),
       delay: sleep,
       clock,
       random,

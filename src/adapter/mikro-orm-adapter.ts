@@ -153,7 +153,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /** Notifies relays that messages were committed. */
-  tellMessages(): void {
+  notifyRelays(): void {
     this.#parts.hints.send({ kind: 'message' });
   }
 

@@ -10,7 +10,7 @@ import type { ResolvedRelayOptions } from './relay-options.ts';
 const hour: Micros = 3_600_000_000;
 const maxReceiptBytes = 8192;
 
-export interface Judging {
+export interface OutcomeContext {
   readonly options: Pick<ResolvedRelayOptions, 'retry' | 'maxFailures'>;
   readonly now: Micros;
   /** From 0 (inclusive) to 1. */
@@ -18,9 +18,9 @@ export interface Judging {
 }
 
 /** Maps the result of a send to the message's next state. */
-export function outcomeOf(message: StoredMessage, delivery: Delivery, judging: Judging): MessageOutcome {
+export function outcomeOf(message: StoredMessage, delivery: Delivery, context: OutcomeContext): MessageOutcome {
   const { id, createdAt } = message;
-  const { now } = judging;
+  const { now } = context;
 
   switch (delivery.was) {
     case 'taken': {
@@ -28,7 +28,7 @@ export function outcomeOf(message: StoredMessage, delivery: Delivery, judging: J
       return { id, state: 'sent', receipt: receipt === null ? null : cutToBytes(storable(receipt), maxReceiptBytes) };
     }
     case 'refused':
-      return failed(message, delivery.error, judging);
+      return failed(message, delivery.error, context);
     case 'unknown':
     case 'unsent':
       // Keep the message's position in the outbox. `createdAt` may come from a clock that was ahead, so cap it at now.
@@ -45,7 +45,7 @@ export function outcomeOf(message: StoredMessage, delivery: Delivery, judging: J
 function failed(
   { id, failureCount }: StoredMessage,
   error: unknown,
-  { options: { retry, maxFailures }, now, random }: Judging,
+  { options: { retry, maxFailures }, now, random }: OutcomeContext,
 ): MessageOutcome {
   const why = classify(error, now);
   const text = errorText(error);

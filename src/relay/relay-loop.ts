@@ -12,14 +12,14 @@ import type { ResolvedRelayOptions } from './relay-options.ts';
 import type { RelayStatus } from './relay-status.ts';
 import { Sender, type Sent } from './sender.ts';
 import { SkippedMessages } from './skipped-messages.ts';
-import { tellOutcomes } from './tell-outcomes.ts';
+import { emitOutcomes } from './emit-outcomes.ts';
 
 const firstClaimRetryMs = 1000;
 const longestClaimRetryMs = 30_000;
 const firstSettleRetryMs = 100;
 const longestSettleRetryMs = 5000;
 /** How long a stop tries to write the last outcomes. */
-const lastTryMs = 2000;
+const finalWriteMs = 2000;
 const maxRetriesInStop = 10;
 const rowLimitLastsMs = 600_000;
 
@@ -159,7 +159,7 @@ export class RelayLoop {
       this.#status.leaseExpired();
     }
 
-    tellOutcomes(this.#host.events, claimed.messages, written, this.#host.clock.now());
+    emitOutcomes(this.#host.events, claimed.messages, written, this.#host.clock.now());
     this.#status.settled(claimed.messages, written);
   }
 
@@ -189,7 +189,7 @@ export class RelayLoop {
 
       if (stopping.aborted) {
         retriesInStop++;
-        await delay(lastTryMs / maxRetriesInStop);
+        await delay(finalWriteMs / maxRetriesInStop);
       } else {
         await sleep(backOff.next(), stopping);
         // If the database accepts other writes, give up on these outcomes so that they don't block the relay forever.

@@ -14,7 +14,7 @@ import { RelayStatus } from './relay-status.ts';
 const day: Micros = 86_400_000_000;
 const pruneEveryMs = 600_000;
 /** The shutdown time after the last call: two seconds to write the outcomes, and the rest to close the transport. */
-const lastWorkMs = 5000;
+const shutdownMs = 5000;
 
 /**
  * Publishes outbox messages through a transport, from `start()` until `stop()`. It can be restarted. Any number of
@@ -113,7 +113,7 @@ export class Relay {
       () => {},
     );
 
-    if (!(await settlesWithin(closed, this.#options.timeoutMs + lastWorkMs))) {
+    if (!(await settlesWithin(closed, this.#options.timeoutMs + shutdownMs))) {
       this.#host.logger.error(
         { event: 'stop_incomplete' },
         'the relay timed out waiting for the database or the transport during shutdown; the messages that it ' +

@@ -82,8 +82,8 @@ export class Sender {
       this.#size.reset();
     }
 
-    const judging = { options: this.#options, now: clock.now(), random };
-    const outcomes = toSend.map(message => outcomeOf(message, deliveries.get(message.id)!, judging));
+    const context = { options: this.#options, now: clock.now(), random };
+    const outcomes = toSend.map(message => outcomeOf(message, deliveries.get(message.id)!, context));
     const released = outcomes.filter(({ id }) => ['unknown', 'unsent'].includes(deliveries.get(id)!.was));
 
     return { outcomes: [...unsendable, ...outcomes], released, hasSucceeded, outage };

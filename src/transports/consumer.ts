@@ -45,7 +45,7 @@ export interface RunningConsumer {
 /** A connection that ends sooner counts as a failed connect, so the backoff continues. */
 const stableMs = 5000;
 /** How long a stop waits while no callback runs that could still commit. */
-const lastWorkSeconds = 30;
+const idleStopSeconds = 30;
 
 /** @throws InvalidOptionError */
 export function resolveConsumerOptions<Delivery>(
@@ -124,13 +124,13 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const drained = new Promise(resolve => signal.addEventListener('abort', () => resolve(this.#drain())));
     let link = await first.catch(() => null);
 
-    while (link !== null && (await this.#outlive(link))) {
+    while (link !== null && (await this.#waitForDisconnect(link))) {
       link = await this.#reopen();
     }
 
     await link?.deliveries.end();
     await drained;
-    await link?.deliveries.giveBack(this.#held.unanswered());
+    await link?.deliveries.requeueAndClose(this.#held.unanswered());
     this.#status.close();
   }
 
@@ -138,7 +138,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   async #drain(): Promise<void> {
     const drained = this.#held.stop();
 
-    for (let seconds = 0; seconds < lastWorkSeconds; seconds++) {
+    for (let seconds = 0; seconds < idleStopSeconds; seconds++) {
       if (await settlesWithin(drained, 1000)) {
         return;
       }
@@ -148,7 +148,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   }
 
   /** Resolves when the connection has ended, or with false when the consumer stops first. */
-  async #outlive({ deliveries, replaced }: Link): Promise<boolean> {
+  async #waitForDisconnect({ deliveries, replaced }: Link): Promise<boolean> {
     const { signal } = this.#stopping;
     const since = performance.now();
     const ended = Promise.race([deliveries.closed, replaced]);
@@ -161,7 +161,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#status.full('broker', null, 0);
     if (reason === 'replaced') {
       await deliveries.end();
-      await deliveries.giveBack([]);
+      await deliveries.requeueAndClose([]);
       return true;
     }
 
@@ -212,7 +212,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const deliveries = await this.#source.open({
       concurrency: this.#options.concurrency,
       stopping: this.#stopping.signal,
-      room: window => held.room(window),
+      freeCapacity: window => held.freeCapacity(window),
       isPaused: () => held.isPaused,
       isIdle: () => held.isIdle,
       onChange: listener => (held.onChange = listener),

@@ -23,14 +23,14 @@ export interface Intake<Delivery> {
    * How many more deliveries to fetch now, to have `window` running or ready (at most 2 × `concurrency`). 0 while the
    * consumer is busy, full or stopping, and at most 1 while it is paused.
    */
-  room(window?: number): number;
+  freeCapacity(window?: number): number;
   /** Whether the inbox is unreachable. */
   isPaused(): boolean;
   /** Whether no first try runs or waits for a slot, although the consumer isn't paused. */
   isIdle(): boolean;
-  /** Sets the one listener that is called, often, when `room()` or `isPaused()` may have changed. */
+  /** Sets the one listener that is called, often, when `freeCapacity()` or `isPaused()` may have changed. */
   onChange(listener: () => void): void;
-  /** Never throws. A delivery that is taken during a stop stays unanswered, and is passed to `giveBack()`. */
+  /** Never throws. A delivery that is taken during a stop stays unanswered, and is passed to `requeueAndClose()`. */
   take(delivery: Delivery, handle: DeliveryHandle): void;
   /** Reports that a limit of the broker stops deliveries (`consumer_full`), or with null that it no longer does. */
   setFull(reason: string | null): void;
@@ -50,7 +50,7 @@ export interface Deliveries extends Connection {
   /** The first step of a stop, while callbacks still run. Never rejects. */
   end(): Promise<void>;
   /** The last step: returns the unanswered deliveries, given in order of arrival, and closes. Never rejects. */
-  giveBack(handles: readonly DeliveryHandle[]): Promise<void>;
+  requeueAndClose(handles: readonly DeliveryHandle[]): Promise<void>;
 }
 
 /** One delivery of a message. */

@@ -14,7 +14,7 @@ import type { Unit } from './unit.ts';
  * - `refused`: the database refused this message's receipt. Other messages may succeed.
  * - `unavailable`: the inbox can't be reached or written, which says nothing about the message.
  */
-export type Tried =
+export type TryResult =
   | Exclude<Consumed, { outcome: 'failed' }>
   | (Extract<Consumed, { outcome: 'failed' }> & { readonly isNewFailure: boolean })
   | { readonly outcome: 'invalid'; readonly reply: 'reject'; readonly error: unknown }
@@ -48,14 +48,14 @@ export class BrokerInbox<Em extends EntityManager> {
     message: Message,
     work: (unit: Unit<Em>) => Promise<void>,
     trace?: ConsumeOptions['trace'],
-  ): Promise<Tried> {
+  ): Promise<TryResult> {
     const { consumer, stopping, concurrency } = this.#options;
     let inbox: InboxAccess | undefined;
     let isNewFailure = false;
     const call: BrokerCall = {
       stopping,
       concurrency,
-      onInbox: given => this.#meet(message, (inbox = given)),
+      onInbox: given => this.#attachInbox(message, (inbox = given)),
       onNewFailure: () => (isNewFailure = true),
     };
 
@@ -67,9 +67,9 @@ export class BrokerInbox<Em extends EntityManager> {
         ? { ...consumed, isNewFailure: isNewFailure || inbox === undefined }
         : consumed;
     } catch (error) {
-      const tried = triedFor(error);
-      if (tried.outcome === 'unavailable') this.#lastUnavailable = inbox;
-      return tried;
+      const result = tryResultFor(error);
+      if (result.outcome === 'unavailable') this.#lastUnavailable = inbox;
+      return result;
     }
   }
 
@@ -100,7 +100,7 @@ export class BrokerInbox<Em extends EntityManager> {
     }
   }
 
-  async #meet(message: Message, inbox: InboxAccess): Promise<void> {
+  async #attachInbox(message: Message, inbox: InboxAccess): Promise<void> {
     this.#inboxes.set(message, inbox);
     if (this.#unmarked.has(message)) {
       await this.#mark(message, inbox);
@@ -118,7 +118,7 @@ export class BrokerInbox<Em extends EntityManager> {
 }
 
 /** An unknown error counts as an outage: that pauses the consumer, which loses nothing. */
-function triedFor(error: unknown): Tried {
+function tryResultFor(error: unknown): TryResult {
   const code = isJobsError(error) ? error.code : null;
   if (code === 'MESSAGE_CONTRACT' || code === 'INVALID_MESSAGE') {
     return { outcome: 'invalid', reply: 'reject', error };

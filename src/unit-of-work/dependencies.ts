@@ -27,7 +27,7 @@ export interface UnitOfWorkDependencies<Em> {
   /** Adds the current trace context to an outgoing message's options, unless they have one. @default no change */
   traced?(options?: OutboxOptions): OutboxOptions | undefined;
   /** Notifies relays that messages were committed. */
-  tellMessages(): void;
+  notifyRelays(): void;
   /** Resolves after `ms`, or as soon as the signal is aborted. */
   delay(ms: number, signal: AbortSignal): Promise<void>;
   readonly clock: Clock;

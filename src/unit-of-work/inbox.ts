@@ -79,7 +79,7 @@ export class Inbox {
   /** Call it only while no other suspect runs: if this lease expires too, the crash is blamed on this message. */
   async takeOver(delivery: Delivery, maxFailures: number): Promise<Acquired> {
     const { write, tables } = this.#session;
-    if (await this.#move(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {
+    if (await this.#transition(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {
       return { answer: 'dead_lettered', error: new Error(lapsedError) };
     }
 
@@ -97,30 +97,30 @@ export class Inbox {
     const now = this.#clock.now();
     const until = this.#leaseFrom(now);
 
-    return (await this.#move(renewReceipt(this.#session.tables, receipt, until, now))) ? until : null;
+    return (await this.#transition(renewReceipt(this.#session.tables, receipt, until, now))) ? until : null;
   }
 
   /** Marks the message as processed, as the last statement of its transaction. On false, roll the transaction back. */
   complete(transaction: Session, receipt: Receipt): Promise<boolean> {
-    return this.#move(completeReceipt(transaction.tables, receipt, this.#clock.now()), transaction);
+    return this.#transition(completeReceipt(transaction.tables, receipt, this.#clock.now()), transaction);
   }
 
   /** Counts a failure, and dead-letters the message if `nextAttemptAt` is null. Returns false if the lease was lost. */
   fail(receipt: Receipt, error: string, nextAttemptAt: Micros | null): Promise<boolean> {
-    return this.#move(failReceipt(this.#session.tables, receipt, error, nextAttemptAt, this.#clock.now()));
+    return this.#transition(failReceipt(this.#session.tables, receipt, error, nextAttemptAt, this.#clock.now()));
   }
 
   /** Releases the message without counting a failure. Returns false if the lease was lost. */
   postpone(receipt: Receipt, nextAttemptAt: Micros): Promise<boolean> {
-    return this.#move(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
+    return this.#transition(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
   }
 
   async markDiscarded(delivery: Delivery): Promise<void> {
-    await this.#move(markDiscarded(this.#session.tables, delivery, this.#clock.now()));
+    await this.#transition(markDiscarded(this.#session.tables, delivery, this.#clock.now()));
   }
 
   async probe(): Promise<void> {
-    await this.#move(probeInbox(this.#session.tables));
+    await this.#transition(probeInbox(this.#session.tables));
   }
 
   async #take(delivery: Delivery): Promise<Receipt | null> {
@@ -134,7 +134,7 @@ export class Inbox {
     return taken === undefined ? null : receiptOf(delivery, lease, taken);
   }
 
-  async #move(statement: Statement, { write }: Session = this.#session): Promise<boolean> {
+  async #transition(statement: Statement, { write }: Session = this.#session): Promise<boolean> {
     return (await write(statement)).length === 1;
   }
 

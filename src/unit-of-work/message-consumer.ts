@@ -5,7 +5,7 @@ import { checkedDelivery, type Delivery, type Message } from '../core/messages/m
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 import { baggageIn, traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
 import type { PermitRequest } from '../core/loops/connection-budget.ts';
-import { allOf } from './unit-transactions.ts';
+import { anySignal } from './unit-transactions.ts';
 import type { BrokerCall, InboxAccess } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
@@ -71,7 +71,7 @@ export class MessageConsumer<Em extends EntityManager> {
     const delivery = checkedDelivery(message, consumer);
     this.#transactions.refuseTransaction(operation);
 
-    const call = { delivery, work, signal: allOf(given), broker };
+    const call = { delivery, work, signal: anySignal(given), broker };
     const { telemetry } = this.#dependencies;
     return telemetry === undefined
       ? this.#handle(call)
@@ -163,7 +163,7 @@ export class MessageConsumer<Em extends EntityManager> {
   }
 
   async #process(receipt: Receipt, work: Work<Em>, signal: AbortSignal): Promise<Consumed> {
-    const keeper = this.#keep(receipt);
+    const keeper = this.#keeperFor(receipt);
     const complete: LastWrite = async transaction => {
       keeper.stop();
       if (!(await this.#inbox.complete(transaction, receipt))) {
@@ -179,7 +179,7 @@ export class MessageConsumer<Em extends EntityManager> {
     };
 
     try {
-      await this.#transactions.open(operation, begin, allOf(signal, keeper.signal), complete);
+      await this.#transactions.open(operation, begin, anySignal(signal, keeper.signal), complete);
 
       return { outcome: 'processed', reply: 'ack' };
     } catch (error) {
@@ -192,7 +192,7 @@ export class MessageConsumer<Em extends EntityManager> {
     }
   }
 
-  #keep(receipt: Receipt): ReceiptKeeper {
+  #keeperFor(receipt: Receipt): ReceiptKeeper {
     const { clock, logger } = this.#dependencies;
     const keeper = new ReceiptKeeper(
       {

@@ -1,9 +1,13 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { Session } from '../adapter/sql/session.ts';
+import { nextTurn } from '../core/loops/next-turn.ts';
+import { PruneBatches } from '../core/loops/prune-batches.ts';
+import { deleteReceipts } from '../adapter/sql/messages/delete-receipts.ts';
 import type { Message } from '../core/messages/message.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { microsOfMs } from '../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { brokerCall, inboxAccess, type BrokerCall } from './broker-call.ts';
@@ -11,7 +15,6 @@ import type { Consumed } from './consumed.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageConsumer } from './message-consumer.ts';
 import { resolveUnitOfWorkOptions } from './options.ts';
-import { pruneReceipts } from './prune-receipts.ts';
 import type { Unit } from './unit.ts';
 import { UnitTransactions } from './unit-transactions.ts';
 
@@ -135,4 +138,22 @@ function signalOf(options: ExecuteOptions = {}, known: readonly string[] = ['sig
   }
 
   return signal;
+}
+
+/** Deletes processed receipts in batches. @returns how many were deleted */
+async function pruneReceipts({ write, tables }: Session, before: Micros): Promise<number> {
+  const batches = new PruneBatches();
+  let deleted = 0;
+  const prune = async (limit: number) => {
+    const { length } = await write(deleteReceipts(tables, before, limit));
+    deleted += length;
+
+    return length;
+  };
+
+  while (await batches.next(prune)) {
+    // SQLite is synchronous: yield to the event loop so that timers can fire.
+    await nextTurn();
+  }
+  return deleted;
 }

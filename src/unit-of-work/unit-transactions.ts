@@ -28,8 +28,8 @@ export class UnitTransactions<Em extends EntityManager> {
     const outer = this.#frames.get();
 
     return outer === undefined || outer.hasUnitEnded
-      ? this.open(operation, work, allOf(signal), nothingMore)
-      : outer.join(allOf(outer.signal, signal), frame => this.#frames.run(frame, () => work(frame.unit)));
+      ? this.open(operation, work, anySignal(signal), noLastWrite)
+      : outer.join(anySignal(outer.signal, signal), frame => this.#frames.run(frame, () => work(frame.unit)));
   }
 
   /** @throws AmbientTransactionError inside a transaction, a unit's included */
@@ -81,7 +81,7 @@ export class UnitTransactions<Em extends EntityManager> {
         throw new UnitRolledBackError('its transaction had been ended by other code');
       }
       if (unit!.hasMessages) {
-        this.#dependencies.tellMessages();
+        this.#dependencies.notifyRelays();
       }
 
       return result;
@@ -95,7 +95,7 @@ export class UnitTransactions<Em extends EntityManager> {
   }
 }
 
-const nothingMore = async (): Promise<boolean> => false;
+const noLastWrite = async (): Promise<boolean> => false;
 
 /** Whether this is PostgreSQL's `in_failed_sql_transaction`, raised by every statement after a failed one. */
 function isAbortedTransaction(error: unknown): boolean {
@@ -103,6 +103,6 @@ function isAbortedTransaction(error: unknown): boolean {
 }
 
 /** Returns a signal that is aborted as soon as any of these is. */
-export function allOf(...signals: ReadonlyArray<AbortSignal | undefined>): AbortSignal {
+export function anySignal(...signals: ReadonlyArray<AbortSignal | undefined>): AbortSignal {
   return AbortSignal.any(signals.filter(signal => signal !== undefined));
 }

@@ -4,13 +4,13 @@ import { MessagingProblems } from '../../src/core/events/messaging-problems.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
 import { HeldMessages } from '../../src/transports/held/held-messages.ts';
 import type { Answer, DeliveryHandle } from '../../src/transports/source.ts';
-import type { Tried } from '../../src/unit-of-work/broker-inbox.ts';
+import type { TryResult } from '../../src/unit-of-work/broker-inbox.ts';
 import { Log } from '../executor/support/log.ts';
 import { randomNumbers } from '../support/random.ts';
 
-const processed: Tried = { outcome: 'processed', reply: 'ack' };
-const unavailable: Tried = { outcome: 'unavailable', reply: 'requeue', error: new Error('down') };
-const failed = (ms: number): Tried => {
+const processed: TryResult = { outcome: 'processed', reply: 'ack' };
+const unavailable: TryResult = { outcome: 'unavailable', reply: 'requeue', error: new Error('down') };
+const failed = (ms: number): TryResult => {
   return { outcome: 'failed', reply: 'requeue', retryAt: new Date(Date.now() + ms), error: 'x', isNewFailure: true };
 };
 const after = (ms: number) => new Promise(resolve => setTimeout(resolve, ms));
@@ -34,7 +34,7 @@ function create(concurrency: number, probe: () => Promise<boolean> = async () =>
 function deliver(
   held: HeldMessages,
   { id = 'm', key = null as string | null, content = '', isRedelivery = false, canDelay = false },
-  attempt: () => Promise<Tried>,
+  attempt: () => Promise<TryResult>,
   onAnswer: (answer: Answer) => void = () => {},
 ): DeliveryHandle {
   const handle = {
@@ -76,9 +76,9 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
     let held = create(concurrency, probe);
 
     type Simulated = (typeof messages)[number];
-    const outcomeOf = (message: Simulated): Tried => {
+    const outcomeOf = (message: Simulated): TryResult => {
       const retryAt = new Date(Date.now() + below(3000));
-      const setbacks: Tried[] = [
+      const setbacks: TryResult[] = [
         failed(below(3000)),
         { outcome: 'snoozed', reply: 'requeue', retryAt },
         { outcome: 'busy', reply: 'requeue', retryAt },
@@ -106,7 +106,7 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
     };
     const fetch = () => {
       const ready = messages.filter(({ isSettled, handle }) => !isSettled && !handle?.isOpen);
-      for (const message of ready.slice(0, held.room())) {
+      for (const message of ready.slice(0, held.freeCapacity())) {
         const onAnswer = ({ kind }: Answer) => {
           message.isSettled = kind !== 'requeue';
           if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
@@ -163,11 +163,11 @@ test.each([
 ])('the bound is reached by $title', ({ count, content, idOf }) => {
   const held = create(4);
   for (let index = 0; index < count; index++) {
-    expect(held.room()).toBeGreaterThan(0);
+    expect(held.freeCapacity()).toBeGreaterThan(0);
     deliver(held, { id: idOf(index), key: 'a', content }, never);
   }
 
-  expect(held.room()).toBe(0);
+  expect(held.freeCapacity()).toBe(0);
   expect(log.troubles).toEqual(['consumer_full']);
 });
 
@@ -199,7 +199,7 @@ test('a pause lasts while the probe succeeds and tries fail, and ends when a cal
   deliver(held, {}, async () => (isFull ? unavailable : (held.inboxReached(), never())));
   await jest.advanceTimersByTimeAsync(600_000);
   expect(log.entries.map(({ event }) => event)).toEqual(['message_not_handled']);
-  expect(held.room()).toBe(1);
+  expect(held.freeCapacity()).toBe(1);
 
   isFull = false;
   await jest.advanceTimersByTimeAsync(30_000);
@@ -256,7 +256,7 @@ test('a try does not start in the async context of the callback that ends a paus
 
 test('a pause ends when the only held message turns out to be invalid', async () => {
   const held = create(2);
-  const results: Tried[] = [unavailable, { outcome: 'invalid', reply: 'reject', error: 'x' }];
+  const results: TryResult[] = [unavailable, { outcome: 'invalid', reply: 'reject', error: 'x' }];
   deliver(held, {}, async () => results.shift()!);
   await jest.advanceTimersByTimeAsync(30_000);
 
@@ -268,10 +268,10 @@ test('a message whose error only looks like an outage does not stop the others',
   let isBroken = true;
   const broken = deliver(held, { id: 'broken' }, async () => (isBroken ? unavailable : processed));
   await jest.advanceTimersByTimeAsync(60_000);
-  expect(held.room()).toBe(1);
+  expect(held.freeCapacity()).toBe(1);
 
   const healthy = deliver(held, { id: 'healthy' }, async () => processed);
-  expect(held.room()).toBe(0);
+  expect(held.freeCapacity()).toBe(0);
   await jest.advanceTimersByTimeAsync(600_000);
   expect([healthy.isOpen, broken.isOpen, held.isPaused]).toEqual([false, true, false]);
   expect(log.troubles).toEqual(['message_not_handled', 'message_not_handled']);

@@ -96,7 +96,7 @@ export function createUnitOfWork(
     fork: () => orm.em.fork({ disableContextResolution: true }),
     inContext: work => work(),
     refuseAmbientTransaction: operation => assertNoAmbientTransaction(orm.em, operation, 'Call it outside.'),
-    tellMessages: () => {},
+    notifyRelays: () => {},
     stage: (em, ...given) => jobs.stage(em, ...(given as [Submission])),
     delay: time.delay,
     clock: time,

@@ -1,7 +1,7 @@
 import { Backoff } from '../../core/loops/backoff.ts';
 import { runDetached } from '../../core/loops/run-detached.ts';
 import type { Message } from '../../core/messages/message.ts';
-import type { BrokerInbox, Tried } from '../../unit-of-work/broker-inbox.ts';
+import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
@@ -14,7 +14,7 @@ export interface Received {
   readonly message: Message;
   readonly key: string | null;
   /** Tries to handle the message once. Never rejects. */
-  attempt(): Promise<Tried>;
+  attempt(): Promise<TryResult>;
 }
 
 export interface HeldMessagesParts {
@@ -59,7 +59,7 @@ export class HeldMessages {
   #weight = 0;
   #chars = 0;
   #onIdle: (() => void) | null = null;
-  /** Called when `room` or `isPaused` may have changed. */
+  /** Called when `freeCapacity` or `isPaused` may have changed. */
   onChange: () => void = () => {};
 
   constructor({ concurrency, status, inbox }: HeldMessagesParts) {
@@ -96,7 +96,7 @@ export class HeldMessages {
   }
 
   /** How many more deliveries to fetch. Waiting messages count only against `maxHeld`, not against `window`. */
-  room(window = Infinity): number {
+  freeCapacity(window = Infinity): number {
     const wanted = Math.min(window, 2 * this.#concurrency);
     const { firstTries } = this.#slots;
     const isBusy = firstTries > wanted / 2 || !this.#outage.allowsFetch || this.#load >= 1 || this.#isStopping;
@@ -197,50 +197,50 @@ export class HeldMessages {
   async #run(held: Held, isRetry: boolean): Promise<void> {
     // The try may crash the process, so the inbox has to list the message first.
     if (held.flagged !== null) await held.flagged;
-    const tried = await held.received.attempt();
-    if (tried.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
+    const result = await held.received.attempt();
+    if (result.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
 
     this.#slots.release(isRetry);
     this.#stall.reset();
-    this.#follow(held, tried);
+    this.#follow(held, result);
     this.#advance();
   }
 
-  #follow(held: Held, tried: Tried): void {
+  #follow(held: Held, result: TryResult): void {
     const { id } = held.received.message;
     // It has failed again although a pause has ended since, so the error is probably its own.
     const isOwnError = held.wasUnavailable === true && !this.isPaused;
-    held.wasUnavailable = tried.outcome === 'unavailable';
-    if (tried.outcome === 'unavailable' && isOwnError) {
-      if (!held.polls?.hasFailed) this.#status.notHandled(id, 'a message could not be tried', tried.error);
+    held.wasUnavailable = result.outcome === 'unavailable';
+    if (result.outcome === 'unavailable' && isOwnError) {
+      if (!held.polls?.hasFailed) this.#status.notHandled(id, 'a message could not be tried', result.error);
       void this.#outage.check();
-      return this.#retryLater(held, tried);
-    } else if (tried.outcome === 'unavailable') {
-      this.#outage.tryFailed(id, tried.error);
+      return this.#retryLater(held, result);
+    } else if (result.outcome === 'unavailable') {
+      this.#outage.tryFailed(id, result.error);
       return this.#slots.enqueue(held, true);
     }
     // Neither of these has necessarily reached the database.
-    if (tried.outcome !== 'invalid' && tried.outcome !== 'aborted') this.#outage.end();
+    if (result.outcome !== 'invalid' && result.outcome !== 'aborted') this.#outage.end();
     else this.#outage.tryInconclusive();
 
-    if (tried.reply !== 'requeue') {
-      if (tried.reply === 'reject') this.#status.rejected(id, tried.error);
-      return this.#finish(held, { kind: tried.reply });
+    if (result.reply !== 'requeue') {
+      if (result.reply === 'reject') this.#status.rejected(id, result.error);
+      return this.#finish(held, { kind: result.reply });
     }
-    if (tried.outcome === 'failed' && tried.isNewFailure) {
-      this.#status.notHandled(id, 'the callback failed', tried.error);
-    } else if (tried.outcome === 'lost') {
+    if (result.outcome === 'failed' && result.isNewFailure) {
+      this.#status.notHandled(id, 'the callback failed', result.error);
+    } else if (result.outcome === 'lost') {
       this.#status.notHandled(id, 'the lease of a message expired, and its transaction was rolled back');
-    } else if (tried.outcome === 'refused' && !held.polls?.hasFailed) {
-      this.#status.notHandled(id, 'the database refused the receipt of a message', tried.error);
+    } else if (result.outcome === 'refused' && !held.polls?.hasFailed) {
+      this.#status.notHandled(id, 'the database refused the receipt of a message', result.error);
     }
-    this.#retryLater(held, tried);
+    this.#retryLater(held, result);
   }
 
-  #retryLater(held: Held, tried: Tried): void {
+  #retryLater(held: Held, result: TryResult): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
     held.polls ??= new Backoff(1000, 30_000);
-    const { kind, afterMs } = nextTryFor(tried, held.received.key !== null, open, held.polls);
+    const { kind, afterMs } = nextTryFor(result, held.received.key !== null, open, held.polls);
 
     if (kind === 'requeue') {
       this.#finish(held, { kind, afterMs });

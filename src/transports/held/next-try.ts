@@ -1,5 +1,5 @@
 import type { Backoff } from '../../core/loops/backoff.ts';
-import type { Tried } from '../../unit-of-work/broker-inbox.ts';
+import type { TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { DeliveryHandle } from '../source.ts';
 
 /**
@@ -17,20 +17,25 @@ const longestWaitMs = 600_000;
 const shortestPollMs = 250;
 
 /** Decides how to retry a message. Only one without a key is requeued, as it has no position to keep. */
-export function nextTryFor(tried: Tried, hasKey: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
+export function nextTryFor(
+  result: TryResult,
+  hasKey: boolean,
+  open: DeliveryHandle | undefined,
+  polls: Backoff,
+): NextTry {
   // Timers can fire a little early.
-  const dueMs = 'retryAt' in tried ? Math.max(tried.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
+  const dueMs = 'retryAt' in result ? Math.max(result.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
   if (!hasKey && open === undefined) {
     // The delivery has already been returned to the broker.
     return { kind: 'requeue', afterMs: 0 };
   }
-  if (tried.outcome !== 'failed' && tried.outcome !== 'snoozed') {
+  if (result.outcome !== 'failed' && result.outcome !== 'snoozed') {
     // Another process may finish a busy message long before its lease ends.
     return { kind: 'wait', afterMs: Math.max(Math.min(dueMs, polls.next()), shortestPollMs) };
   }
 
   polls.reset();
-  const isFailure = tried.outcome === 'failed';
+  const isFailure = result.outcome === 'failed';
   if (!hasKey && open?.canDelay && (isFailure || !open.isLast)) {
     return { kind: 'requeue', afterMs: dueMs };
   }

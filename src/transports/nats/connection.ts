@@ -1,10 +1,12 @@
 import type { JetStreamClient } from '@nats-io/jetstream';
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 import type { Connection } from '../lasting-connection.ts';
 import { clientOf } from '../missing-package-error.ts';
-import { closingOnFailure } from './closing-on-failure.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
 export interface OpenJetStream extends Connection {
@@ -19,6 +21,7 @@ export interface OpenJetStream extends Connection {
   fail(error: Error): void;
 }
 
+const socketChannel = 'net.client.socket';
 const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;
 
@@ -68,4 +71,28 @@ function withoutCredentials(error: unknown): unknown {
   const rule = 'hold addresses such as `nats://host:4222`; pass credentials as `user` and `pass`, or as `token`';
   const message = `Invalid option: \`connection.servers\` must ${rule}.`;
   return new InvalidOptionError('connection.servers', rule, undefined, { message });
+}
+
+/**
+ * Destroys the sockets that `connect` opened, if it fails. When a server accepts the connection and stays silent, the
+ * client times out but leaves its socket open, and offers no handle to it. Each retry would leak one, and keep the
+ * process alive.
+ */
+async function closingOnFailure<T>(connect: () => Promise<T>): Promise<T> {
+  const connecting = new AsyncLocalStorage<true>();
+  const sockets: Socket[] = [];
+  const collect = (message: unknown) => {
+    if (connecting.getStore()) sockets.push((message as { readonly socket: Socket }).socket);
+  };
+  subscribe(socketChannel, collect);
+
+  try {
+    return await connecting.run(true, connect);
+  } catch (error) {
+    sockets.forEach(socket => socket.destroy());
+    throw error;
+  } finally {
+    unsubscribe(socketChannel, collect);
+    connecting.disable();
+  }
 }

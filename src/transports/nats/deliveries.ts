@@ -37,7 +37,7 @@ export class JetStreamDeliveries implements Deliveries {
     return this.#puller.end();
   }
 
-  async giveBack(handles: readonly DeliveryHandle[]): Promise<void> {
+  async requeueAndClose(handles: readonly DeliveryHandle[]): Promise<void> {
     handles.forEach(handle => handle.answer({ kind: 'requeue', afterMs: 0 }));
     await this.close();
   }

@@ -1,11 +1,11 @@
 import type { Msg, MsgHdrs, PermissionViolationError } from '@nats-io/transport-node';
 import type { OpenJetStream } from './connection.ts';
 
-/** How a publish request ended. `unheard`: the subject has neither a running stream nor a subscriber. */
+/** How a publish request ended. `no_responders`: the subject has neither a running stream nor a subscriber. */
 export type PublishReply =
   | { readonly kind: 'stored'; readonly receipt: string }
   | { readonly kind: 'refused' | 'lost'; readonly error: Error }
-  | { readonly kind: 'unheard' };
+  | { readonly kind: 'no_responders' };
 
 export interface PublishRequest {
   readonly subject: string;
@@ -102,7 +102,7 @@ interface PubAck {
 /** Returns null for a plain subscriber's reply. The stream's reply may still follow. */
 function replyIn(message: Msg): PublishReply | null {
   if (message.data.length === 0 && message.headers?.code === 503) {
-    return { kind: 'unheard' };
+    return { kind: 'no_responders' };
   }
 
   const { stream, seq, error } = parsed(message);

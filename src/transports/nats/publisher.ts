@@ -124,7 +124,7 @@ async function answerOf(request: PublishRequest | Error, lookUp: LookUpStream): 
       return reply.receipt;
     case 'refused':
       return reply.error;
-    case 'unheard':
+    case 'no_responders':
       return errorFor(await lookUp(request.subject), request.subject);
     case 'lost':
       throw reply.error;

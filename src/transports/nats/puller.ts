@@ -37,14 +37,14 @@ export class Puller {
 
     while (!signal.aborted) {
       this.#changed.clear();
-      const room = this.#intake.room();
-      if (room <= 0) {
+      const freeCapacity = this.#intake.freeCapacity();
+      if (freeCapacity <= 0) {
         await this.#changed.wait(null, signal);
         continue;
       }
 
       try {
-        await (this.#pulling = this.#pull(room));
+        await (this.#pulling = this.#pull(freeCapacity));
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
@@ -76,11 +76,11 @@ export class Puller {
     await settlesWithin(this.#durable.refresh(), roundTripMs);
   }
 
-  async #pull(room: number): Promise<void> {
+  async #pull(freeCapacity: number): Promise<void> {
     const { max_batch: maxBatch, max_expires: maxExpiresNs } = this.#durable.config;
     // The consumer's `max_bytes` limits only requests that name a size.
     this.#request = await this.#durable.consumer.fetch({
-      max_messages: Math.min(room, maxBatch || Infinity),
+      max_messages: Math.min(freeCapacity, maxBatch || Infinity),
       expires: Math.min(longestPullMs, Math.floor((maxExpiresNs || Infinity) / 1e6)),
     });
 

@@ -96,7 +96,7 @@ async function openQueue(
     closed,
     close,
     end: async () => void (await settlesWithin(subscriptions.end(), closeTimeoutMs)),
-    async giveBack() {
+    async requeueAndClose() {
       // Closing the channel sends the last acknowledgements first, and requeues all other deliveries.
       await settlesWithin((async () => channel.close())(), closeTimeoutMs);
       await close();

@@ -79,7 +79,7 @@ export class Subscriptions {
 
   #isStarved(): boolean {
     const { prefetch, intake } = this.#parts;
-    return this.#current!.unacked >= prefetch && !this.#ended.signal.aborted && intake.room(prefetch) > 0;
+    return this.#current!.unacked >= prefetch && !this.#ended.signal.aborted && intake.freeCapacity(prefetch) > 0;
   }
 
   /**

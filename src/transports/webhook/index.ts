@@ -61,7 +61,7 @@ function redacted(error: unknown, redact: SignedRequest['redact']): Error {
 
 async function refusalOf(response: Response, redact: SignedRequest['redact']): Promise<Error> {
   const { status, headers } = response;
-  const excerpt = redact(await beginningOf(response)).slice(0, maxExcerpt);
+  const excerpt = redact(await readBodyStart(response)).slice(0, maxExcerpt);
   const message = `The receiver of the webhook answered ${status}${excerpt === '' ? '' : `: ${excerpt}`}`;
   if (status === 410) {
     return new PermanentError(message);
@@ -71,7 +71,7 @@ async function refusalOf(response: Response, redact: SignedRequest['redact']): P
   return retryAt === null ? new Error(message) : retryNoEarlierThan(retryAt, message);
 }
 
-async function beginningOf({ body }: Response): Promise<string> {
+async function readBodyStart({ body }: Response): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
   try {

@@ -3,7 +3,7 @@ import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/o
 import type { EventStream } from '../core/events/event-stream.ts';
 
 /** Emits events for stored outcomes: one per destination for sent messages, and one per failed or stopped message. */
-export function tellOutcomes(
+export function emitOutcomes(
   events: EventStream,
   messages: readonly StoredMessage[],
   outcomes: readonly MessageOutcome[],
