@@ -7,7 +7,7 @@ export default defineConfig(
     'coverage/',
     'api-docs/',
     '**/.data/',
-    'compat/',
+    'test/compat/',
     'test/hosts/',
     'examples/nestjs-shop/',
     '**/*.d.ts',

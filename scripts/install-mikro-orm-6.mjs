@@ -1,9 +1,9 @@
-// Installs MikroORM 6 into compat/mikro-orm-6, unless what its lock file asks for is there already.
+// Installs MikroORM 6 into test/compat/mikro-orm-6, unless what its lock file asks for is there already.
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 
-const folder = path.join(import.meta.dirname, '..', 'compat', 'mikro-orm-6');
+const folder = path.join(import.meta.dirname, '../test/compat/mikro-orm-6');
 
 if (!isInstalled()) {
   const { status } = spawnSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {

@@ -13,7 +13,7 @@ const { status, stdout } = spawnSync('tsc', ['--noEmit', '-p', 'tsconfig.v6.json
 const lines = stdout.split('\n').filter(Boolean);
 const files = lines.filter(line => path.isAbsolute(line) || line.startsWith(root));
 const seven = files.filter(file => file.startsWith(path.join(root, 'node_modules/@mikro-orm/')));
-const six = files.filter(file => file.includes('compat/mikro-orm-6/node_modules/@mikro-orm/'));
+const six = files.filter(file => file.includes('test/compat/mikro-orm-6/node_modules/@mikro-orm/'));
 
 for (const line of lines) if (!files.includes(line)) console.log(line);
 if (seven.length > 0) console.log(`MikroORM 7 was read instead of 6:\n${seven.slice(0, 5).join('\n')}`);
