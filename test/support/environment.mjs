@@ -1,18 +1,50 @@
 import { TestEnvironment } from 'jest-environment-node';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import vm from 'node:vm';
 
-// When nothing keeps it alive any more, a worker would first free the memory of all its modules. That takes longer than the half
-// second after which jest kills it and speaks of a leak; one that has a leak never gets here.
+// A worker with an empty event loop would first free the memory of all its modules. That takes longer than the half second after
+// which Jest kills it and reports a leak. A worker that does leak a handle never gets here.
 process.on('exit', () => process.exit());
 
-/** Node's, but that some tests see one database only: those `of` these places, `except` these. */
+/**
+ * The storages that the current test file has enabled. Before Node 24, each one slows down every promise of the process until it is
+ * disabled, and every file loads its own copies of MikroORM and `src`, with their storages.
+ */
+const enabledStorages = new Set();
+
+for (const method of ['run', 'enterWith']) {
+  const original = AsyncLocalStorage.prototype[method];
+
+  AsyncLocalStorage.prototype[method] = function (...args) {
+    enabledStorages.add(this);
+    return original.apply(this, args);
+  };
+}
+
+/** Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only. */
 export default class extends TestEnvironment {
   constructor({ projectConfig, globalConfig }, context) {
-    super({ projectConfig, globalConfig }, context);
+    // Jest wraps the global object in a proxy, so each use of `Object`, `Date` or `Promise` would be a call into C++ that V8
+    // can't optimize. The file still gets a context of its own, with an ordinary global object.
+    const { createContext } = vm;
+    vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
+    try {
+      super({ projectConfig, globalConfig }, context);
+    } finally {
+      vm.createContext = createContext;
+    }
 
     const { databases, of = [], except = [] } = projectConfig.testEnvironmentOptions;
     const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
     if (isIn(of) && !isIn(except)) {
       this.global.process.env.DRIVERS ??= databases;
     }
+  }
+
+  async teardown() {
+    for (const storage of enabledStorages) storage.disable();
+    enabledStorages.clear();
+
+    await super.teardown();
   }
 }
