@@ -79,7 +79,8 @@ export function spawnNode(
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
 function nodeFlags(): string[] {
-  const hooks = ['die-with-parent.mjs', ...(process.env.MIKRO_ORM_MAJOR === '6' ? ['mikro-orm-6-hooks.mjs'] : [])];
+  const hooks = ['die-with-parent.mjs', 'cache-stripped-types.mjs'];
+  if (process.env.MIKRO_ORM_MAJOR === '6') hooks.push('mikro-orm-6-hooks.mjs');
 
   return [
     '--disable-warning=ExperimentalWarning',
