@@ -235,7 +235,8 @@ export type { QueueLag } from './control/monitoring/queue-lag.ts';
 export { WaitTimeoutError } from './control/jobs/wait.ts';
 export type { ClaimKeyAnswer, IdempotencyStore } from './core/contracts/idempotency-store.ts';
 export type { QueueSettings, QueueStore } from './core/contracts/queue-store.ts';
-export type { ActorOption, QueueControl, QueueLoad } from './control/queue-control.ts';
+export type { ActorOption } from './control/actor.ts';
+export type { QueueControl, QueueLoad } from './control/queue-control.ts';
 export type {
   Firing,
   JobTemplate,

@@ -45,14 +45,14 @@ export function searchCursorOf(
   order: JobOrder,
   filter: JobFilter,
 ): string {
-  return encoded([searchName(order, filter), at, createdAt, scopeHash, id]);
+  return encoded([searchHash(order, filter), at, createdAt, scopeHash, id]);
 }
 
 /** @throws InvalidOptionError for an invalid cursor, or one from a different search */
 export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFilter): SearchPosition {
   const [name, at, createdAt, scopeHash, id, ...rest] = decoded(cursor);
   if (isInstant(at) && isInstant(createdAt) && isText(scopeHash) && isText(id) && rest.length === 0) {
-    if (name === searchName(order, filter)) {
+    if (name === searchHash(order, filter)) {
       return { at, createdAt, scopeHash, id };
     }
   }
@@ -61,7 +61,7 @@ export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFil
 }
 
 /** Hashes the order and filter, except Dates: "since yesterday" changes with each page, but skips no jobs. */
-function searchName(order: JobOrder, filter: JobFilter): string {
+function searchHash(order: JobOrder, filter: JobFilter): string {
   const conditions = Object.entries(filter)
     .filter(([, value]) => value !== undefined && !(value instanceof Date))
     .map(([field, value]: [string, unknown]) => JSON.stringify([field, isObject(value) ? sorted(value) : value]));

@@ -7,11 +7,7 @@ import { summed } from './jobs/job-counts.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
 import type { Store } from '../core/contracts/store.ts';
-
-/** Names who performs an action, for the audit trail and `changedBy`. `actor` has up to 255 characters. */
-export interface ActorOption {
-  readonly actor?: string;
-}
+import { type ActorOption, checkedActor } from './actor.ts';
 
 /** The number of unfinished jobs in a queue. If all are 0, check the queue name for a typo. */
 export interface QueueLoad {
@@ -76,21 +72,6 @@ async function loadOf(jobs: Store, queue: string): Promise<QueueLoad & void> {
 
 function actorOf(options: ActorOption = {}): string | null {
   return checkedActor(checkKnown(options, ['actor']).actor);
-}
-
-export function checkedActor(actor: string | undefined): string | null {
-  return actor === undefined ? null : checkedText('actor', actor);
-}
-
-/**
- * Validates `actor`. Ignores a number, since `ids.map(recurring.pause)` passes an index.
- * @throws InvalidOptionError
- */
-export function doneBy(options: ActorOption | number = {}): ActorOption {
-  const { actor } = typeof options === 'number' ? {} : checkKnown(options, ['actor']);
-  checkedActor(actor);
-
-  return actor === undefined ? {} : { actor };
 }
 
 function checkedLimit(maxRunning: number | null): number | null {

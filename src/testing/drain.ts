@@ -54,12 +54,12 @@ export class Drain<Em> {
   }
 
   async run(): Promise<DrainResult> {
-    const place = await this.#bench.place(this.#em);
-    const store = place.store();
+    const stores = await this.#bench.place(this.#em);
+    const store = stores.store();
     await this.#register(store);
-    await this.#maintain(place, store);
+    await this.#maintain(stores, store);
 
-    const nextDueAt = await this.#runDue(place);
+    const nextDueAt = await this.#runDue(stores);
     await store.retire(this.#executorId);
     this.#check(nextDueAt);
 
@@ -95,15 +95,15 @@ export class Drain<Em> {
   }
 
   /** @returns when the next remaining job is due */
-  async #runDue(place: TestStores): Promise<Micros | null> {
+  async #runDue(stores: TestStores): Promise<Micros | null> {
     for (;;) {
-      const { attempts, nextDueAt } = await this.#claim(place.store());
+      const { attempts, nextDueAt } = await this.#claim(stores.store());
       const [attempt] = attempts;
       if (attempt === undefined) {
         return nextDueAt;
       }
 
-      const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, place);
+      const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, stores);
       this.#endings.push(ending);
       if (error !== null) {
         this.#errors.push(error);

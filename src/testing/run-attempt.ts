@@ -20,7 +20,7 @@ export async function runAttempt(
   attempt: Attempt,
   handlers: HandlerList<unknown>,
   bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear'>,
-  place: TestStores,
+  stores: TestStores,
 ): Promise<AttemptEnd> {
   const { clock, logger } = bench;
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
@@ -29,8 +29,8 @@ export async function runAttempt(
     handlers,
     middleware: [],
     events: new EventStream(logger),
-    environment: place.environment,
-    idempotency: place.idempotency,
+    environment: stores.environment,
+    idempotency: stores.idempotency,
     running,
     settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
     // Only a shutdown interrupts attempts, and a drain has none.
@@ -44,19 +44,19 @@ export async function runAttempt(
     logger,
   });
 
-  const stopHearing = bench.hear(hint => {
+  const unsubscribe = bench.hear(hint => {
     // Only this process's commits are notified here, so the cancel request needn't be verified in the store.
     if (hint.kind === 'cancel') {
       running.of(hint.key).forEach(run => run.abort('cancelled'));
     }
   });
 
-  const isSettled = await runner.run(attempt).finally(stopHearing);
+  const isSettled = await runner.run(attempt).finally(unsubscribe);
   if (decided === undefined) {
     return { ending: isSettled ? 'succeeded' : 'lost', error: null };
   }
 
-  const ending = await settle(place.store(), decided.settlement);
+  const ending = await settle(stores.store(), decided.settlement);
   const hasFailed = ending === 'failed' || ending === 'rescheduled';
   return { ending, error: hasFailed ? errorOf(attempt, decided.settlement, decided.outcome) : null };
 }

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { errorPattern } from '../../src/control/dead-letters/error-pattern.ts';
+import { errorPattern } from '../../src/control/dead-letters/dead-letter-groups.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -2,9 +2,9 @@ import { describe, expect, test } from '@jest/globals';
 import type { ExecutorSnapshot } from '../../src/core/contracts/queries/job-queries.ts';
 import type { QueueSettings } from '../../src/core/contracts/queue-store.ts';
 import {
-  isBeforeIn,
-  obstacleFor,
-  turnFor,
+  lanesAheadOf,
+  blockingReason,
+  queuePositionReason,
   type WaitingFacts,
   type WaitingReason,
 } from '../../src/control/monitoring/waiting-reason.ts';
@@ -98,7 +98,7 @@ const cases: Case[] = [
 
 test.each(cases)('$title', ({ job: its, facts: given, expected, text }) => {
   const asked = { ...job, ...its };
-  const found = obstacleFor(asked, { ...facts, ...given });
+  const found = blockingReason(asked, { ...facts, ...given });
 
   expect(found).toEqual(expected);
   if (text !== undefined) {
@@ -116,18 +116,18 @@ describe('when nothing holds a job back', () => {
   const crashed = (attemptCount: number) =>
     ({ ...job, failureReason: 'lease_lapsed', attemptCount, maxAttempts: 8, failureCount: 0 }) as JobSnapshot;
   const turns: Array<[title: string, WaitingReason, expected: WaitingReason, text: string]> = [
-    ['others come first', turnFor(job, { count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are ahead of it'],
-    ['one comes first', turnFor(job, { count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is ahead of it'],
-    ['thousands come first', turnFor(job, { count: 10_000, isMore: true }, [worker]), { reason: 'others_first', count: 10_000, isMore: true }, 'More than 10,000 due jobs'],
-    ['all executors are busy', turnFor(job, none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that handle it (2)'],
-    ['all executors are stalled', turnFor(job, { count: 5, isMore: false }, [stalled, stalled]), { reason: 'executors_busy', executors: 2, running: 20, problems: [stall] }, stall.message],
-    ['one executor is stalled', turnFor(job, { count: 5, isMore: false }, [stalled, busy]), { reason: 'others_first', count: 5, isMore: false, problems: [stall] }, stall.message],
-    ['its definition is suspended', turnFor(job, none, [{ ...worker, problems: [suspension] }]), { reason: 'about_to_start', problems: [suspension] }, suspension.message],
-    ['an executor has other problems', turnFor(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
-    ['it has crashed once', turnFor(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
-    ['it has crashed twice', turnFor(crashed(2), none, [worker]), { reason: 'about_to_start', isCrashSuspect: true }, 'one at a time'],
-    ['one executor has free capacity', turnFor(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
-    ['an executor doesn\'t report its concurrency', turnFor(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['others come first', queuePositionReason(job, { count: 9100, isMore: false }, [busy]), { reason: 'others_first', count: 9100, isMore: false }, '9,100 due jobs are ahead of it'],
+    ['one comes first', queuePositionReason(job, { count: 1, isMore: false }, [worker]), { reason: 'others_first', count: 1, isMore: false }, '1 due job is ahead of it'],
+    ['thousands come first', queuePositionReason(job, { count: 10_000, isMore: true }, [worker]), { reason: 'others_first', count: 10_000, isMore: true }, 'More than 10,000 due jobs'],
+    ['all executors are busy', queuePositionReason(job, none, [busy, busy]), { reason: 'executors_busy', executors: 2, running: 20 }, 'executors that handle it (2)'],
+    ['all executors are stalled', queuePositionReason(job, { count: 5, isMore: false }, [stalled, stalled]), { reason: 'executors_busy', executors: 2, running: 20, problems: [stall] }, stall.message],
+    ['one executor is stalled', queuePositionReason(job, { count: 5, isMore: false }, [stalled, busy]), { reason: 'others_first', count: 5, isMore: false, problems: [stall] }, stall.message],
+    ['its definition is suspended', queuePositionReason(job, none, [{ ...worker, problems: [suspension] }]), { reason: 'about_to_start', problems: [suspension] }, suspension.message],
+    ['an executor has other problems', queuePositionReason(job, none, [unrelated]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['it has crashed once', queuePositionReason(crashed(1), none, [worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['it has crashed twice', queuePositionReason(crashed(2), none, [worker]), { reason: 'about_to_start', isCrashSuspect: true }, 'one at a time'],
+    ['one executor has free capacity', queuePositionReason(job, none, [busy, worker]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
+    ['an executor doesn\'t report its concurrency', queuePositionReason(job, none, [{ ...busy, concurrency: null }]), { reason: 'about_to_start' }, 'Nothing is blocking it'],
   ]; // prettier-ignore
 
   test.each(turns)('%s', (_, found, expected, text) => {
@@ -145,12 +145,12 @@ test('a lane counts as ahead of a job if every executor serves it and nothing ho
     { ...settings, name: 'free' },
   ];
   const inQueue = (queue: string) => ({ queue, name: 'report.build', version: '2' });
-  const comesFirst = isBeforeIn(job, [other], held);
+  const comesFirst = lanesAheadOf(job, [other], held);
 
   expect(['reports', 'free', 'unknown', 'capped', 'paused'].map(queue => comesFirst(inQueue(queue)))).toEqual([true, true, true, false, false]); // prettier-ignore
-  expect(isBeforeIn(job, [other, worker], held)(inQueue('free'))).toBe(false);
-  expect(isBeforeIn(job, [other, worker], held)({ ...mail[0]!, queue: 'reports' })).toBe(false);
-  expect(isBeforeIn(job, [other, worker], held)(inQueue('reports'))).toBe(true);
+  expect(lanesAheadOf(job, [other, worker], held)(inQueue('free'))).toBe(false);
+  expect(lanesAheadOf(job, [other, worker], held)({ ...mail[0]!, queue: 'reports' })).toBe(false);
+  expect(lanesAheadOf(job, [other, worker], held)(inQueue('reports'))).toBe(true);
 });
 
 test('the text for a missing job names the id and the scope', () => {

@@ -1,4 +1,3 @@
-import { errorPattern } from './error-pattern.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
@@ -42,9 +41,9 @@ export const deadStates = ['failed', 'interrupted', 'cancelled'] as const;
 export type DeadState = (typeof deadStates)[number];
 
 const maxExamples = 5;
-const lookedAtOnce = 250;
+const scanBatchSize = 250;
 /** Equals the default `newest` of `groups()`, so that the first page covers the jobs that were counted. */
-const lookedAtForPage = 1000;
+const pageScanLimit = 1000;
 
 /** What the jobs of a group have in common. */
 type Traits = readonly [
@@ -67,7 +66,7 @@ export async function groupsOf(store: JobLister, filter: JobFilter, newest: numb
 /** @param jobs most recently finished first */
 function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   const byTraits = new Map<string, BriefJob[]>();
-  const patternOf = remembering(errorPattern);
+  const patternOf = memoized(errorPattern);
   for (const job of jobs) {
     const traits = JSON.stringify(traitsOf(job, patternOf));
     const known = byTraits.get(traits);
@@ -133,9 +132,9 @@ function listerOfMembers(store: JobLister, isMember: (job: JobSnapshot) => boole
     list: async (filter, page) => {
       const found = [];
       for (let { after } = page; found.length < page.limit;) {
-        const listed = await store.list(filter, { after, limit: lookedAtOnce });
+        const listed = await store.list(filter, { after, limit: scanBatchSize });
         found.push(...listed.filter(({ job }) => isMember(job)));
-        if (listed.length < lookedAtOnce) {
+        if (listed.length < scanBatchSize) {
           break;
         }
         after = listed.at(-1)!.position;
@@ -162,7 +161,7 @@ async function pageOfMembers(
     return near;
   }
 
-  const far = near.next === null ? near : await search(lookedAtForPage);
+  const far = near.next === null ? near : await search(pageScanLimit);
   const tooMany = far.jobs.filter(isMember)[limit];
   // Only the store can produce the next position, so search again up to the first surplus member.
   const { jobs, next, searchedTo } = tooMany === undefined ? far : await search(far.jobs.indexOf(tooMany));
@@ -179,7 +178,7 @@ function traitsOf(job: BriefJob & { readonly lastError?: string | null }, patter
 }
 
 /** Memoizes `patternOf`, because most errors with the same cause have the same message. */
-function remembering(patternOf: (message: string) => string): (message: string) => string {
+function memoized(patternOf: (message: string) => string): (message: string) => string {
   const known = new Map<string, string>();
 
   return message => {
@@ -211,4 +210,30 @@ function parsed(id: string): [traits: string, last: number] {
   }
 
   throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);
+}
+
+/** The number of leading characters of a message that are compared. */
+const comparedLength = 300;
+
+const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
+
+const wordWithDigits = /[\p{L}\p{N}]*\p{N}[\p{L}\p{N}]*/gu;
+
+/** Matches adjacent placeholders, so that `10.0.0.7:5432` counts as one number. */
+const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
+
+/** A word up to this length with a single number in it counts as a name, such as `S3Error`. */
+const longestName = 15;
+
+/** Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. */
+export function errorPattern(message: string): string {
+  return message
+    .slice(0, comparedLength)
+    .replace(uuid, '…')
+    .replace(wordWithDigits, word => (isName(word) ? word.replace(/\p{N}+/gu, '…') : '…'))
+    .replace(severalInARow, '…');
+}
+
+function isName(word: string): boolean {
+  return word.length <= longestName && /^\p{L}+\p{N}+\p{L}*$/u.test(word);
 }

@@ -5,7 +5,7 @@ import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
 import { bulk, knownBulkOptions } from '../jobs/bulk.ts';
 import type { ChildrenOption } from '../jobs/job-control.ts';
 import { purgeFinished } from '../jobs/purge-finished.ts';
-import { resurrectMany, retryMany, returnFamilies } from '../jobs/change-many.ts';
+import { resurrectMany, retryMany, requeueManyWithDescendants } from '../jobs/change-many.ts';
 import { checkedFilter, filterFieldsInScope, isListOf } from '../jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from '../jobs/job-page.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
@@ -89,25 +89,25 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
   const on = <T>(
     operation: keyof DeadLetters,
     filter: DeadLetterFilter,
-    work: (found: JobFilter, stores: Found) => Promise<T>,
+    work: (found: JobFilter, stores: CallContext) => Promise<T>,
   ) => {
     return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
       const found = filterOf(filter, scope);
-      if (changing.includes(operation)) {
+      if (mutatingCalls.includes(operation)) {
         warnOfUndefined(logger, `deadLetters.${operation}()`, filter);
       }
       if (filter.group === undefined) {
-        return work(found, { jobs, events, listed: jobs, noted: found });
+        return work(found, { jobs, events, lister: jobs, auditFilter: found });
       }
 
       const group = jobsOfGroup(filter.group);
-      return work(found, { jobs, events, listed: group.in(jobs), noted: { ...found, error: group.pattern } });
+      return work(found, { jobs, events, lister: group.in(jobs), auditFilter: { ...found, error: group.pattern } });
     });
   };
 
   return Object.freeze({
     list: (filter: DeadLetterFilter = {}, page: PageOptions = {}) => {
-      return on('list', filter, (found, { listed }) => listPage(listed, found, page));
+      return on('list', filter, (found, { lister }) => listPage(lister, found, page));
     },
     count: (filter: DeadLetterFilter = {}) => {
       return on('count', filter, async (found, { jobs }) => {
@@ -119,28 +119,28 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
       });
     },
     groups: ({ newest = defaultNewest, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
-      return on('groups', filter, async (found, { listed }) => {
-        return groupsOf(listed, found, checkedInteger('newest', newest, 1, maxNewest));
+      return on('groups', filter, async (found, { lister }) => {
+        return groupsOf(lister, found, checkedInteger('newest', newest, 1, maxNewest));
       });
     },
     retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('retry', filter, async (found, { jobs, events, listed, noted }) => {
-        const { children, ...how } = checkKnown(options, knownOfReturn);
-        const doer = bulkActor(jobs, 'retry', noted, options);
+      return on('retry', filter, async (found, { jobs, events, lister, auditFilter }) => {
+        const { children, ...how } = checkKnown(options, knownRequeueOptions);
+        const getActor = bulkActor(jobs, 'retry', auditFilter, options);
         const retry = isWithChildren(children)
-          ? returnFamilies(jobs, events, 'rest', doer)
-          : retryMany(jobs, events, doer);
-        return bulk(listed, found, how, retry, hasStartsLeft);
+          ? requeueManyWithDescendants(jobs, events, 'rest', getActor)
+          : retryMany(jobs, events, getActor);
+        return bulk(lister, found, how, retry, hasAttemptsLeft);
       });
     },
     resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('resurrect', filter, async (found, { jobs, events, listed, noted }) => {
-        const { children, ...how } = checkKnown(options, knownOfReturn);
-        const doer = bulkActor(jobs, 'resurrect', noted, options);
+      return on('resurrect', filter, async (found, { jobs, events, lister, auditFilter }) => {
+        const { children, ...how } = checkKnown(options, knownRequeueOptions);
+        const getActor = bulkActor(jobs, 'resurrect', auditFilter, options);
         const resurrect = isWithChildren(children)
-          ? returnFamilies(jobs, events, 'fresh', doer)
-          : resurrectMany(jobs, events, doer);
-        return bulk(listed, found, how, resurrect);
+          ? requeueManyWithDescendants(jobs, events, 'fresh', getActor)
+          : resurrectMany(jobs, events, getActor);
+        return bulk(lister, found, how, resurrect);
       });
     },
     purge: (filter: DeadLetterFilter, options: BulkOptions) => {
@@ -152,19 +152,19 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
 }
 
 /** The stores and filter that a dead-letter call uses. */
-interface Found extends Pick<ControlStores, 'jobs' | 'events'> {
+interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The queries that list its jobs, restricted to the group if there is one. */
-  readonly listed: JobLister;
+  readonly lister: JobLister;
   /** The filter to record in the audit trail. */
-  readonly noted: object;
+  readonly auditFilter: object;
 }
 
-const changing: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];
+const mutatingCalls: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];
 const defaultNewest = 1000;
 const maxNewest = 10_000;
-const knownOfReturn = [...knownBulkOptions, 'children'] as const;
+const knownRequeueOptions = [...knownBulkOptions, 'children'] as const;
 
-function hasStartsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
+function hasAttemptsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
   return attemptCount < attemptLimit;
 }
 
@@ -203,7 +203,7 @@ function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilte
 
 /** @throws InvalidOptionError if the filter sets a field that the group determines */
 function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
-  for (const field of saidByGroup) {
+  for (const field of groupFields) {
     if (filter[field] !== undefined) {
       throw new InvalidOptionError(field, 'be omitted when `group` is set', filter[field]);
     }
@@ -212,7 +212,7 @@ function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
   return jobsOfGroup(group).filter;
 }
 
-const saidByGroup = [
+const groupFields = [
   'states', 'names', 'name', 'reasons', 'reason', 'finishedBefore', 'includeInterrupted', 'includeCancelled',
 ] as const; // prettier-ignore
 

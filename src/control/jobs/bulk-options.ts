@@ -1,4 +1,4 @@
-import type { ActorOption } from '../queue-control.ts';
+import type { ActorOption } from '../actor.ts';
 
 /** The options of a call that changes many jobs or messages. */
 export interface BulkOptions extends ActorOption {

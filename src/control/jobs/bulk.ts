@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
-import { checkedActor } from '../queue-control.ts';
+import { checkedActor } from '../actor.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ChangeMany } from './change-many.ts';
 import type { BulkOptions, BulkAnswer } from './bulk-options.ts';
@@ -24,17 +24,17 @@ export async function bulk(
   filter: JobFilter,
   options: BulkOptions,
   change: ChangeMany,
-  isOpen: (job: JobSnapshot) => boolean = () => true,
+  isChangeable: (job: JobSnapshot) => boolean = () => true,
 ): Promise<BulkAnswer> {
   const { limit, preview, onProgress } = checkedBulk(options);
-  const soFar = { matched: 0, affected: 0 };
+  const totals = { matched: 0, affected: 0 };
   const left: Array<readonly JobKey[]> = [];
 
-  const act = async (keys: readonly JobKey[]) => {
+  const changeBatch = async (keys: readonly JobKey[]) => {
     const { affected, unchanged } =
       preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
-    soFar.affected += affected;
-    onProgress?.({ ...soFar });
+    totals.affected += affected;
+    onProgress?.({ ...totals });
     // SQLite is synchronous: yield to the event loop between batches.
     await nextTurn();
 
@@ -42,26 +42,26 @@ export async function bulk(
   };
 
   let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch) });
-  while (page.length > 0 && soFar.affected < limit) {
-    const next = page.slice(0, limit - soFar.affected);
-    const open = next.map(({ job }) => job).filter(isOpen);
-    soFar.matched += next.length;
+  while (page.length > 0 && totals.affected < limit) {
+    const next = page.slice(0, limit - totals.affected);
+    const changeable = next.map(({ job }) => job).filter(isChangeable);
+    totals.matched += next.length;
     // Oldest first within a batch, so that a parent is requeued before its children.
-    left.unshift(await act(open.map(({ scope, id }) => ({ scope, id })).reverse()));
+    left.unshift(await changeBatch(changeable.map(({ scope, id }) => ({ scope, id })).reverse()));
 
     page = page.slice(next.length);
-    if (page.length === 0 && soFar.affected < limit) {
+    if (page.length === 0 && totals.affected < limit) {
       page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch });
     }
   }
 
   // Try the unchanged jobs again: a later batch, of older jobs, may have requeued their parents.
-  const again = left.length > 1 && soFar.affected > 0 ? left.flat() : [];
-  while (again.length > 0 && soFar.affected < limit) {
-    await act(again.splice(0, Math.min(bulkBatch, limit - soFar.affected)));
+  const again = left.length > 1 && totals.affected > 0 ? left.flat() : [];
+  while (again.length > 0 && totals.affected < limit) {
+    await changeBatch(again.splice(0, Math.min(bulkBatch, limit - totals.affected)));
   }
 
-  return soFar;
+  return totals;
 }
 
 /** @throws InvalidOptionError naming the option */

@@ -16,8 +16,8 @@ export async function cancelAll(
   options: BulkOptions & { readonly reason?: string },
 ): Promise<BulkAnswer> {
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
-  const doer = bulkActor(jobs, 'cancel', filter, options);
-  const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, doer);
+  const getActor = bulkActor(jobs, 'cancel', filter, options);
+  const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
   const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
 
   return bulk(jobs, active, bulkOptions, cancel, isNotCancelled);

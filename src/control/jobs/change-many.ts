@@ -29,36 +29,36 @@ export function cancelMany(
   store: Store,
   events: EventEmitter,
   how: { readonly reason?: string },
-  doer: BulkActor,
+  getActor: BulkActor,
 ): ChangeMany {
-  return changeMany(doer, {
+  return changeMany(getActor, {
     apply: (keys, by) => store.cancelAll(keys, { ...how, ...by }),
     isChanged: isCancelled,
-    tell: (key, answer, { actor }) => emitCancelled(events, key, answer, { ...how, actor }),
+    emit: (key, answer, { actor }) => emitCancelled(events, key, answer, { ...how, actor }),
   });
 }
 
 /** Deletes finished jobs, except parents of awaiting jobs and jobs that another transaction has locked. */
-export function purgeMany(store: Store, states: readonly FinishedState[], doer: BulkActor): ChangeMany {
+export function purgeMany(store: Store, states: readonly FinishedState[], getActor: BulkActor): ChangeMany {
   return async (keys, onlyIf) => ({
-    affected: await store.purge(keys, states, { ...(await doer()), onlyIf }),
+    affected: await store.purge(keys, states, { ...(await getActor()), onlyIf }),
     unchanged: [],
   });
 }
 
-export function retryMany(store: Store, events: EventEmitter, doer: BulkActor): ChangeMany {
-  return changeMany(doer, {
+export function retryMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
+  return changeMany(getActor, {
     apply: (keys, by) => store.retryAll(keys, by),
     isChanged: isBack,
-    tell: (key, answer, by) => emitRetried(events, key, answer, by),
+    emit: (key, answer, by) => emitRetried(events, key, answer, by),
   });
 }
 
-export function resurrectMany(store: Store, events: EventEmitter, doer: BulkActor): ChangeMany {
-  return changeMany(doer, {
+export function resurrectMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
+  return changeMany(getActor, {
     apply: (keys, by) => store.resurrectAll(keys, by),
     isChanged: isBack,
-    tell: (key, answer, by) => emitResurrected(events, key, answer, by),
+    emit: (key, answer, by) => emitResurrected(events, key, answer, by),
   });
 }
 
@@ -66,38 +66,38 @@ export function resurrectMany(store: Store, events: EventEmitter, doer: BulkActo
  * Requeues jobs with the descendants that were cancelled because of them, one job at a time. Jobs without such children
  * are requeued in one batch.
  */
-export function returnFamilies(
+export function requeueManyWithDescendants(
   store: Store,
   events: EventEmitter,
   budget: 'rest' | 'fresh',
-  doer: BulkActor,
+  getActor: BulkActor,
 ): ChangeMany {
-  const returnTogether = (budget === 'rest' ? retryMany : resurrectMany)(store, events, doer);
-  const returned = new Set<string>();
+  const requeueBatch = (budget === 'rest' ? retryMany : resurrectMany)(store, events, getActor);
+  const requeued = new Set<string>();
   const nameOf = ({ scope, id }: JobKey) => JSON.stringify([scope, id]);
-  const isLeft = (key: JobKey) => !returned.has(nameOf(key));
+  const isRemaining = (key: JobKey) => !requeued.has(nameOf(key));
 
   return async (keys, onlyIf) => {
-    const how = { budget, ...(await doer()), onlyIf };
+    const how = { budget, ...(await getActor()), onlyIf };
     const childless: JobKey[] = [];
-    const left = keys.filter(isLeft);
-    const areParents = await store.areParents(left);
-    for (const [index, key] of left.entries()) {
+    const remaining = keys.filter(isRemaining);
+    const areParents = await store.areParents(remaining);
+    for (const [index, key] of remaining.entries()) {
       if (!areParents[index] || (await store.cancelledChildren(key)) === 0) {
         childless.push(key);
       } else {
         const { answer, children } = await requeueWithDescendants(store, events, key, how);
-        [...(isBack(answer) ? [key] : []), ...children].forEach(each => returned.add(nameOf(each)));
+        [...(isBack(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
       }
     }
 
     // A job listed before its parent may have been requeued with that parent.
-    const alone = childless.filter(isLeft);
-    if (alone.length > 0) {
-      const unchanged = new Set((await returnTogether(alone, onlyIf)).unchanged);
-      alone.filter(key => !unchanged.has(key)).forEach(key => returned.add(nameOf(key)));
+    const batch = childless.filter(isRemaining);
+    if (batch.length > 0) {
+      const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
+      batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
     }
-    const unchanged = keys.filter(isLeft);
+    const unchanged = keys.filter(isRemaining);
 
     return { affected: keys.length - unchanged.length, unchanged };
   };
@@ -106,18 +106,18 @@ export function returnFamilies(
 interface Change<Answer> {
   readonly apply: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]>;
   readonly isChanged: (answer: Answer) => boolean;
-  readonly tell: (key: JobKey, answer: Answer, by: DoneBy) => void;
+  readonly emit: (key: JobKey, answer: Answer, by: DoneBy) => void;
 }
 
-function changeMany<Answer>(doer: BulkActor, { apply, isChanged, tell }: Change<Answer>): ChangeMany {
+function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Change<Answer>): ChangeMany {
   return async (keys, onlyIf) => {
-    const by = { ...(await doer()), onlyIf };
+    const by = { ...(await getActor()), onlyIf };
     const answers = await apply(keys, by);
     const unchanged: JobKey[] = [];
 
     for (const [index, key] of keys.entries()) {
       const answer = answers[index]!;
-      tell(key, answer, by);
+      emit(key, answer, by);
       if (!isChanged(answer)) {
         unchanged.push(key);
       }

@@ -15,7 +15,7 @@ import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
 import { checkedFilter } from './job-filter.ts';
 import { getJob, type GetOptions } from './find-jobs.ts';
-import { checkedActor, type ActorOption } from '../queue-control.ts';
+import { checkedActor, type ActorOption } from '../actor.ts';
 import type {
   CancelAnswer,
   MarkSucceededAnswer,
@@ -173,7 +173,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     resurrect: (id: string, options: ResurrectOptions = {}) => {
       return withStores('resurrect()', async ({ jobs, events }) => {
         const key = keyOf(id);
-        const { children, ...others } = checkKnown(options, [...knownOfRepair, 'children']);
+        const { children, ...others } = checkKnown(options, [...knownRepairOptions, 'children']);
         const how = checkedRepair(others);
         return isWithChildren(children)
           ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
@@ -190,7 +190,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     },
     repair: (id: string, options: RepairOptions) => {
       return withStores('repair()', async ({ jobs }) => {
-        return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownOfRepair)));
+        return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownRepairOptions)));
       });
     },
     runNow: (id: string, options: ActorOption & OnlyIfOption = {}) => {
@@ -203,7 +203,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
   });
 }
 
-const knownOfRepair = ['repaired', 'priority', 'queue', 'actor'] satisfies Array<keyof RepairOptions>;
+const knownRepairOptions = ['repaired', 'priority', 'queue', 'actor'] satisfies Array<keyof RepairOptions>;
 
 /** @throws InvalidOptionError naming the option */
 function checkedRepair({ repaired, priority, queue, actor }: RepairOptions): Repair {

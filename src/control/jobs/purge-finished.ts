@@ -10,21 +10,21 @@ import type { JobLister } from '../../core/contracts/store.ts';
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The queries that list the jobs. @default jobs */
-  readonly listed?: JobLister;
+  readonly lister?: JobLister;
   /** The filter to record in the audit trail. @default the filter */
-  readonly noted?: object;
+  readonly auditFilter?: object;
 }
 
 /** Deletes matching finished jobs. @param eventFor builds the event that is emitted if any were deleted */
 export async function purgeFinished(
-  { jobs, events, listed = jobs, noted }: PurgeParts,
+  { jobs, events, lister = jobs, auditFilter }: PurgeParts,
   filter: JobFilter,
   options: BulkOptions,
   eventFor: (done: { readonly actor: string | null; readonly purged: number }) => JobsEvent,
 ): Promise<BulkAnswer> {
   const states = finishedStates.filter(state => filter.states?.includes(state) ?? true);
-  const doer = bulkActor(jobs, 'purge', { ...(noted ?? filter), states }, options);
-  const answer = await bulk(listed, { ...filter, states }, options, purgeMany(jobs, states, doer));
+  const getActor = bulkActor(jobs, 'purge', { ...(auditFilter ?? filter), states }, options);
+  const answer = await bulk(lister, { ...filter, states }, options, purgeMany(jobs, states, getActor));
   if (answer.affected > 0 && !options.preview) {
     events.emit(eventFor({ actor: options.actor ?? null, purged: answer.affected }));
   }

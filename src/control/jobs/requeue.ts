@@ -12,9 +12,9 @@ export async function requeueWithDescendants(
   how: FamilyReturn & Conditional,
 ): Promise<FamilyAnswer> {
   const family = await store.returnFamily(key, how);
-  const tell = how.budget === 'rest' ? emitRetried : emitResurrected;
-  tell(events, key, family.answer, how);
-  family.children.forEach(child => tell(events, child, child.state, { actor: how.actor }));
+  const emit = how.budget === 'rest' ? emitRetried : emitResurrected;
+  emit(events, key, family.answer, how);
+  family.children.forEach(child => emit(events, child, child.state, { actor: how.actor }));
 
   return family;
 }
@@ -27,10 +27,10 @@ export async function requeueWithoutChildren<Answer extends string>(
   store: Store,
   events: EventEmitter,
   key: JobKey,
-  bringBack: () => Promise<Answer>,
+  change: () => Promise<Answer>,
 ): Promise<Answer> {
   const children = await store.cancelledChildren(key);
-  const answer = await bringBack();
+  const answer = await change();
   if (children > 0 && ['queued', 'awaiting', 'succeeded'].includes(answer)) {
     events.emit({ event: 'children_left_cancelled', ...key, children });
   }

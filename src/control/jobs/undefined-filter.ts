@@ -17,10 +17,10 @@ export function warnOfUndefined(logger: Logger, operation: string, filter: objec
   }
 
   const names = keys.map(key => `\`${key}\``).join(', ');
-  const ofScope = keys.includes('scope') ? ' For one scope use `jobs.scope(s)`, which throws on undefined.' : '';
+  const scopeAdvice = keys.includes('scope') ? ' For one scope use `jobs.scope(s)`, which throws on undefined.' : '';
   logger.warn(
     { event: 'filter_undefined', operation, keys },
     `${operation} got undefined for ${names} in its filter. An undefined condition is ignored, so the call may change more rows ` +
-      `than intended. Pass a value, or omit the key.${ofScope}`,
+      `than intended. Pass a value, or omit the key.${scopeAdvice}`,
   );
 }

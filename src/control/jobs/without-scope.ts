@@ -1,7 +1,7 @@
 import type { Control, JobsById } from '../control.ts';
 
 /** The methods that delegate to the scope `''`. It is a record so that the compiler reports a missing one. */
-const calls: Readonly<Record<keyof JobsById, true>> = {
+const methods: Readonly<Record<keyof JobsById, true>> = {
   get: true,
   attempts: true,
   cancel: true,
@@ -15,10 +15,10 @@ const calls: Readonly<Record<keyof JobsById, true>> = {
   wait: true,
 };
 
-class Calls {}
+class DelegatingMethods {}
 
-for (const name of Object.keys(calls) as Array<keyof JobsById>) {
-  Object.defineProperty(Calls.prototype, name, {
+for (const name of Object.keys(methods) as Array<keyof JobsById>) {
+  Object.defineProperty(DelegatingMethods.prototype, name, {
     configurable: true,
     writable: true,
     value(this: { scope(scope: string): Control }, ...given: readonly unknown[]) {
@@ -28,4 +28,4 @@ for (const name of Object.keys(calls) as Array<keyof JobsById>) {
 }
 
 /** A base class that adds the single-job methods to a class with `scope()`, for applications without scopes. */
-export const WithoutScope = Calls as new () => JobsById;
+export const WithoutScope = DelegatingMethods as new () => JobsById;

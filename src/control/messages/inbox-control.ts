@@ -8,7 +8,7 @@ import type {
 import type { EventEmitter } from '../../core/events/emit-job-events.ts';
 import { checkedText } from '../../core/job/option-checks.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
-import { doneBy, type ActorOption } from '../queue-control.ts';
+import { doneBy, type ActorOption } from '../actor.ts';
 
 /** One page of dead-lettered messages. */
 export interface InboxPage {

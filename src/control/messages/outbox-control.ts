@@ -68,11 +68,11 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
       if (preview) {
         return { matched, affected: Math.min(open, limit) };
       }
-      const doer = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', found, options);
+      const getActor = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', found, options);
       const affected = await inBatches(
         open === 0 ? 0 : limit,
         open,
-        async some => outbox.change(found, { to, ...(await doer()), limit: some }),
+        async batchSize => outbox.change(found, { to, ...(await getActor()), limit: batchSize }),
         soFar => onProgress?.({ matched, affected: soFar }),
       );
       if (affected > 0) {
@@ -110,16 +110,16 @@ async function inBatches(
   limit: number,
   expected: number,
   change: (limit: number) => Promise<number>,
-  tell: (soFar: number) => void,
+  onProgress: (soFar: number) => void,
 ): Promise<number> {
   let soFar = 0;
   while (soFar < limit) {
-    const most = Math.min(bulkBatch, limit - soFar);
-    const changed = await change(most);
+    const batchSize = Math.min(bulkBatch, limit - soFar);
+    const changed = await change(batchSize);
     soFar += changed;
-    tell(soFar);
+    onProgress(soFar);
     // A batch is also short when one of its messages left the filter during the statement.
-    if (changed === 0 || (changed < most && soFar >= expected)) {
+    if (changed === 0 || (changed < batchSize && soFar >= expected)) {
       break;
     }
     // SQLite is synchronous: yield to the event loop between batches.

@@ -73,7 +73,7 @@ export interface QueueHealth extends QueueLag {
   readonly maxLagMs: number | null;
 }
 
-const fine: HealthCheck = Object.freeze({ status: 'ok', problem: null });
+const healthy: HealthCheck = Object.freeze({ status: 'ok', problem: null });
 const unknown: HealthCheck = Object.freeze({ status: 'down', problem: 'not checked' });
 
 /** @throws InvalidOptionError, and nothing else: a database error becomes the status `down` */
@@ -90,7 +90,7 @@ export async function healthOf(stores: ControlStores, clock: Clock, options: Hea
   } catch (error) {
     // A driver's error begins with the whole statement; the reason is in its cause.
     return error instanceof SchemaMissingError
-      ? down(fine, failed(errorText(error)))
+      ? down(healthy, failed(errorText(error)))
       : down(failed(errorText(withCauses(error).at(-1))), unknown);
   }
 }
@@ -99,7 +99,7 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
   const [first] = problems;
   const codes = first === undefined ? {} : { problems: [...new Set(problems.map(({ code }) => code))] };
   if (first?.code === 'schema_missing') {
-    return { ...down(fine, failed(first.message)), ...codes };
+    return { ...down(healthy, failed(first.message)), ...codes };
   }
 
   const affecting = problems.filter(({ affectsHealth }) => affectsHealth);
@@ -108,8 +108,8 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
   return {
     status: affecting.length > 0 ? 'degraded' : 'ok',
     checks: {
-      storage: fine,
-      schema: fine,
+      storage: healthy,
+      schema: healthy,
       executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
       queues: { ...checkOf('queues', affecting), behind },
       messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
@@ -142,7 +142,7 @@ function checkOf(name: keyof Health['checks'], problems: readonly Problem[]): He
     return check === name && length > 0 ? [text.replace('%n', String(length))] : [];
   });
 
-  return texts.length === 0 ? fine : { status: 'degraded', problem: texts.join('; ') };
+  return texts.length === 0 ? healthy : { status: 'degraded', problem: texts.join('; ') };
 }
 
 function executorHealthOf(executor: ExecutorSnapshot, now: Micros): ExecutorHealth {

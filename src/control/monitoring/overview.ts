@@ -255,8 +255,8 @@ function isStalled(lane: Lane, facts: Pick<Facts, 'executors' | 'justFinished' |
     return false;
   }
 
-  const servers = facts.executors.filter(executor => serves(executor, lane));
-  return servers.length > 0 && areIdle(servers, facts.justFinished);
+  const candidates = facts.executors.filter(executor => serves(executor, lane));
+  return candidates.length > 0 && areIdle(candidates, facts.justFinished);
 }
 
 function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly JobSnapshot[]): boolean {

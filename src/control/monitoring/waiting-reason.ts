@@ -80,7 +80,7 @@ export interface WaitingFacts {
 }
 
 /** Returns the reason that blocks a job regardless of the backlog; null if it only waits for its turn. */
-export function obstacleFor(
+export function blockingReason(
   job: JobSnapshot,
   { parents, settings, running, executors, now }: WaitingFacts,
 ): WaitingReason | null {
@@ -103,7 +103,7 @@ export function obstacleFor(
     const { changedBy, updatedAt: changedAt } = settings;
     return { reason: 'queue_paused', queue: job.queue, changedBy, changedAt };
   }
-  if (serversOf(job, executors, now).length === 0) {
+  if (executorsFor(job, executors, now).length === 0) {
     return notServed(job, executors, now);
   }
 
@@ -112,28 +112,32 @@ export function obstacleFor(
 }
 
 /** Returns the waiting reason of a job that nothing blocks, from the jobs ahead of it and its executors' load. */
-export function turnFor(job: JobSnapshot, before: BoundedCount, servers: readonly ExecutorSnapshot[]): WaitingReason {
-  const hindrances = hindrancesFor(job, servers);
-  const areStalled = servers.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
+export function queuePositionReason(
+  job: JobSnapshot,
+  before: BoundedCount,
+  candidates: readonly ExecutorSnapshot[],
+): WaitingReason {
+  const hindrances = hindrancesFor(job, candidates);
+  const areStalled = candidates.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
   if (before.count > 0 && !areStalled) {
     return { reason: 'others_first', ...before, ...hindrances };
   }
 
-  return areStalled || servers.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
+  return areStalled || candidates.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
     ? {
         reason: 'executors_busy',
-        executors: servers.length,
-        running: servers.reduce((sum, { running }) => sum + running, 0),
+        executors: candidates.length,
+        running: candidates.reduce((sum, { running }) => sum + running, 0),
         ...hindrances,
       }
     : { reason: 'about_to_start', ...hindrances };
 }
 
-function hindrancesFor(job: JobSnapshot, servers: readonly ExecutorSnapshot[]): Hindrances {
+function hindrancesFor(job: JobSnapshot, candidates: readonly ExecutorSnapshot[]): Hindrances {
   const hinders = ({ code, message }: ExecutorProblem) =>
     ['slots_stalled', 'cancel_ignored', 'claim_failed'].includes(code) ||
     (code === 'definition_suspended' && message.includes(` ${job.name}@${job.version}`));
-  const reported = servers.flatMap(({ problems = [] }) => problems.filter(hinders));
+  const reported = candidates.flatMap(({ problems = [] }) => problems.filter(hinders));
   const problems = [...new Map(reported.map(problem => [problem.code, problem])).values()];
   const suspicion = suspicionOf({ ...job, isAfterCrash: isCrash(job.failureReason) });
 
@@ -147,20 +151,21 @@ function hindrancesFor(job: JobSnapshot, servers: readonly ExecutorSnapshot[]): 
  * Returns a predicate for the lanes whose more urgent due jobs are certain to start before this job. All of the job's
  * executors must handle the lane, and it must not be in another queue that is paused or has a concurrency limit.
  */
-export function isBeforeIn(
+export function lanesAheadOf(
   job: Pick<JobSnapshot, 'queue'>,
-  servers: readonly ExecutorSnapshot[],
+  candidates: readonly ExecutorSnapshot[],
   settings: readonly QueueSettings[],
 ): (lane: Pick<JobSnapshot, 'queue' | 'name' | 'version'>) => boolean {
   const heldBack = settings.filter(
     ({ name, isPaused, maxRunning }) => name !== job.queue && (isPaused || maxRunning !== null),
   );
 
-  return lane => servers.every(server => serves(server, lane)) && !heldBack.some(({ name }) => name === lane.queue);
+  return lane =>
+    candidates.every(candidate => serves(candidate, lane)) && !heldBack.some(({ name }) => name === lane.queue);
 }
 
 /** Returns the executors that handle a job, except those whose lease has expired, even if not yet declared dead. */
-export function serversOf(
+export function executorsFor(
   job: Pick<JobSnapshot, 'queue' | 'name' | 'version'>,
   executors: readonly ExecutorSnapshot[],
   now: Micros,

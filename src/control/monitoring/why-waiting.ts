@@ -1,7 +1,13 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { microsOf } from '../../core/basics/time.ts';
-import { isBeforeIn, obstacleFor, serversOf, turnFor, type WaitingReason } from './waiting-reason.ts';
+import {
+  lanesAheadOf,
+  blockingReason,
+  executorsFor,
+  queuePositionReason,
+  type WaitingReason,
+} from './waiting-reason.ts';
 import { waitingText } from './waiting-text.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
@@ -44,13 +50,17 @@ async function reasonFor(
   const settings = allSettings.find(({ name }) => name === job.queue);
   const running = settings?.maxRunning ? await runningIn(jobs, job.queue, settings.maxRunning) : 0;
 
-  const obstacle = obstacleFor(job, { parents, settings, running, executors, now });
+  const obstacle = blockingReason(job, { parents, settings, running, executors, now });
   if (obstacle !== null) {
     return obstacle;
   }
 
-  const servers = serversOf(job, executors, now);
-  return turnFor(job, await jobs.countBefore(key, isBeforeIn(job, servers, allSettings), maxCount), servers);
+  const candidates = executorsFor(job, executors, now);
+  return queuePositionReason(
+    job,
+    await jobs.countBefore(key, lanesAheadOf(job, candidates, allSettings), maxCount),
+    candidates,
+  );
 }
 
 async function runningIn(jobs: Store, queue: string, maxRunning: number): Promise<number> {

@@ -16,7 +16,7 @@ import {
   type OccurrencesOption,
   type RecurringSnapshot,
 } from './recurring-snapshot.ts';
-import { doneBy, type ActorOption } from '../queue-control.ts';
+import { doneBy, type ActorOption } from '../actor.ts';
 import type { WithStores } from '../with-stores.ts';
 
 /** The schedule of a recurring (cron) job, and the job that it creates. */

@@ -41,18 +41,18 @@ export async function throughMiddleware<Em>(
     return handler();
   }
 
-  const inner = new Inner(() => throughMiddleware(rest, job, handler));
+  const nextCall = new NextCall(() => throughMiddleware(rest, job, handler));
   try {
-    const result = await outermost(job, () => inner.next());
-    const own = await inner.result();
+    const result = await outermost(job, () => nextCall.next());
+    const own = await nextCall.result();
     return result ?? own;
   } finally {
-    await inner.close();
+    await nextCall.close();
   }
 }
 
 /** The rest of the chain behind a middleware's `next()`. It runs at most once, and never outlives the middleware. */
-class Inner {
+class NextCall {
   readonly #run: () => Promise<HandlerResult>;
   #running: Promise<HandlerResult> | null = null;
   #hasEnded = false;

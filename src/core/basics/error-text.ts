@@ -62,9 +62,9 @@ function traceOf(stack: string, message: string): string {
  */
 function withoutOurs(trace: string): string {
   const lines = trace.split('\n');
-  const theirs = lines.findIndex(line => !isOurs(line));
+  const firstForeign = lines.findIndex(line => !isOurs(line));
 
-  return theirs === -1 ? trace : lines.filter((line, index) => index < theirs || !isOurs(line)).join('\n');
+  return firstForeign === -1 ? trace : lines.filter((line, index) => index < firstForeign || !isOurs(line)).join('\n');
 }
 
 function isOurs(line: string): boolean {

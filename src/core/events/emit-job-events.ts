@@ -32,7 +32,7 @@ export async function cancelAndEmit(
   return answer;
 }
 
-/** Emits the event only if the store's result shows that the call took effect, like the other `tell…` functions. */
+/** Emits the event only if the store's result shows that the call took effect, like the other `emit…` functions. */
 export function emitCancelled(
   events: EventEmitter,
   { scope, id }: JobKey,

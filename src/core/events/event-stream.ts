@@ -53,11 +53,11 @@ export class EventStream implements JobsEvents {
     logEvent(this.#logger, event);
     if (this.isHeard) {
       Object.freeze(event);
-      [...this.#subscriptions].forEach(subscription => this.#tell(subscription, event));
+      [...this.#subscriptions].forEach(subscription => this.#deliver(subscription, event));
     }
   }
 
-  #tell(subscription: Subscription, event: JobsEvent): void {
+  #deliver(subscription: Subscription, event: JobsEvent): void {
     try {
       const answer: unknown = subscription.listener(event);
       if (isThenable(answer)) {

@@ -4,7 +4,7 @@ import type { Matched } from './snapshot.ts';
 import type { Submission } from './submission.ts';
 
 /** A submission, and the job that it created or matched. */
-interface Answered {
+interface StagedSubmission {
   readonly submission: Submission;
   readonly job: JobKey;
   readonly matched: Matched;
@@ -15,9 +15,9 @@ interface Answered {
  * stored, is replaced by the job that holds the key. The map is empty if no submission was deduplicated that way.
  * @throws InvalidSubmissionError if the replacement creates a dependency cycle within the call
  */
-export function parentsByKey(answered: readonly Answered[]): ReadonlyMap<Submission, readonly string[]> {
+export function parentsByKey(staged: readonly StagedSubmission[]): ReadonlyMap<Submission, readonly string[]> {
   const holders = new Map(
-    answered
+    staged
       .filter(({ matched }) => matched === 'uniqueKey')
       .map(({ submission, job }) => [keyText(submission), job.id] as const),
   );
@@ -25,7 +25,7 @@ export function parentsByKey(answered: readonly Answered[]): ReadonlyMap<Submiss
     return new Map();
   }
 
-  const created = answered.filter(({ matched }) => matched === 'none').map(({ submission }) => submission);
+  const created = staged.filter(({ matched }) => matched === 'none').map(({ submission }) => submission);
   const parents = new Map(
     created.map(child => {
       const ids = child.after.map(id => holders.get(keyText({ scope: child.scope, id })) ?? id);

@@ -2,7 +2,6 @@ import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { byteLength } from '../basics/text.ts';
-import { JsonPath } from './json-path.ts';
 import { bufferBytes, JsonSize } from './json-size.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
@@ -11,7 +10,7 @@ const maxPayloadBytes = 1_000_000;
 const maxDepth = 1000;
 
 /** Throws for a value that JSON would change or lose. */
-type Refuse = (holder: unknown, key: string, value: unknown, place: JsonPath) => void;
+type Refuse = (holder: unknown, key: string, value: unknown, path: JsonPath) => void;
 
 /**
  * Serializes a payload. Rejects what `jsonText` rejects, and values that JSON would silently turn into null or `{}`:
@@ -32,13 +31,13 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
     return null;
   }
 
-  const place = new JsonPath();
+  const path = new JsonPath();
   const size = new JsonSize(maxBytes);
   let text: string | undefined;
   try {
     text = JSON.stringify(value, function (this: unknown, key, member: unknown) {
-      place.enter(this, key, member);
-      refuse(this, key, member, place);
+      path.enter(this, key, member);
+      refuse(this, key, member, path);
       if (!size.add(this, key, member)) {
         throw oversize;
       }
@@ -48,7 +47,7 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
     if (error === oversize) {
       return null;
     }
-    throw error instanceof InvalidSubmissionError ? error : notSerializable(error, place);
+    throw error instanceof InvalidSubmissionError ? error : notSerializable(error, path);
   }
 
   if (text === undefined) {
@@ -61,9 +60,9 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
 /** Thrown by the replacer to stop `JSON.stringify`. */
 const oversize = new RangeError('the JSON text exceeds its limit');
 
-function notSerializable(cause: unknown, place: JsonPath): InvalidSubmissionError {
+function notSerializable(cause: unknown, path: JsonPath): InvalidSubmissionError {
   const rule =
-    place.depth > maxDepth
+    path.depth > maxDepth
       ? 'be nested at most 1,000 levels deep'
       : 'be JSON-serializable: no BigInt, no cycle, no `toJSON` that throws';
 
@@ -160,33 +159,33 @@ function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
   return typeof (value as Partial<Promise<T>>).then === 'function';
 }
 
-function refuseChanged(holder: unknown, key: string, value: unknown, place: JsonPath): void {
+function refuseChanged(holder: unknown, key: string, value: unknown, path: JsonPath): void {
   const plain = types.isNumberObject(value) ? Number(value) : value;
   if (typeof plain === 'number' && !Number.isFinite(plain)) {
-    throw new InvalidSubmissionError('payload', `contain only finite numbers; ${String(place)} is ${plain}`);
+    throw new InvalidSubmissionError('payload', `contain only finite numbers; ${String(path)} is ${plain}`);
   }
   // An invalid Date serializes as null, which a coercing schema turns into 1970.
   if (value === null && types.isDate(Object.getOwnPropertyDescriptor(holder, key)?.value)) {
-    throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(place)} is an invalid Date`);
+    throw new InvalidSubmissionError('payload', `contain only valid Dates; ${String(path)} is an invalid Date`);
   }
 }
 
-function refuseLost(holder: unknown, key: string, value: unknown, place: JsonPath): void {
+function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath): void {
   if (Array.isArray(holder) && ['undefined', 'function', 'symbol'].includes(typeof value)) {
     throw new InvalidSubmissionError(
       'payload',
-      `not contain undefined, a function or a symbol in an array; ${String(place)} is ${typeof value}`,
+      `not contain undefined, a function or a symbol in an array; ${String(path)} is ${typeof value}`,
     );
   }
   if (typeof value === 'object' && withoutJson.some(isOne => isOne(value))) {
     const tag = Object.prototype.toString.call(value);
     throw new InvalidSubmissionError(
       'payload',
-      `contain only values that JSON can represent; ${String(place)} is ${tag}`,
+      `contain only values that JSON can represent; ${String(path)} is ${tag}`,
     );
   }
 
-  refuseChanged(holder, key, value, place);
+  refuseChanged(holder, key, value, path);
 }
 
 /** Types that JSON serializes as an empty object, or as an object keyed by index. */
@@ -202,3 +201,31 @@ const withoutJson: ReadonlyArray<(value: unknown) => boolean> = [
   types.isAnyArrayBuffer,
   types.isSymbolObject,
 ];
+
+/** Tracks the path of the value that `JSON.stringify` is visiting, for error messages: `lines[1].price`. */
+class JsonPath {
+  readonly #keys: string[] = [];
+  readonly #values: unknown[] = [];
+
+  /** Call it from the replacer for every value, in order, with the replacer's `this` as `holder`. */
+  enter(holder: unknown, key: string, value: unknown): void {
+    while (this.#values.length > 0 && this.#values.at(-1) !== holder) {
+      this.#keys.pop();
+      this.#values.pop();
+    }
+
+    this.#keys.push(key);
+    this.#values.push(value);
+  }
+
+  get depth(): number {
+    return this.#keys.length;
+  }
+
+  toString(): string {
+    const steps = this.#keys
+      .slice(1)
+      .map((key, index) => (Array.isArray(this.#values[index]) ? `[${key}]` : `.${key}`));
+    return steps.length === 0 ? 'the payload' : `\`${steps.join('').replace(/^\./, '')}\``;
+  }
+}

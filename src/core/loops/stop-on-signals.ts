@@ -23,7 +23,7 @@ let shutdown: Shutdown | null = null;
 /** A terminal and a wrapper such as npm both deliver the same Ctrl-C. A deliberate second one comes later. */
 const duplicateWithinMs = 1000;
 /** Signals that a process can't handle. */
-const deaf: readonly NodeJS.Signals[] = ['SIGKILL', 'SIGSTOP'];
+const uncatchableSignals: readonly NodeJS.Signals[] = ['SIGKILL', 'SIGSTOP'];
 /** The signals used for a shutdown that `signal-exit` listens for. */
 const signalExitSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
 
@@ -118,8 +118,9 @@ function signalExitListeners(signal: NodeJS.Signals): number {
 }
 
 function checkedSignals(signals: readonly NodeJS.Signals[]): readonly NodeJS.Signals[] {
-  const canBeHeard = (signal: NodeJS.Signals) => Object.hasOwn(constants.signals, signal) && !deaf.includes(signal);
-  if (!Array.isArray(signals) || signals.length === 0 || !signals.every(canBeHeard)) {
+  const isCatchable = (signal: NodeJS.Signals) =>
+    Object.hasOwn(constants.signals, signal) && !uncatchableSignals.includes(signal);
+  if (!Array.isArray(signals) || signals.length === 0 || !signals.every(isCatchable)) {
     throw new InvalidOptionError('signals', "name at least one signal that can be handled, such as 'SIGTERM'", signals);
   }
 

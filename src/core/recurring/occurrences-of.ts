@@ -12,9 +12,9 @@ export function occurrencesOf(
   occurrences: ReadonlyArray<Micros | null>,
   isActive: boolean,
 ): Submission[] {
-  const room = overlap === 'queue' ? Infinity : isActive ? 0 : 1;
+  const maxJobs = overlap === 'queue' ? Infinity : isActive ? 0 : 1;
 
-  return occurrences.slice(0, room).map(occurrence => ({
+  return occurrences.slice(0, maxJobs).map(occurrence => ({
     ...template,
     id: uuidV7(),
     notBefore: occurrence === null ? null : dateOf(occurrence),

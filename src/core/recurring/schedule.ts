@@ -116,7 +116,7 @@ function parsed(cron: string, timeZone: string): Cron {
     // saving time ends, and not at all when it begins.
     const options = { timezone: timeZone, paused: true, fixedTimeRule: 'no-wildcard' } as const;
     const schedule = new Cron(cron, options);
-    if (new Cron(thinned(cron), options).nextRun() !== null) {
+    if (new Cron(sparseCron(cron), options).nextRun() !== null) {
       return schedule;
     }
   } catch (error) {
@@ -134,7 +134,7 @@ const inBothHalves = /^\*(\/[1-5]?\d)?$/;
  * multiples of 30 minutes. It rejects an expression for every second of an always skipped hour about 1,000 times
  * faster. A step stays a step, because that distinguishes an interval from a fixed time.
  */
-function thinned(cron: string): string {
+function sparseCron(cron: string): string {
   const fields = cron.trim().split(/\s+/);
   const minutes = fields.length - 5;
   const inFewSeconds = (field: string) => (/[*/]/.test(field) ? '*/30' : '0');

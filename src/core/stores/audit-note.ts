@@ -7,7 +7,7 @@ import type { Resurrection } from '../contracts/repair.ts';
 export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer' | 'details'>;
 
 /** The options that any operator action may have. */
-interface How extends DoneBy, Pick<Resurrection, 'repair'> {
+interface ActionOptions extends DoneBy, Pick<Resurrection, 'repair'> {
   readonly at?: Micros | undefined;
   readonly budget?: unknown;
   readonly onlyIf?: unknown;
@@ -20,7 +20,7 @@ export function noteOf(
   answer: string,
   how: object = {},
 ): AuditNote {
-  const { actor: _, callId: __, budget: ___, onlyIf: ____, repair, at, ...others } = how as How;
+  const { actor: _, callId: __, budget: ___, onlyIf: ____, repair, at, ...others } = how as ActionOptions;
   const asked = Object.entries(others).filter(([, value]) => value !== undefined && value !== null);
   const details = {
     ...Object.fromEntries(asked),

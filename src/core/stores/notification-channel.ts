@@ -66,16 +66,16 @@ export class NotificationChannel {
 
   /** Never throws: it is called after the application's transaction has committed, which must not appear to fail. */
   send(hint: Hint): void {
-    this.#tell(this.#local, hint);
+    this.#notify(this.#local, hint);
     this.#remote?.send(hint);
   }
 
   /** Delivers another process's notification to this channel's subscribers only: other channels get their own copy. */
   deliver(hint: Hint): void {
-    this.#tell(this.#own, hint);
+    this.#notify(this.#own, hint);
   }
 
-  #tell(listeners: ReadonlySet<HintListener>, hint: Hint): void {
+  #notify(listeners: ReadonlySet<HintListener>, hint: Hint): void {
     for (const listener of listeners) {
       try {
         listener(hint);
