@@ -1,15 +1,17 @@
-// What would be published: its files, the links between them, its exports (publint) and its types for every kind of
-// importer (attw).
+// What would be published: its size, its files, the links between them, its exports (publint) and its types for every
+// kind of importer (attw).
 import fs from 'node:fs';
 import path from 'node:path';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
+const maxUnpackedBytes = 4_500_000;
 const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
 
 await inTemporaryFolder(folder => {
-  const { tarball, files } = pack(folder);
+  const { tarball, files, unpackedSize } = pack(folder);
 
   report('package', [
+    ...(unpackedSize > maxUnpackedBytes ? [`unpacks to ${unpackedSize} bytes; the limit is ${maxUnpackedBytes}`] : []),
     ...filesProblems(files),
     ...files.filter(file => file.endsWith('.md')).flatMap(page => deadLinks(page, files)),
     ...files.filter(file => file.endsWith('.d.mts')).flatMap(shortenedNames),
@@ -28,14 +30,14 @@ function filesProblems(files) {
   return [...missing, ...foreign];
 }
 
-/** Type errors at the users' would say `j` for `JobDefinition`. */
+/** Users' type errors would say `j` for `JobDefinition`. */
 function shortenedNames(file) {
   const exports = fs.readFileSync(path.join(root, file), 'utf8').match(/^export \{.*\}/gm) ?? [];
   const shortened = exports.join('\n').match(/ as \w{1,2}[, ]/g) ?? [];
   return shortened.length === 0 ? [] : [`${file}: exports ${shortened.length} types by names of a letter or two`];
 }
 
-/** Whoever reads the package in a registry or in node_modules has only the package. */
+/** A reader in a registry or in node_modules has only the files of the package. */
 function deadLinks(page, files) {
   const text = fs.readFileSync(path.join(root, page), 'utf8');
   const targets = [...text.matchAll(/\]\((?!https?:)([^)#\s]+)/g)].map(([, target]) =>

@@ -32,12 +32,16 @@ export async function inTemporaryFolder(use) {
   }
 }
 
-/** Packs what would be published into `folder`, from a fresh build, and returns the tarball's path. */
+/** Packs what would be published into `folder`, from a fresh build, and describes the tarball. */
 export function pack(folder) {
   run('npm', ['run', '--silent', 'build']);
   const [packed] = JSON.parse(run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]));
 
-  return { tarball: path.join(folder, packed.filename), files: packed.files.map(file => file.path) };
+  return {
+    tarball: path.join(folder, packed.filename),
+    files: packed.files.map(file => file.path),
+    unpackedSize: packed.unpackedSize,
+  };
 }
 
 /** The end of every check script: says what is wrong and fails, or says that all is well. */
