@@ -1,0 +1,50 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  check:
+    name: Node ${{ matrix.node }}, PostgreSQL ${{ matrix.postgresql }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          # MikroORM 7 needs Node 22, so on 20 only the MikroORM 6 sample application runs. The rest uses the Node in package.json.
+          - { node: 20, postgresql: 13, pinned: true }
+          - { node: 22, postgresql: 15 }
+          - { node: 24, postgresql: 17 }
+          - { node: 24, postgresql: 18 }
+    # As root on Debian, .ci/run installs the brokers and the browser. `--init` reaps the children of killed processes.
+    container:
+      image: node:${{ matrix.node }}-bookworm
+      options: --init --shm-size 1g
+    env:
+      CI_NODE: ${{ !matrix.pinned && matrix.node || '' }}
+      CI_POSTGRESQL: ${{ matrix.postgresql }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Trust the checkout, which belongs to the runner's user
+        run: git config --system --add safe.directory '*'
+      - name: Install PostgreSQL
+        env:
+          DEBIAN_FRONTEND: noninteractive
+        run: |
+          apt-get update --quiet
+          apt-get install --quiet --yes --no-install-recommends postgresql-common
+          /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          apt-get install --quiet --yes --no-install-recommends "postgresql-$CI_POSTGRESQL"
+      - run: .ci/run
