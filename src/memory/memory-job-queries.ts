@@ -22,7 +22,7 @@ import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import { groupBy } from './tables/group-by.ts';
 import { MemoryLaneQueries } from './memory-lane-queries.ts';
-import { isCancelledWithParent } from './moves/return-family.ts';
+import { isCancelledByParent } from '../core/transitions/operator-actions.ts';
 import { matcherOf } from './moves/matcher-of.ts';
 import { attemptKeyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
@@ -89,7 +89,7 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
   }
 
   async cancelledChildren(key: JobKey): Promise<number> {
-    return this.#database.jobs.childrenOf(key).filter(isCancelledWithParent).length;
+    return this.#database.jobs.childrenOf(key).filter(isCancelledByParent).length;
   }
 
   async counts(filter: JobFilter): Promise<JobCount[]> {

@@ -33,6 +33,8 @@ export const layers: readonly Layer[] = [
   room('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
   room('core/stores', ['core/basics', 'core/job', 'core/contracts'], []),
+  // The state machine: pure functions whose patches the stores apply.
+  room('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores'], []),
   room('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
   room('core/monitoring', ['core/contracts'], []),
   room('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),

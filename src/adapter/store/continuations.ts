@@ -9,14 +9,14 @@ import type { Micros } from '../../core/basics/time.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
-import type { Candidates, EndedRow, MovedRow, RowKey, SqlDialect } from '../sql/dialect.ts';
+import type { Candidates, MovedRow, RowKey, SqlDialect, TransitionedRow } from '../sql/dialect.ts';
 import { stagedOf, type Staged } from './staged.ts';
 import type { MovingParts } from './store-parts.ts';
 
 /** The parent states that resolve children. An interrupted parent keeps them waiting. */
 const endsForChildren: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
 /** A job that has just changed state. If `is_parent` is missing, it may have children. */
-type EndedJobRow = MovedRow & Partial<Pick<EndedRow, 'is_parent'>>;
+type EndedJobRow = MovedRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
 
 /** Half the lock timeout of `touchParents`. */
 const longWait: Micros = 1_000_000;
@@ -58,7 +58,7 @@ export class Continuations {
    *
    * @param began when the settlement started
    */
-  afterWait(ended: readonly EndedRow[], began: Micros): readonly EndedRow[] {
+  afterWait(ended: readonly TransitionedRow[], began: Micros): readonly TransitionedRow[] {
     return this.#clock.now() - began < longWait ? ended : ended.map(row => ({ ...row, is_parent: true }));
   }
 

@@ -33,7 +33,6 @@ function toAttemptFate(row: Row): AttemptFate {
             attemptCount: row.attempt_count as number,
             failureReason: row.job_reason as string | null,
             isCancelRequested: row.cancel_requested_at !== null,
-            isSpent: (row.attempt_count as number) >= (row.attempt_limit as number),
           },
   };
 }

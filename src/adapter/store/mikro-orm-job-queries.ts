@@ -24,7 +24,7 @@ import { matching } from '../sql/finding/matching.ts';
 import type { SearchStatements } from '../sql/finding/search-statements.ts';
 import { readTogether, type Row, type Session } from '../sql/session.ts';
 import { parentsAmong } from '../sql/shared/is-parent.ts';
-import { countCancelledChildren } from '../sql/shared/return-children.ts';
+import { countCancelledChildren } from '../sql/shared/cancelled-children.ts';
 import { countJobs, countJobsByReason, readExecutors } from '../sql/shared/list-jobs.ts';
 import { readAttempts, readJob } from '../sql/shared/read-jobs.ts';
 import type { Statement } from '../sql/statement.ts';

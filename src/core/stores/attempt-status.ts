@@ -19,8 +19,6 @@ export interface AttemptFate {
     readonly attemptCount: number;
     readonly failureReason: string | null;
     readonly isCancelRequested: boolean;
-    /** Whether it has no attempts left. */
-    readonly isSpent?: boolean;
   } | null;
 }
 

@@ -1,7 +1,8 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { AttemptFate } from '../../core/stores/attempt-status.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import { attemptOf } from './owned-attempt.ts';
+import { attemptKeyOf } from '../tables/keys.ts';
+import type { StoredAttempt } from '../tables/stored-attempt.ts';
 
 export function fateOf(database: MemoryDatabase, ref: AttemptRef): AttemptFate {
   const job = database.jobs.get(ref);
@@ -10,4 +11,10 @@ export function fateOf(database: MemoryDatabase, ref: AttemptRef): AttemptFate {
     attempt: attemptOf(database, ref) ?? null,
     job: job === undefined ? null : { ...job, isCancelRequested: job.cancelRequestedAt !== null },
   };
+}
+
+/** The attempt with this token, running or not. */
+export function attemptOf(database: MemoryDatabase, ref: AttemptRef): StoredAttempt | undefined {
+  const attempt = database.attempts.get(attemptKeyOf(ref));
+  return attempt?.token === ref.token ? attempt : undefined;
 }

@@ -1,6 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
+import { withoutWait, type ParentsState } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
@@ -23,14 +24,14 @@ export function resolveJobs(
 
   for (const key of candidates) {
     const job = database.jobs.get(key);
-    const verdict = job?.state === 'awaiting' && moved < limit ? verdictFor(database, job) : 'waits';
+    const parents = job?.state === 'awaiting' && moved < limit ? parentsStateOf(database, job) : 'waiting';
 
-    if (verdict === 'ready') {
+    if (parents === 'ready') {
       database.jobs.update(job!, { ...withoutWait(job!, now), state: 'queued', failureReason: null });
       note(job!, 'queued');
       queued++;
       moved++;
-    } else if (verdict === 'dead') {
+    } else if (parents === 'dead') {
       cancelled += cancelWithDescendants(database, job!, now, note);
       moved++;
     }
@@ -45,22 +46,13 @@ export function resolveChildren(database: MemoryDatabase, parent: JobKey, now: M
 }
 
 /** Evaluates a job's dependencies. An interrupted parent keeps the job waiting; a missing one counts as cancelled. */
-export function verdictFor(database: MemoryDatabase, { scope, after }: StoredJob): 'ready' | 'dead' | 'waits' {
+export function parentsStateOf(database: MemoryDatabase, { scope, after }: StoredJob): ParentsState {
   const states = after.map(id => database.jobs.get({ scope, id })?.state ?? 'cancelled');
   if (states.some(state => state === 'failed' || state === 'cancelled')) {
     return 'dead';
   }
 
-  return states.every(state => state === 'succeeded') ? 'ready' : 'waits';
-}
-
-/** Shifts the due time and the retry deadline by the time spent awaiting, so that the wait counts against neither. */
-export function withoutWait(
-  { nextRunAt, retryUntil }: StoredJob,
-  now: Micros,
-): Pick<StoredJob, 'nextRunAt' | 'retryUntil'> {
-  const waited = Math.max(now - nextRunAt, 0);
-  return { nextRunAt: nextRunAt + waited, retryUntil: retryUntil === null ? null : retryUntil + waited };
+  return states.every(state => state === 'succeeded') ? 'ready' : 'waiting';
 }
 
 /** @returns how many were cancelled */

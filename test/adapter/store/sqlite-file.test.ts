@@ -150,10 +150,11 @@ describe.each(drivers.filter(driver => driver === 'sqlite'))('on a %s file', dri
   });
 
   test("a rejected write preserves the application's busy_timeout and writes nothing", async () => {
-    const attempt = await aRunningJob(on, { maxAttempts: 1 });
+    const attempt = await aRunningJob(on);
     const before = await stored(on, attempt);
+    const outOfRange = { ...rescheduled(attempt), progress: { value: 101, message: null } };
 
-    await expect(on.store.settle([rescheduled(attempt)])).rejects.toThrow(/check/i);
+    await expect(on.store.settle([outOfRange])).rejects.toThrow(/check/i);
 
     expect(await busyTimeout(on.orm)).toBe(hostsTimeout);
     expect(await stored(on, attempt)).toEqual(before);

@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
 import { isParent } from '../shared/is-parent.ts';
 import { resolveCandidates, resolveVerdicts } from '../shared/resolve-candidates.ts';
-import type { WhereLocked } from './past-locks.ts';
+import type { WhereLocked } from './lock-wait-policy.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**

@@ -15,7 +15,7 @@ export function attemptFates(t: Tables, attempts: readonly AttemptRef[]): Statem
     with asked(scope_hash, id, ordinal, token) as (${values(rows)})
     select asked.scope_hash, asked.id, asked.ordinal, asked.token,
            case when j.attempt_token = asked.token and j.attempt_count = asked.ordinal then 'running' else a.state end as attempt_state, a.failure_reason, a.error, a.result_ref,
-           j.state as job_state, j.attempt_count, j.attempt_limit, j.attempt_token as owner, j.cancel_requested_at, j.failure_reason as job_reason
+           j.state as job_state, j.attempt_count, j.attempt_token as owner, j.cancel_requested_at, j.failure_reason as job_reason
     from asked
     left join ${t.job} j on j.scope_hash = asked.scope_hash and j.id = asked.id
     left join ${t.attempt} a on a.scope_hash = asked.scope_hash and a.job_id = asked.id and a.ordinal = asked.ordinal

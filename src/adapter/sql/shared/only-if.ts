@@ -1,8 +1,7 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
-import type { RowKey, SqlDialect } from '../dialect.ts';
+import type { SqlDialect } from '../dialect.ts';
 import { matching } from '../finding/matching.ts';
 import { sql, type Statement } from '../statement.ts';
-import type { Tables } from '../tables.ts';
 
 /**
  * The `onlyIf` filter of a write, as a condition that begins with `and`; empty without a filter. `is true` hides its
@@ -10,9 +9,4 @@ import type { Tables } from '../tables.ts';
  */
 export function conditionOf(onlyIf: JobFilter | undefined, { search }: SqlDialect): Statement {
   return onlyIf === undefined ? sql`` : sql`and (1 = 1 ${matching(onlyIf, search.positionOf)}) is true`;
-}
-
-/** Returns a row if the job exists and meets the condition. */
-export function jobMeeting(t: Tables, [scopeHash, id]: RowKey, condition: Statement): Statement {
-  return sql`select 1 as found from ${t.job} where scope_hash = ${scopeHash} and id = ${id} ${condition}`;
 }

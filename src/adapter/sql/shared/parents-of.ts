@@ -1,15 +1,5 @@
 import type { Tables } from '../tables.ts';
-import { sql, type Raw, type Statement } from '../statement.ts';
-
-/** Selects one failed, cancelled or deleted parent, if there is any. Such a parent prevents a retry of the job. */
-export function deadParents(t: Tables, scopeHash: string | Raw, id: string | Raw): Statement {
-  return sql`
-    select d.parent_id
-    from ${t.dependency} d
-    where d.scope_hash = ${scopeHash} and d.job_id = ${id} and ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled')
-    limit 1
-  `;
-}
+import { sql, type Statement } from '../statement.ts';
 
 /** The parents of a job that haven't succeeded, with their states; null for a deleted parent. */
 export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
@@ -20,14 +10,14 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
   `;
 }
 
-/** The state of a requeued job: `awaiting` if a parent hasn't succeeded, otherwise `queued`. */
-export function stateByParents(t: Tables, scopeHash: string | Raw, id: string | Raw): Statement {
+/** The `ParentsState` of the job `j`. */
+export function parentsState(t: Tables): Statement {
+  const parents = sql`select 1 from ${t.dependency} d where d.scope_hash = j.scope_hash and d.job_id = j.id`;
+
   return sql`
-    case when exists (
-      select 1
-      from ${t.dependency} d
-      where d.scope_hash = ${scopeHash} and d.job_id = ${id} and ${stateOfParent(t, '')} <> 'succeeded'
-    ) then 'awaiting' else 'queued' end
+    case when (${parents} and ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
+         when (${parents} and ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
+         else 'ready' end
   `;
 }
 

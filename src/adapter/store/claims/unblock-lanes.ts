@@ -1,9 +1,12 @@
+import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import type { MovedRow } from '../../sql/dialect.ts';
-import { setAsideJobs } from '../../sql/shared/set-aside-jobs.ts';
+import { setAside } from '../../../core/transitions/executor-transitions.ts';
+import type { JobKeyRow } from '../../sql/dialect.ts';
+import { unstartableJobs } from '../../sql/shared/unstartable-jobs.ts';
 import type { Continuations } from '../continuations.ts';
 import type { MovingParts } from '../store-parts.ts';
+import { applyTransitions, isWritten, writtenRows } from '../transitions/apply-transitions.ts';
 import type { SeenLane } from './seen-lane.ts';
 
 const maxLoggedJobs = 10;
@@ -15,23 +18,33 @@ const maxLoggedJobs = 10;
  * @returns whether any job was changed
  */
 export async function unblockLanes(
-  { session, dialect, logger }: MovingParts,
+  parts: MovingParts,
   continuations: Continuations,
   lanes: readonly SeenLane[],
   now: Micros,
 ): Promise<boolean> {
+  const { session, logger } = parts;
   let isChanged = false;
 
   for (const lane of lanes) {
-    const rows = (await session.write(setAsideJobs(session.tables, dialect, lane, now))) as MovedRow[];
-    if (rows.length > 0) {
+    const found = (await session.read(unstartableJobs(session.tables, lane, now))) as Array<JobKeyRow & JobKey>;
+    const { decisions } = await applyTransitions(parts, found, {
+      decide: job => setAside(job, now),
+      // In a row that was inserted by SQL, the stored hash may not be that of the scope.
+      primaryKeyOf: row => [row.scope_hash, row.id],
+      onConflict: 'skip',
+    });
+    const changed = decisions.filter(isWritten);
+    if (changed.length > 0) {
       const { queue, name, version } = lane;
-      const jobs = rows.slice(0, maxLoggedJobs).map(({ scope, id, state }) => ({ scope, id, state }));
+      const jobs = changed
+        .slice(0, maxLoggedJobs)
+        .map(({ item: { scope, id }, result }) => ({ scope, id, state: result }));
       logger.warn(
-        { event: 'jobs_set_aside', queue, name, version, count: rows.length, jobs },
+        { event: 'jobs_set_aside', queue, name, version, count: changed.length, jobs },
         'queued jobs had no attempts left or a cancel request, and are now failed or cancelled; use resurrect() instead of SQL to run them again',
       );
-      await continuations.afterEnding(rows);
+      await continuations.afterEnding(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
       // SQLite's statements don't yield to the event loop.
       await nextTurn();
       isChanged = true;

@@ -1,0 +1,188 @@
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import type { Conditional } from '../../../core/contracts/bulk-changes.ts';
+import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
+import type { JobRecord, ParentsState, Transition, TransitionContext } from '../../../core/transitions/transition.ts';
+import { isLockTimeout } from '../../sql/database-errors.ts';
+import type { JobKeyRow, JobsRead, RowKey, TransitionedRow } from '../../sql/dialect.ts';
+import { patchBatch, recordColumns, toRecord } from '../../sql/job-patch.ts';
+import { hashedKey, rowKey } from '../../sql/job-row.ts';
+import type { Run } from '../../sql/session.ts';
+import { conditionOf } from '../../sql/shared/only-if.ts';
+import { parentsState } from '../../sql/shared/parents-of.ts';
+import { sql } from '../../sql/statement.ts';
+import type { MovingParts } from '../store-parts.ts';
+import { withSharedLocks } from '../with-shared-locks.ts';
+
+type Deps = Pick<MovingParts, 'session' | 'dialect' | 'clock'>;
+
+export interface TransitionRequest<Item, Result> extends Conditional {
+  /** Must be pure: it is called again if the job changes before the write. At most one item may change each job. */
+  readonly decide: (job: JobRecord, context: TransitionContext, item: Item) => Transition<Result>;
+  readonly needsParents?: boolean | undefined;
+  /** @default the hash of the item's scope, and its id */
+  readonly primaryKeyOf?: (item: Item) => RowKey;
+  /**
+   * What to do about a job that is locked or has just changed. An application's transaction can hold a lock
+   * indefinitely, for example after cancelling the job. An already open transaction always waits, unless it skips a
+   * single job.
+   */
+  readonly onConflict: 'skip' | 'wait briefly' | 'wait';
+  /** Whether to prepare the statements. */
+  readonly isFrequent?: boolean;
+  /** Runs in the transaction of each write. */
+  readonly audit?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
+}
+
+export interface Decision<Item, Result> {
+  readonly item: Item;
+  readonly result: Result;
+  /** Present if the job was changed. */
+  readonly written?: TransitionedRow;
+}
+
+/** An item whose job doesn't exist or doesn't match `onlyIf` is in neither list. */
+export interface Applied<Item, Result> {
+  readonly decisions: ReadonlyArray<Decision<Item, Result>>;
+  /** The items whose jobs were left unchanged because of `onConflict`. */
+  readonly skipped: readonly Item[];
+}
+
+/**
+ * Reads jobs, decides their transitions and writes them, in up to two passes:
+ *
+ * 1. Optimistic: reads without locks, and writes the jobs that are still unchanged and unlocked. It never waits, so one
+ *    locked job doesn't delay the batch.
+ * 2. Locked, for the rest: locks them in key order, and reads and decides again.
+ *
+ * SQLite needs only the second. So does a batch in an open transaction, which would keep the locks of the first pass
+ * and then wait out of key order.
+ *
+ * @throws UpdateRefusedError if the database skips the update of a locked job
+ */
+export async function applyTransitions<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const { session, dialect } = deps;
+  if (items.length === 0) {
+    return { decisions: [], skipped: [] };
+  }
+  if (dialect.hasOneWriter || (session.isTransaction && items.length > 1)) {
+    return lockedPass(deps, items, request, 'wait');
+  }
+
+  const first = await optimisticPass(deps, items, request);
+  if (first.skipped.length === 0 || request.onConflict === 'skip') {
+    return first;
+  }
+
+  const lock = request.onConflict === 'wait' || session.isTransaction ? 'wait' : 'briefly';
+  try {
+    const { decisions } = await lockedPass(deps, first.skipped, request, lock);
+    return { decisions: [...first.decisions, ...decisions], skipped: [] };
+  } catch (error) {
+    // The first pass has committed, so its results must be returned even if the second one failed.
+    if (lock === 'briefly' && (isLockTimeout(error) || first.decisions.some(isWritten))) {
+      return first;
+    }
+    throw error;
+  }
+}
+
+async function optimisticPass<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const { session } = deps;
+  const planned = await readAndDecide(deps, session.read, items, request, 'none');
+  const needsTransaction = request.audit !== undefined && planned.some(({ job }) => job !== undefined);
+
+  return needsTransaction
+    ? session.atomically(run => write(deps, run, planned, request))
+    : write(deps, session.write, planned, request);
+}
+
+function lockedPass<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+  lock: JobsRead['lock'],
+): Promise<Applied<Item, Result>> {
+  return withSharedLocks(deps.session, deps.dialect, async run => {
+    const applied = await write(deps, run, await readAndDecide(deps, run, items, request, lock), request);
+    const [refused] = applied.skipped;
+    if (refused !== undefined) {
+      throw new UpdateRefusedError({ scope: refused.scope, id: refused.id });
+    }
+
+    return applied;
+  });
+}
+
+interface Planned<Item, Result> extends Transition<Result> {
+  readonly item: Item;
+  readonly row: JobKeyRow;
+}
+
+async function readAndDecide<Item extends JobKey, Result>(
+  { session: { tables }, dialect, clock }: Deps,
+  run: Run,
+  items: readonly Item[],
+  { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false }: TransitionRequest<Item, Result>,
+  lock: JobsRead['lock'],
+): Promise<Array<Planned<Item, Result>>> {
+  // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
+  const columns = sql`
+    ${recordColumns}, (1 = 1 ${conditionOf(onlyIf, dialect)}) as is_match
+    ${needsParents ? sql`, ${parentsState(tables)} as parents` : sql``}
+  `;
+  const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
+  const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));
+  const now = clock.now();
+
+  return items.flatMap(item => {
+    const [hash, id] = primaryKeyOf(item);
+    const row = rows.get(rowKey({ scope_hash: hash, id }));
+    return row?.is_match
+      ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents as ParentsState | undefined }, item) }]
+      : [];
+  });
+}
+
+async function write<Item, Result>(
+  { session: { tables }, dialect }: Deps,
+  run: Run,
+  planned: ReadonlyArray<Planned<Item, Result>>,
+  { audit, isFrequent = false }: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const changes = planned.flatMap(({ row, job, attempt }) => (job === undefined ? [] : [{ row, job, attempt }]));
+  const updated = changes.length === 0 ? [] : await dialect.writeJobs(run, tables, patchBatch(changes), isFrequent);
+  const updatedByKey = new Map(updated.map(row => [rowKey(row), row]));
+
+  const decisions: Array<Decision<Item, Result>> = [];
+  const skipped: Item[] = [];
+  for (const { item, row, job, result } of planned) {
+    const written = updatedByKey.get(rowKey(row));
+    if (job === undefined) {
+      decisions.push({ item, result });
+    } else if (written === undefined) {
+      skipped.push(item);
+    } else {
+      decisions.push({ item, result, written: { ...written, state: job.state ?? (row.state as string) } });
+    }
+  }
+  await audit?.(run, decisions.filter(isWritten));
+
+  return { decisions, skipped };
+}
+
+export function isWritten({ written }: Decision<unknown, unknown>): boolean {
+  return written !== undefined;
+}
+
+/** The jobs that were changed, with their new states. */
+export function writtenRows(decisions: ReadonlyArray<Decision<unknown, unknown>>): TransitionedRow[] {
+  return decisions.flatMap(({ written }) => written ?? []);
+}

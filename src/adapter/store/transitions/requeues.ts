@@ -1,0 +1,135 @@
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import { slicesOf } from '../../../core/basics/slices.ts';
+import type { FamilyAnswer, ReturnAnswer } from '../../../core/contracts/bulk-changes.ts';
+import type { RetryAnswer } from '../../../core/contracts/operator-answers.ts';
+import { isBack } from '../../../core/events/emit-job-events.ts';
+import {
+  needsRootRequeued,
+  requeue,
+  requeueDescendant,
+  type RequeueOptions,
+} from '../../../core/transitions/operator-actions.ts';
+import { hashedKey, rowKeyOf } from '../../sql/job-row.ts';
+import { sessionWithin } from '../../sql/session.ts';
+import { cancelledChildren } from '../../sql/shared/cancelled-children.ts';
+import { AuditTrail } from '../audit/audit-trail.ts';
+import type { Continuations } from '../continuations.ts';
+import type { StoreParts } from '../store-parts.ts';
+import { applyTransitions, isWritten } from './apply-transitions.ts';
+import { requestFor, type JobActions } from './job-actions.ts';
+
+type Requeued = FamilyAnswer['children'][number];
+
+/** The maximum number of keys per statement. */
+const maxKeys = 1000;
+
+/**
+ * Retries and resurrects jobs. A job that becomes `awaiting` is resolved again afterwards, because its parents may have
+ * finished while it still looked finished to them.
+ */
+export class Requeues {
+  readonly #parts: StoreParts;
+  readonly #audit: AuditTrail;
+  readonly #actions: JobActions;
+  readonly #continuations: Continuations;
+
+  constructor(parts: StoreParts, actions: JobActions, continuations: Continuations) {
+    this.#parts = parts;
+    this.#audit = new AuditTrail(parts);
+    this.#actions = actions;
+    this.#continuations = continuations;
+  }
+
+  async one(key: JobKey, options: RequeueOptions): Promise<RetryAnswer> {
+    return this.#recheckParents(key, await this.#actions.apply(key, requeue(options)));
+  }
+
+  /** Requeues in rounds, because a child can be requeued only after its parent, and the keys may include both. */
+  async all(keys: readonly JobKey[], options: RequeueOptions): Promise<ReturnAnswer[]> {
+    const results = new Map<string, RetryAnswer>();
+    const locked: JobKey[] = [];
+
+    for (let left = keys; left.length > 0;) {
+      const { decisions, skipped } = await this.#actions.applyUnlessLocked(left, requeue(options));
+      decisions.forEach(({ item, result }) => results.set(rowKeyOf(item), result));
+      skipped.forEach(key => locked.push(key));
+      const blocked = decisions.filter(({ result }) => result === 'parents_not_succeeded').map(({ item }) => item);
+      left = decisions.some(isWritten) ? blocked : [];
+    }
+    await this.#continuations.afterReturn(keys.filter(key => results.get(rowKeyOf(key)) === 'awaiting'));
+
+    for (const key of locked) {
+      results.set(rowKeyOf(key), await this.one(key, options));
+    }
+
+    return keys.map(key => results.get(rowKeyOf(key)) ?? 'not_found').map(result => (isBack(result) ? result : null));
+  }
+
+  /** Requeues a job and the descendants that were cancelled because of it, in one transaction. */
+  async withDescendants(key: JobKey, options: RequeueOptions): Promise<FamilyAnswer> {
+    const { session, hints } = this.#parts;
+    const action = requeue({ ...options, children: true });
+
+    const { answer, children } = await session.atomically(async run => {
+      const within = { ...this.#parts, session: sessionWithin(session, run) };
+      const [root] = (await applyTransitions(within, [key], requestFor(action))).decisions;
+      const answer = root?.result ?? 'not_found';
+      const children =
+        isBack(answer) || !needsRootRequeued(options) ? await requeueDescendants(within, key, options) : [];
+
+      const requeued = isBack(answer) ? [{ ...key, state: answer }, ...children] : children;
+      await this.#audit.note(
+        run,
+        options,
+        requeued.map(job => action.auditNote(job, job.state)),
+      );
+      return { answer, children };
+    });
+
+    if (answer === 'queued' || children.some(({ state }) => state === 'queued')) {
+      hints.send({ kind: 'due' });
+    }
+    const rechecked = await this.#recheckParents(key, answer);
+    for (const awaiting of slicesOf(
+      children.filter(({ state }) => state === 'awaiting'),
+      maxKeys,
+    )) {
+      await this.#continuations.afterReturn(awaiting);
+    }
+
+    return { answer: rechecked, children };
+  }
+
+  async #recheckParents(key: JobKey, result: RetryAnswer): Promise<RetryAnswer> {
+    if (result !== 'awaiting') {
+      return result;
+    }
+
+    const { queued, cancelled } = await this.#continuations.afterReturn([key]);
+    return queued > 0 ? 'queued' : cancelled > 0 ? 'parents_not_succeeded' : 'awaiting';
+  }
+}
+
+/** Works level by level. A child with another dead parent is checked again when that parent is requeued. */
+async function requeueDescendants(parts: StoreParts, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
+  const { read, tables } = parts.session;
+  const request = requestFor(requeueDescendant(options));
+  const parents = [root];
+  const requeued: Requeued[] = [];
+
+  while (parents.length > 0) {
+    const rows = await read(cancelledChildren(tables, parents.splice(0, maxKeys).map(hashedKey)));
+    const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
+
+    for (const keys of slicesOf(children, maxKeys)) {
+      for (const { item, result } of (await applyTransitions(parts, keys, request)).decisions) {
+        if (isBack(result)) {
+          requeued.push({ ...item, state: result });
+          parents.push(item);
+        }
+      }
+    }
+  }
+
+  return requeued;
+}

@@ -1,0 +1,168 @@
+import { describeKey } from '../basics/errors.ts';
+import type { JobKey } from '../basics/job-key.ts';
+import type { Micros } from '../basics/time.ts';
+import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
+import type { Recovery } from '../contracts/job-store.ts';
+import type { JobState } from '../job/states.ts';
+import { enter, noProgress, type AttemptPatch, type JobPatch, type JobRecord, type Transition } from './transition.ts';
+
+/** The fencing check. A store applies `progress`, `settle`, `recover` and `release` only if it passes. */
+export function isOwner(job: JobRecord, { token, attempt }: AttemptRef): boolean {
+  return job.state === 'running' && job.token === token && job.attemptCount === attempt;
+}
+
+/** Stores a progress report, unless the job has a cancel request or a higher progress. Returns whether it did. */
+export function progress(job: JobRecord, report: Progress): Transition<boolean> {
+  if (job.cancelRequestedAt !== null || job.progress > report.value) {
+    return { result: false };
+  }
+
+  const reported = progressAfter(job, report);
+  return { result: true, job: reported, attempt: { ...reported, state: 'running' } };
+}
+
+/** Stores an attempt's outcome. A store reports the result `no_attempts_left` by throwing `noAttemptsLeftError`. */
+export function settle(job: JobRecord, settlement: Settlement, now: Micros): Transition<JobState | 'no_attempts_left'> {
+  const reported = progressAfter(job, settlement.progress);
+  const error = 'error' in settlement ? settlement.error : null;
+  const report = { job: { ...reported, ...(error !== null && { lastError: error }) }, attempt: { ...reported, error } };
+
+  return unlessCancelRequested(job, now, report, outcomeOf(job, settlement, now));
+}
+
+export function noAttemptsLeftError(key: JobKey): Error {
+  return new Error(`Job ${describeKey(key)} can't be rescheduled: it has no attempts left.`);
+}
+
+/** Ends an attempt whose executor is gone. A job that is requeued is never visible as `interrupted`. */
+export function recover(
+  job: JobRecord,
+  { requeue, reason }: Recovery,
+  now: Micros,
+): Transition<'queued' | 'interrupted' | 'cancelled'> {
+  const mayRequeue = requeue === 'always' || (requeue === 'declared' && job.onInterrupt === 'requeue');
+  const state = mayRequeue && hasAttemptsLeft(job) ? 'queued' : 'interrupted';
+
+  return unlessCancelRequested(
+    job,
+    now,
+    { attempt: progressAfter(job, null) },
+    {
+      result: state,
+      job: { ...enter(state, now), failureReason: reason, ...(state === 'queued' && { nextRunAt: now }) },
+      attempt: { state: 'interrupted', failureReason: reason },
+    },
+  );
+}
+
+/** Undoes a claim whose handler never started. */
+export function release(job: JobRecord, now: Micros): Transition<'released' | 'cancelled'> {
+  return unlessCancelRequested(
+    job,
+    now,
+    { job: noProgress, attempt: progressAfter(job, null) },
+    {
+      result: 'released',
+      job: { ...enter('queued', now), attemptCount: job.attemptCount - 1 },
+      attempt: 'delete',
+    },
+  );
+}
+
+/** Finishes a queued job that no claim can start. Only a manual SQL edit produces such a job. */
+export function setAside(job: JobRecord, now: Micros): Transition<'failed' | 'cancelled' | null> {
+  if (job.state !== 'queued' || (hasAttemptsLeft(job) && job.cancelRequestedAt === null)) {
+    return { result: null };
+  }
+
+  return unlessCancelRequested(
+    job,
+    now,
+    { job: { resultRef: null } },
+    {
+      result: 'failed',
+      job: { ...enter('failed', now), failureReason: 'attempts_exhausted' },
+    },
+  );
+}
+
+export function hasAttemptsLeft(job: JobRecord): boolean {
+  return job.attemptCount < job.attemptLimit;
+}
+
+/** The part of a transition that a cancel request overrides. */
+interface Outcome<Result> {
+  readonly result: Result;
+  readonly job?: JobPatch;
+  readonly attempt?: Pick<AttemptPatch, 'state' | 'failureReason' | 'resultRef'> | 'delete';
+}
+
+/** The part of a transition that is written even if the job is cancelled. Has `attempt` if an attempt ends. */
+interface Unconditional {
+  readonly job?: JobPatch;
+  readonly attempt?: Pick<AttemptPatch, 'progress' | 'progressMessage' | 'error'>;
+}
+
+/** A cancel request wins over any outcome: the job and its attempt end as `cancelled`, without a result. */
+function unlessCancelRequested<const Result>(
+  stored: JobRecord,
+  now: Micros,
+  always: Unconditional,
+  intended: Outcome<Result>,
+): Transition<Result | 'cancelled'> {
+  const { result, job, attempt } = stored.cancelRequestedAt === null ? intended : cancelled(now);
+  if (job === undefined) {
+    return { result };
+  }
+
+  return {
+    result,
+    job: { ...always.job, ...job },
+    attempt: typeof attempt === 'object' ? always.attempt && { ...always.attempt, ...attempt, endedAt: now } : attempt,
+  };
+}
+
+function cancelled(now: Micros): Outcome<'cancelled'> {
+  const failureReason = 'cancel_requested';
+
+  return {
+    result: 'cancelled',
+    job: { ...enter('cancelled', now), failureReason, resultRef: null },
+    attempt: { state: 'cancelled', failureReason },
+  };
+}
+
+function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome<JobState | 'no_attempts_left'> {
+  const { outcome } = settlement;
+  if (outcome === 'rescheduled' && !hasAttemptsLeft(job)) {
+    return { result: 'no_attempts_left' };
+  }
+
+  const isRequeued = outcome === 'rescheduled' || outcome === 'snoozed';
+  const state = isRequeued ? 'queued' : outcome;
+  const attemptState = outcome === 'rescheduled' ? 'failed' : outcome;
+  const resultRef = outcome === 'succeeded' ? settlement.resultRef : null;
+  const failureReason = 'failureReason' in settlement ? settlement.failureReason : null;
+
+  return {
+    result: state,
+    job: {
+      ...enter(state, now),
+      resultRef,
+      failureReason,
+      ...(isRequeued && { nextRunAt: settlement.nextRunAt }),
+      // A snooze doesn't use up an attempt.
+      ...(outcome === 'snoozed' && { attemptLimit: job.attemptLimit + 1 }),
+      ...(attemptState === 'failed' && { failureCount: job.failureCount + 1 }),
+    },
+    attempt: { state: attemptState, resultRef, failureReason },
+  };
+}
+
+/** Progress never decreases, and a report without a message keeps the previous one. */
+function progressAfter(job: JobRecord, report: Progress | null): Pick<JobRecord, 'progress' | 'progressMessage'> {
+  return {
+    progress: Math.max(job.progress, report?.value ?? 0),
+    progressMessage: report?.message ?? job.progressMessage,
+  };
+}

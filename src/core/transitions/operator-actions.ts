@@ -1,0 +1,201 @@
+import type { JobKey } from '../basics/job-key.ts';
+import type { DoneBy } from '../contracts/audit-queries.ts';
+import type { Conditional, FamilyReturn } from '../contracts/bulk-changes.ts';
+import type { CancelAnswer, MarkSucceededAnswer, RetryAnswer, RunNowAnswer } from '../contracts/operator-answers.ts';
+import type { Repair, RepairAnswer } from '../contracts/repair.ts';
+import { isFinished } from '../job/states.ts';
+import { noteOf, type AuditNote } from '../stores/audit-note.ts';
+import { refuseForeignRepair } from '../stores/refuse-foreign-repair.ts';
+import { hasAttemptsLeft } from './executor-transitions.ts';
+import {
+  enter,
+  noProgress,
+  withoutWait,
+  type JobPatch,
+  type JobRecord,
+  type Transition,
+  type TransitionContext,
+} from './transition.ts';
+
+/**
+ * A transition that an operator asks for, with the options of the call. A store checks `onlyIf`, applies the decision
+ * and, if the job changes, writes the audit entry, resolves the job's children and notifies executors.
+ */
+export interface OperatorAction<Result> {
+  readonly options: DoneBy & Conditional;
+  /** Whether `decide` reads `parents` of its context. */
+  readonly needsParents?: boolean;
+  readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
+  auditNote(job: JobKey, result: Result): AuditNote;
+}
+
+/** Cancels a waiting job, or stores a cancel request on a running one. The first request is kept. */
+export function cancel(
+  options: { readonly reason?: string | null } & DoneBy & Conditional,
+): OperatorAction<CancelAnswer> {
+  return {
+    options,
+    decide(job, { now }) {
+      if (isFinished(job.state)) {
+        return { result: job.state === 'cancelled' ? 'cancelled' : 'finished' };
+      }
+
+      const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
+      if (job.state === 'running') {
+        return { result: 'requested', ...(job.cancelRequestedAt === null && { job: request }) };
+      }
+
+      return {
+        result: 'cancelled',
+        job: { ...enter('cancelled', now), ...request, failureReason: 'cancel_requested' },
+      };
+    },
+    auditNote: (job, result) => noteOf('cancel', job, result, options),
+  };
+}
+
+/** Makes a queued job due now. A job that is already due keeps its position in the queue. */
+export function runNow(options: DoneBy & Conditional): OperatorAction<RunNowAnswer> {
+  return {
+    options,
+    decide: (job, { now }) =>
+      job.state === 'queued'
+        ? { result: 'due', job: { nextRunAt: Math.min(job.nextRunAt, now), ...changedBy(options) } }
+        : { result: 'not_queued' },
+    auditNote: (job, result) => noteOf('run_now', job, result),
+  };
+}
+
+/** Changes the payload, priority or queue of a queued or awaiting job. */
+export function repair(options: Repair): OperatorAction<RepairAnswer> {
+  return {
+    options,
+    decide(job) {
+      refuseForeignRepair(job, options.repair);
+
+      return job.state === 'queued' || job.state === 'awaiting'
+        ? { result: 'repaired', job: { ...repaired(job, options), ...changedBy(options) } }
+        : { result: 'not_waiting' };
+    },
+    auditNote: (job, result) => noteOf('repair', job, result, options),
+  };
+}
+
+/** Marks a failed or interrupted job as succeeded. Its attempts and its last error are kept as history. */
+export function markSucceeded(
+  options: { readonly resultRef: string | null } & DoneBy & Conditional,
+): OperatorAction<'marked' | MarkSucceededAnswer> {
+  return {
+    options,
+    decide({ state }, { now }) {
+      if (state === 'succeeded' || state === 'cancelled') {
+        return { result: state };
+      }
+      if (!isFinished(state)) {
+        return { result: 'not_finished' };
+      }
+
+      const outcome = { resultRef: options.resultRef, failureReason: null, finishedAt: now };
+      return { result: 'marked', job: { state: 'succeeded', ...outcome, ...changedBy(options) } };
+    },
+    auditNote: job => noteOf('mark_succeeded', job, 'succeeded', options),
+  };
+}
+
+/** `children` only appears in the audit entry: it says that the call includes the job's descendants. */
+export type RequeueOptions = FamilyReturn & Conditional & { readonly children?: true };
+
+/**
+ * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and
+ * clears the outcome of its last run. It becomes `awaiting` if a parent hasn't succeeded yet.
+ */
+export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
+  return {
+    options,
+    needsParents: true,
+    decide(job, context) {
+      if (options.budget === 'rest') {
+        return requeued(job, context, options, { nextRunAt: options.at ?? context.now });
+      }
+
+      refuseForeignRepair(job, options.repair);
+      return requeued(job, context, options, { nextRunAt: context.now, ...repaired(job, options) });
+    },
+    auditNote: (job, result) => noteOf(options.budget === 'rest' ? 'retry' : 'resurrect', job, result, options),
+  };
+}
+
+/**
+ * Requeues a descendant of a requeued job, if a parent's outcome had cancelled it. The time spent cancelled counts
+ * neither as queue delay nor against the retry deadline.
+ */
+export function requeueDescendant({ budget, actor, callId }: FamilyReturn): OperatorAction<RetryAnswer | null> {
+  const options = { budget, actor, callId, children: true } as const;
+
+  return {
+    ...requeue(options),
+    decide: (job, context) =>
+      isCancelledByParent(job) ? requeued(job, context, options, withoutWait(job, context.now)) : { result: null },
+  };
+}
+
+/** Excludes jobs that were cancelled explicitly, which have a different failure reason. */
+export function isCancelledByParent({ state, failureReason }: JobRecord): boolean {
+  return state === 'cancelled' && failureReason === 'cancelled_by_parent';
+}
+
+/** With a repair or a condition, the descendants of a job are requeued only if the job itself is. */
+export function needsRootRequeued(options: RequeueOptions): boolean {
+  return 'repair' in options || options.onlyIf !== undefined;
+}
+
+function requeued(
+  job: JobRecord,
+  { parents }: TransitionContext,
+  options: FamilyReturn,
+  changes: JobPatch,
+): Transition<RetryAnswer> {
+  if (job.state === 'succeeded') {
+    return { result: 'succeeded' };
+  }
+  if (!isFinished(job.state)) {
+    return { result: 'not_finished' };
+  }
+  if (options.budget === 'rest' && !hasAttemptsLeft(job)) {
+    return { result: 'no_starts_left' };
+  }
+  if (parents === 'dead') {
+    return { result: 'parents_not_succeeded' };
+  }
+
+  const state = parents === 'ready' ? 'queued' : 'awaiting';
+  const budget = options.budget === 'fresh' && freshBudget(job);
+  return { result: state, job: { state, ...changes, ...budget, ...noOutcome, ...changedBy(options) } };
+}
+
+function freshBudget({ attemptCount, maxAttempts }: JobRecord): JobPatch {
+  return { attemptLimit: attemptCount + maxAttempts, failureCount: 0, retryUntil: null };
+}
+
+const noOutcome: JobPatch = {
+  ...noProgress,
+  lastError: null,
+  failureReason: null,
+  cancelRequestedAt: null,
+  cancelReason: null,
+  resultRef: null,
+  finishedAt: null,
+};
+
+/** Keeps the original queue in `initialQueue`, because a repeated submission is compared with it. */
+function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch {
+  return {
+    ...(repair !== undefined && { payloadOverride: repair.payload }),
+    ...(priority !== undefined && { priority }),
+    ...(queue !== undefined && { queue, initialQueue: job.initialQueue ?? job.queue }),
+  };
+}
+
+function changedBy({ actor }: DoneBy): JobPatch {
+  return { changedBy: actor ?? null };
+}

@@ -1,0 +1,93 @@
+import type { JobKey } from '../basics/job-key.ts';
+import type { Micros } from '../basics/time.ts';
+import type { FailureReason } from '../job/failure-reason.ts';
+import { isFinished, type AttemptState, type JobState, type OnInterrupt } from '../job/states.ts';
+
+/** The decision of a pure transition function. A store writes both patches atomically, and increments the revision. */
+export interface Transition<Result> {
+  /** The value for the caller. */
+  readonly result: Result;
+  /** If absent, nothing is written. */
+  readonly job?: JobPatch;
+  /** Applies to the job's running attempt. */
+  readonly attempt?: AttemptPatch | 'delete';
+}
+
+/** The fields of a job that transitions read. */
+export interface JobRecord extends JobKey {
+  readonly name: string;
+  readonly version: string;
+  readonly queue: string;
+  readonly initialQueue: string | null;
+  readonly state: JobState;
+  /** The fencing token of the running attempt. */
+  readonly token: string | null;
+  readonly maxAttempts: number;
+  readonly attemptLimit: number;
+  readonly attemptCount: number;
+  readonly failureCount: number;
+  readonly failureReason: FailureReason | null;
+  readonly onInterrupt: OnInterrupt;
+  readonly progress: number;
+  readonly progressMessage: string | null;
+  readonly cancelRequestedAt: Micros | null;
+  readonly nextRunAt: Micros;
+  readonly retryUntil: Micros | null;
+}
+
+/** The fields to write. A missing field keeps its value. */
+export type JobPatch = Partial<
+  Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt'> & {
+    readonly executorId: null;
+    /** Null frees the job's unique key. */
+    readonly heldKey: null;
+    readonly priority: number;
+    readonly payloadOverride: string;
+    readonly cancelReason: string | null;
+    readonly resultRef: string | null;
+    readonly lastError: string | null;
+    readonly changedBy: string | null;
+    readonly finishedAt: Micros | null;
+  }
+>;
+
+/** The new values of a running attempt. A missing field is null. */
+export interface AttemptPatch {
+  readonly state: AttemptState;
+  readonly progress: number;
+  readonly progressMessage: string | null;
+  readonly failureReason?: FailureReason | null;
+  readonly error?: string | null;
+  readonly resultRef?: string | null;
+  readonly endedAt?: Micros;
+}
+
+/** `ready`: all parents have succeeded. `dead`: one has failed, was cancelled or was deleted. Otherwise `waiting`. */
+export type ParentsState = 'ready' | 'waiting' | 'dead';
+
+export interface TransitionContext {
+  readonly now: Micros;
+  /** Present if the transition asked for it, because reading it takes further lookups. */
+  readonly parents?: ParentsState | undefined;
+}
+
+export const noProgress = { progress: 0, progressMessage: null } as const;
+
+/** Moves a job to a state other than `running`: clears its owner and, if the job finishes, frees its unique key. */
+export function enter(state: JobState, now: Micros): JobPatch {
+  return {
+    state,
+    token: null,
+    executorId: null,
+    ...(isFinished(state) ? { finishedAt: now, heldKey: null } : { finishedAt: null }),
+  };
+}
+
+/** Shifts the due time and the retry deadline by the time spent waiting for parents, so that it counts for neither. */
+export function withoutWait(
+  { nextRunAt, retryUntil }: JobRecord,
+  now: Micros,
+): Pick<JobRecord, 'nextRunAt' | 'retryUntil'> {
+  const waited = Math.max(now - nextRunAt, 0);
+  return { nextRunAt: nextRunAt + waited, retryUntil: retryUntil === null ? null : retryUntil + waited };
+}
