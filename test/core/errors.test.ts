@@ -105,7 +105,8 @@ describe('each error of the library', () => {
   test('is declared in a file that this test scans', () => {
     const source = new URL('../../src/', import.meta.url);
     const declared = readdirSync(source, { recursive: true, encoding: 'utf8' })
-      .filter(file => file.endsWith('.ts') && !file.startsWith('cli')) // whose errors end a command, and reach no program
+      // The CLI's errors end a command and the dashboard's HTTP errors end a request, so no program catches them.
+      .filter(file => file.endsWith('.ts') && !file.startsWith('cli') && !file.endsWith('http-errors.ts'))
       .flatMap(file => [
         ...readFileSync(new URL(file, source), 'utf8').matchAll(/^export class (\w+) extends \w*Error\b/gm),
       ])
