@@ -118,13 +118,13 @@ function select(
   query: URLSearchParams,
   choices: ReadonlyArray<readonly [value: string, label: string]>,
 ): Html {
+  const option = ([value, label]: (typeof choices)[number]) => {
+    const selected = query.get(name) === value && html`selected`;
+    return html`<option value="${value}" ${selected}>${untrustedPlainText(label)}</option>`;
+  };
+
   return html`<select name="${name}">
     <option value="">Any</option>
-    ${choices.map(
-      ([value, label]) =>
-        html`<option value="${value}" ${query.get(name) === value && html`selected`}>
-          ${untrustedPlainText(label)}
-        </option>`,
-    )}
+    ${choices.map(option)}
   </select>`;
 }
