@@ -288,6 +288,14 @@ forEachDriver(driver => {
       expect(others).toEqual([]);
     });
 
+    test.each(['', ' '])('a blank priority (%p) keeps the stored one', async priority => {
+      await on.jobs.submit(charge.createFromJson(payload, { id: 'order-1', priority: 7 }));
+
+      await visitor.post(at, { action: 'repair', queue: 'other', priority });
+
+      expect(await on.jobs.get('order-1')).toMatchObject({ queue: 'other', priority: 7 });
+    });
+
     test.each<Record<string, string>>([{ priority: '1.5' }, { priority: 'high' }, { queue: 'q'.repeat(256) }])(
       'a waiting job is unchanged by %j',
       async wrong => {

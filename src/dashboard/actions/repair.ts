@@ -61,7 +61,7 @@ export const repair: Action = {
 function changesIn(context: Context, form: URLSearchParams, job: JobDetails): RepairOptions {
   const enteredQueue = form.get('queue')?.trim();
   const queue = !enteredQueue || enteredQueue === job.queue.trim() ? job.queue : enteredQueue;
-  const priority = Number(form.get('priority') ?? job.priority);
+  const priority = Number(form.get('priority')?.trim() || job.priority);
   const payload = form.get('payload');
   const repaired = payload === null ? undefined : editedSubmission(context, payload, job);
   // Validate the queue and priority here, where an error can still be shown next to its form field.
