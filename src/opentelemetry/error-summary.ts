@@ -42,6 +42,11 @@ function isDatabaseError(error: unknown, code: unknown): boolean {
   return (
     error instanceof DriverException ||
     error instanceof ValidationError ||
-    (typeof code === 'string' && /^(SQLITE_\w+|ERR_SQLITE_ERROR|[0-9A-Z]{5})$/.test(code))
+    (typeof code === 'string' && (/^(SQLITE_\w+|ERR_SQLITE_ERROR)$/.test(code) || isSqlState(error, code)))
   );
+}
+
+/** Node's codes such as `EPIPE` look like a SQLSTATE. Only a custom SQLSTATE starts with E, and it has a `severity`. */
+function isSqlState(error: unknown, code: string): boolean {
+  return /^[0-9A-Z]{5}$/.test(code) && (!code.startsWith('E') || 'severity' in (error as object));
 }

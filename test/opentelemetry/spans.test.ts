@@ -10,6 +10,7 @@ import {
   type Executor,
   type RegisteredHandler,
 } from '../../src/index.ts';
+import { errorSummary } from '../../src/opentelemetry/error-summary.ts';
 import { openTelemetry, type OpenTelemetryOptions } from '../../src/opentelemetry/index.ts';
 import { Heard } from '../executor/support/heard.ts';
 import { Log } from '../executor/support/log.ts';
@@ -245,3 +246,14 @@ forEachDriver(driver => {
 });
 
 type Span = ReturnType<Recording['one']>;
+
+test.each([
+  [{ code: 'EPIPE' }, 'Error: details'],
+  [{ code: 'E2BIG' }, 'Error: details'],
+  [{ code: '23505' }, 'Error 23505'],
+  [{ code: 'P0001' }, 'Error P0001'],
+  [{ code: 'EX001', severity: 'ERROR' }, 'Error EX001'],
+  [{ code: 'SQLITE_BUSY' }, 'Error SQLITE_BUSY'],
+])('only a database error loses its message: %j is summarized as %p', (fields, summary) => {
+  expect(errorSummary(Object.assign(new Error('details'), fields))).toBe(summary);
+});
