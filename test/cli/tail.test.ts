@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { failJob } from '../dashboard/support/failed-job.ts';
-import { aSubmission, buildReport, useJobs } from '../support/builders.ts';
+import { aSubmission, buildReport, someSubmissions, useJobs } from '../support/builders.ts';
 import { Operator } from './support/operator.ts';
 
 const on = useJobs('sqlite');
@@ -41,4 +41,45 @@ test('tail takes filters, and with --json each line is a document', async () => 
     .split('\n')
     .map(line => JSON.parse(line));
   expect(lines).toMatchObject([{ event: 'ended', job: { id: 'wanted', state: 'failed' } }]);
+});
+
+test('tail prints every event of a burst that is larger than a page', async () => {
+  await on.jobs.submit(someSubmissions(450));
+  await on.jobs.admin.cancelAll({}, { limit: 'all' });
+
+  const { out, err } = await reader('cancelled').types('tail', '--since', '1m');
+
+  expect(out.match(/ new {2}mail\.send/g)).toHaveLength(450);
+  expect(out.match(/ cancelled {2}mail\.send/g)).toHaveLength(450);
+  expect(err).toBe('');
+});
+
+test('tail prints the latest 2,000 jobs of a larger burst, and warns once that it skipped the others', async () => {
+  for (const count of [1000, 1000, 1]) {
+    await on.jobs.submit(someSubmissions(count));
+  }
+  const stop = new AbortController();
+  let polls = 0;
+  const onWait = () => void (++polls === 2 && stop.abort());
+
+  const { out, err } = await new Operator(on, { interrupted: stop.signal, onWait }).types('tail', '--since', '1m');
+
+  expect(out.match(/ new {2}mail\.send/g)).toHaveLength(2000);
+  expect(err.match(/Earlier events were skipped/g)).toHaveLength(1);
+});
+
+test('tail misses nothing when a poll comes late', async () => {
+  await on.jobs.submit(aSubmission({ id: 'job-1' }));
+  const stop = new AbortController();
+  let polls = 0;
+  const onWait = async () => {
+    if (++polls === 2) return stop.abort();
+    await on.jobs.submit(aSubmission({ id: 'job-2' }));
+    on.clock.advance(60_000);
+  };
+  const operator = new Operator(on, { interrupted: stop.signal, onWait, isShared: true });
+
+  const { out } = await operator.types('tail', '--since', '1m');
+
+  expect(out.match(/job-\d/g)).toEqual(['job-1', 'job-2']);
 });

@@ -1,4 +1,4 @@
-import type { AuditEntry, JobFilter, JobSnapshot } from '../../index.ts';
+import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, jobFilterOf } from '../options/job-filter.ts';
 import { databaseLabel } from '../output/database-label.ts';
@@ -13,6 +13,8 @@ const pollIntervalMs = 1000;
 /** Each poll looks back this far, to find rows that were committed later than their timestamp. */
 const lookBackMs = 15_000;
 const pageSize = 200;
+/** Bounds the load on a busy database: a poll reads at most 2,000 events of each kind. */
+const maxPages = 10;
 
 export const tail: Command = {
   name: 'tail',
@@ -22,10 +24,10 @@ export const tail: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation);
-    const { values, terminal, stdout, isJson } = invocation;
+    const { values, terminal, stdout, stderr, isJson } = invocation;
     const interrupted = terminal.untilInterrupted();
     const { createdFrom, finishedFrom, ...filter } = jobFilterOf(values, terminal.now());
-    const begin = (createdFrom ?? finishedFrom)?.getTime() ?? terminal.now();
+    let from = (createdFrom ?? finishedFrom)?.getTime() ?? terminal.now();
     const printed = new Map<string, number>();
     if (!isJson) {
       stdout.line(databaseLabel(invocation), ' · press Ctrl+C to stop');
@@ -33,14 +35,22 @@ export const tail: Command = {
 
     while (!interrupted.aborted && !terminal.out.isClosed()) {
       const now = terminal.now();
-      const from = new Date(Math.max(begin, printed.size === 0 ? begin : now - lookBackMs));
-      for (const tailEvent of await eventsSince(invocation, filter, from)) {
+      const lists = await eventsSince(invocation, filter, new Date(from));
+      if (lists.some(list => hasGap(list, printed))) {
+        stderr.line(
+          styled('yellow', '! '),
+          'Too many events at once. Earlier events were skipped: add a filter, or use `list`.',
+        );
+      }
+
+      for (const tailEvent of lists.flatMap(({ events }) => events).sort((a, b) => a.at.getTime() - b.at.getTime())) {
         if (!printed.has(tailEvent.key)) {
           printed.set(tailEvent.key, tailEvent.at.getTime());
           printEvent(invocation, tailEvent, now);
         }
       }
-      forgetBefore(printed, now - 4 * lookBackMs);
+      from = Math.max(from, now - lookBackMs);
+      forgetBefore(printed, from - lookBackMs);
       await terminal.wait(pollIntervalMs, interrupted);
     }
 
@@ -53,26 +63,70 @@ type TailEvent = { readonly key: string; readonly at: Date } & (
   | { readonly event: 'done'; readonly entry: AuditEntry }
 );
 
-/** The events since `from`, in chronological order. If there are very many, only the latest. */
-async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date): Promise<readonly TailEvent[]> {
+interface EventList {
+  /** Oldest first. */
+  readonly events: readonly TailEvent[];
+  /** Whether `maxPages` was reached, so that earlier events weren't read. */
+  readonly isTruncated: boolean;
+}
+
+/** One list for each kind of event that the filter allows. */
+async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date): Promise<readonly EventList[]> {
   const { states, scope, ...others } = filter;
-  const page = { limit: pageSize } as const;
   const hasJobFilter = states !== undefined || Object.keys(others).length > 0;
   const hasEnded = states === undefined || states.some(state => areAllFinished([state]));
 
-  const created = areAllFinished(states) ? [] : (await jobs.admin.list({ ...filter, createdFrom: from }, page)).jobs;
-  const ended = hasEnded
-    ? (await jobs.admin.list({ ...withFinishedStates(filter), finishedFrom: from }, { ...page, order: 'ended' })).jobs
-    : [];
-  const audit = hasJobFilter
-    ? []
-    : (await jobs.admin.audit({ from, ...(scope !== undefined && { scope }) }, page)).entries;
+  const lists: EventList[] = [];
+  if (!areAllFinished(states)) {
+    const created = { ...filter, createdFrom: from };
+    lists.push(
+      await readPages(
+        page => jobs.admin.list(created, page),
+        page => page.jobs.map(job => jobEvent('created', job, job.createdAt)),
+      ),
+    );
+  }
+  if (hasEnded) {
+    const ended = { ...withFinishedStates(filter), finishedFrom: from };
+    lists.push(
+      await readPages(
+        page => jobs.admin.list(ended, { ...page, order: 'ended' }),
+        page => page.jobs.map(job => jobEvent('ended', job, job.finishedAt!)),
+      ),
+    );
+  }
+  if (!hasJobFilter) {
+    lists.push(
+      await readPages(
+        page => jobs.admin.audit({ from, ...(scope !== undefined && { scope }) }, page),
+        page => page.entries.map(entry => ({ event: 'done', key: entry.id, at: entry.at, entry })),
+      ),
+    );
+  }
 
-  return [
-    ...created.map(job => jobEvent('created', job, job.createdAt)),
-    ...ended.map(job => jobEvent('ended', job, job.finishedAt!)),
-    ...audit.map((entry): TailEvent => ({ event: 'done', key: entry.id, at: entry.at, entry })),
-  ].sort((a, b) => a.at.getTime() - b.at.getTime());
+  return lists;
+}
+
+/** Follows the cursor of a list that is sorted newest first. */
+async function readPages<Page extends { readonly next: string | null }>(
+  read: (options: Pick<PageOptions, 'cursor' | 'limit'>) => Promise<Page>,
+  eventsOf: (page: Page) => readonly TailEvent[],
+): Promise<EventList> {
+  const events: TailEvent[] = [];
+  let cursor: string | null | undefined;
+
+  for (let pages = 0; cursor !== null && pages < maxPages; pages++) {
+    const page = await read({ limit: pageSize, ...(cursor !== undefined && { cursor }) });
+    events.push(...eventsOf(page));
+    cursor = page.next;
+  }
+
+  return { events: events.reverse(), isTruncated: cursor !== null };
+}
+
+/** A truncated list leaves no gap if it reaches back to an event that an earlier poll printed. */
+function hasGap({ events: [oldest], isTruncated }: EventList, printed: ReadonlyMap<string, number>): boolean {
+  return isTruncated && (oldest === undefined || !printed.has(oldest.key));
 }
 
 function withFinishedStates({ states, ...others }: JobFilter): JobFilter {
@@ -108,7 +162,7 @@ function formatEvent(tailEvent: TailEvent): readonly Span[] {
 
 function forgetBefore(printed: Map<string, number>, before: number): void {
   for (const [key, at] of printed) {
-    if (at < before && printed.size > 1) {
+    if (at < before) {
       printed.delete(key);
     }
   }

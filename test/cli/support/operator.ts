@@ -24,6 +24,8 @@ interface Place {
   readonly interrupted?: AbortSignal;
   /** Sees each piece of output as it is written. */
   readonly onWrite?: (text: string) => void;
+  /** Runs in place of each pause, such as between two polls of `tail`. */
+  readonly onWait?: () => void | Promise<void>;
 }
 
 /** Simulates an operator who types commands. A read-only command can't write. */
@@ -44,6 +46,7 @@ export class Operator {
       host = 'alpha',
       interrupted,
       onWrite,
+      onWait = () => new Promise<void>(resolve => setImmediate(resolve)),
       isShared = false,
     } = this.#place;
     const { jobs, orm, clock, driver } = this.#on;
@@ -74,7 +77,7 @@ export class Operator {
         actor: 'ann@alpha (command line)',
         host,
         now: () => clock.now() / 1000,
-        wait: () => new Promise(resolve => setImmediate(resolve)),
+        wait: async () => onWait(),
         untilInterrupted: () => interrupted ?? new AbortController().signal,
       },
       async ({ isReadOnly }) => {
