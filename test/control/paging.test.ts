@@ -1,8 +1,60 @@
 import { expect, test } from '@jest/globals';
-import type { JobFilter, JobOrder, JobPage, PageOptions } from '../../src/index.ts';
+import {
+  cursorOf,
+  keyCursorOf,
+  keyOfCursor,
+  positionOf,
+  searchCursorOf,
+  searchPositionOf,
+} from '../../src/control/cursor.ts';
+import { InvalidOptionError, type JobFilter, type JobOrder, type JobPage, type PageOptions } from '../../src/index.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { randomNumbers } from '../support/random.ts';
+import { forSeeds, resultOrError, type Random } from '../support/property.ts';
+
+const texts = ['', 'job-1', 'a'.repeat(64), '"\\', '%_+/=', '\n', '漢😀'];
+const instants = [0, -1, 1_800_000_000_000_001, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER];
+
+test('any position survives its URL-safe cursor, which fits no other kind of list', () => {
+  return forSeeds(100, random => {
+    const text = () => random.array(0, 3, () => random.oneOf(texts)).join('');
+    const key = { scope: text(), id: text() };
+    const listed = { ...key, createdAt: random.oneOf(instants) };
+    const found = { at: random.oneOf(instants), createdAt: listed.createdAt, scopeHash: text(), id: key.id };
+    const queues = ['mail', text()];
+    const cursors = [keyCursorOf(key), cursorOf(listed), searchCursorOf(found, 'due', { queues, text: 'x' })];
+    const readers = [
+      keyOfCursor,
+      positionOf,
+      (cursor: string) => searchPositionOf(cursor, 'due', { text: 'x', queues: queues.toReversed() }),
+      (cursor: string) => searchPositionOf(cursor, 'due', { text: 'y', queues }),
+      (cursor: string) => searchPositionOf(cursor, 'ended', { text: 'x', queues }),
+    ];
+
+    cursors.forEach((cursor, kind) => {
+      expect(encodeURIComponent(cursor)).toBe(cursor);
+      expect(readers.map(read => resultOrError(() => read(cursor)))).toEqual(
+        readers.map((_, index) => (index === kind ? [key, listed, found][kind] : expect.any(InvalidOptionError))),
+      );
+    });
+  });
+});
+
+/** Replaces one of the values in a cursor, or edits its text. */
+function damaged(random: Random, cursor: string): string {
+  const isJson = cursor.startsWith('W');
+  if (!isJson || random.integer(0, 3) === 0) {
+    return random.mutate(cursor, [...'-0fz=% ']);
+  }
+
+  const values = JSON.parse(Buffer.from(cursor, 'base64url').toString()) as unknown[];
+  const index = random.integer(0, values.length - 1);
+  const sameType = typeof values[index] === 'number' ? [...instants, 0.5, 1e300] : [...texts, '\0', '\ud800'];
+  values[index] = random.oneOf<unknown>([...sameType, null, {}]);
+
+  return Buffer.from(JSON.stringify(values)).toString('base64url');
+}
 
 forEachDriver(driver => {
   const on = useJobs(driver);
@@ -18,6 +70,35 @@ forEachDriver(driver => {
 
     return ids;
   }
+
+  test('a damaged cursor returns a page or throws InvalidOptionError, never a database error', async () => {
+    const { admin, outbox, queues, recurring, unitOfWork } = on.jobs;
+    for (const id of ['a', 'b']) {
+      await on.jobs.submit(aSubmission({ id }));
+      await recurring.upsert(id, { cron: '0 3 * * *', job: aSubmission() });
+      await queues.pause(id, { actor: 'ann' });
+      await unitOfWork.execute(async unit => void unit.outbox.add({ id, name: 'paid', version: '1', content: '{}' }));
+    }
+    const lists: Array<(page: { limit: number; cursor?: string }) => Promise<{ readonly next: string | null }>> = [
+      page => admin.list({}, page),
+      page => admin.list({}, { ...page, order: 'due' }),
+      page => admin.list({ text: 'e' }, { ...page, examine: 1 }),
+      page => admin.recurring(page),
+      page => admin.audit({}, page),
+      page => outbox.list({ states: ['pending'] }, page),
+    ];
+
+    for (const list of lists) {
+      const { next } = await list({ limit: 1 });
+      expect(next).not.toBeNull();
+
+      await forSeeds(25, async random => {
+        await list({ limit: 1, cursor: damaged(random, next!) }).catch((error: unknown) => {
+          expect(error).toEqual(expect.objectContaining({ code: 'INVALID_OPTION', option: 'cursor' }));
+        });
+      });
+    }
+  });
 
   const seeds = Array.from({ length: 12 }, (_, seed) => seed);
 

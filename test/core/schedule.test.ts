@@ -2,6 +2,9 @@ import { describe, expect, test } from '@jest/globals';
 import type { Missed } from '../../src/core/contracts/recurring-store.ts';
 import { checkedMissed, Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf, type Micros } from '../../src/core/basics/time.ts';
+import { InvalidOptionError } from '../../src/core/basics/errors.ts';
+import { forSeeds, resultOrError } from '../support/property.ts';
+import { randomCron } from './random-cron.ts';
 
 describe('the next occurrence', () => {
   const fields: Array<[what: string, cron: string, after: string, expected: string[]]> = [
@@ -116,6 +119,43 @@ describe('rejected', () => {
 
   test.each(['two', null, {}, { upTo: 0 }, { upTo: 1.5 }, { upTo: 1001 }, { upTo: '3' }])('missed: %p', missed => {
     expect(() => checkedMissed(missed)).toThrow(/`missed`/);
+  });
+});
+
+describe('a random expression', () => {
+  test('has the occurrences that a scan of the calendar finds, forwards and backwards', () => {
+    return forSeeds(40, random => {
+      const { cron, nextAfter } = randomCron(random);
+      const schedule = new Schedule(cron, 'UTC');
+      const start = Date.UTC(2026, 0, 1) * 1000 + random.integer(0, 4 * 365 * 86_400_000) * 1000;
+      const first = nextAfter(start);
+      const second = nextAfter(first);
+      const third = nextAfter(second);
+
+      expect({
+        cron,
+        occurrences: schedule.occurrences(start, 3),
+        plan: schedule.plan(first, third - 1, { upTo: 5 }),
+      }).toEqual({ cron, occurrences: [first, second, third], plan: { fire: [first, second], next: third } });
+    });
+  });
+
+  test('with a typo throws InvalidOptionError, or is a schedule that advances', () => {
+    const pieces = [...'019*/-,?#LW+: @x', 'MON', '99', '.5', '1e1'];
+    const start = micros('2026-01-01T00:00Z');
+
+    return forSeeds(100, random => {
+      const cron = random.mutate(randomCron(random).cron, pieces);
+      const schedule = resultOrError(() => new Schedule(cron, 'UTC'));
+      if (!(schedule instanceof Schedule)) {
+        expect({ cron, error: schedule }).toEqual({ cron, error: expect.any(InvalidOptionError) });
+        return;
+      }
+
+      const first = schedule.next(start)!;
+      const { fire, next } = schedule.plan(first, first, 'one');
+      expect({ cron, fire, advances: start < first && first < next! }).toEqual({ cron, fire: [first], advances: true });
+    });
   });
 });
 
