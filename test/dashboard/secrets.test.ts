@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { JobDetails } from '../../src/index.ts';
 import { isSecretKey, redacted, restored, withoutSecrets } from '../../src/dashboard/redaction/secrets.ts';
+import { forSeeds, type Random } from '../support/property.ts';
 
 const job = { id: 'order-1' } as JobDetails;
 const text =
@@ -92,5 +93,75 @@ describe('secrets', () => {
       'Error: card ‹hidden› declined, password=‹hidden›, Authorization: ‹hidden›, status: 402',
     );
     expect(withoutSecrets(error, { redact: 'none' }, hidden)).toBe(error);
+  });
+});
+
+describe('with random input', () => {
+  const secretKeys = ['password', 'apiKey', 'API_KEY', 'x-auth-token', 'cardToken', 'cookies'];
+  const otherKeys = ['id', 'url', 'message', 'Error', 'tokenizer', 'monkey'];
+
+  /** A JSON text, and the same text with `placeholder` for the outermost values of secret keys. */
+  function randomJson(random: Random, depth: number): { readonly json: string; readonly expected: string } {
+    const kind = random.integer(0, depth === 0 ? 0 : 3);
+    if (kind === 0) {
+      const json = random.oneOf(['null', '-1.50E+2', '9007199254740993', '"token"', '"\\\\"', '"\\",\\"token\\":{["']);
+      return { json, expected: json };
+    }
+
+    const items = random.array(0, 4, () => {
+      const { json, expected } = randomJson(random, depth - 1);
+      const key = random.oneOf([...secretKeys, ...otherKeys, 'a/b~', '']);
+      const spelled = random.oneOf([key, key.replace('e', '\\u0065')]);
+      const prefix = kind === 1 ? ' ' : `"${spelled}"${random.oneOf([':', ' :\n'])}`;
+      const isSecret = kind !== 1 && secretKeys.includes(key);
+      return { json: prefix + json, expected: prefix + (isSecret ? 'placeholder' : expected) };
+    });
+    const [open, close] = kind === 1 ? '[]' : '{}';
+    const joined = (field: 'json' | 'expected') => `${open}${items.map(item => item[field]).join()}${close}`;
+
+    return { json: joined('json'), expected: joined('expected') };
+  }
+
+  test('a payload loses the values of its secret keys and nothing else', () => {
+    return forSeeds(300, random => {
+      const { json, expected } = randomJson(random, 4);
+      const { text: masked, hidden } = redacted(json, 'secrets', job);
+
+      expect(masked.replace(/"‹hidden [^›]*›\d*"/g, 'placeholder')).toBe(expected);
+      expect(restored(masked, hidden)).toBe(json);
+    });
+  });
+
+  test('an error message loses the values after its secret keys and nothing else', () => {
+    const values = ['hunter2', 'a=b:c', 'Bearer abc.def', '"two words"', "'two words'", '"a\\"b"', '"a\\\\"'];
+
+    return forSeeds(300, random => {
+      const pairs = random.array(1, 4, () => {
+        const key = random.oneOf([...secretKeys, ...otherKeys]);
+        const context = random.oneOf(['', 'Error: ', 'url=https://example.org/?', '"body":"']);
+        const prefix = context + random.oneOf([`${key}=`, `${key}: `, `"${key}":`, `'${key}' = `]);
+        const value = random.oneOf(values);
+        const suffix = random.oneOf([', ', '&', ';', '\n', ' ']);
+        return [prefix + value + suffix, prefix + (secretKeys.includes(key) ? '‹hidden›' : value) + suffix];
+      });
+      const [message, expected] = [0, 1].map(index => pairs.map(pair => pair[index]).join(''));
+
+      expect(withoutSecrets(message!, { redact: 'secrets' })).toBe(expected);
+    });
+  });
+
+  test('an error message loses a secret of the payload that it quotes, verbatim or as JSON', () => {
+    return forSeeds(100, random => {
+      const secret = random.array(4, 8, () => random.oneOf([...'XYZ"\\\n$&.*漢'])).join('');
+      const { hidden } = redacted(JSON.stringify({ card: { holder: secret } }), 'secrets', job);
+
+      expect(
+        withoutSecrets(
+          `no ${secret} in (${JSON.stringify(secret).slice(1, -1)})`,
+          { redact: 'secrets' },
+          hidden.values(),
+        ),
+      ).toBe('no ‹hidden› in (‹hidden›)');
+    });
   });
 });

@@ -100,12 +100,24 @@ export function createRedactor(
     return () => mask;
   }
 
-  return text =>
-    values
-      .reduce((rest, value) => rest.replaceAll(value, mask), text)
-      .replace(assignment, (found, key: string, separator: string) =>
-        precedesSecret(key) ? `${key}${separator}${mask}` : found,
-      );
+  return text => maskAssignments(values.reduce((rest, value) => rest.replaceAll(value, mask), text));
+}
+
+/** Skips only the values that it masks, because another value may contain a secret: `Error: password=abc`. */
+function maskAssignments(text: string): string {
+  const parts: string[] = [];
+  let offset = 0;
+
+  for (const { 0: found, 1: key, index } of text.matchAll(assignedKey)) {
+    const start = index + found.length;
+    const value = index >= offset && precedesSecret(key!) ? assignedValue.exec(text.slice(start)) : null;
+    if (value !== null) {
+      parts.push(text.slice(offset, start), mask);
+      offset = start + value[0].length;
+    }
+  }
+
+  return parts.join('') + text.slice(offset);
 }
 
 /** Searching each string for more values than this would take seconds, so the whole string is hidden instead. */
@@ -118,12 +130,13 @@ export function isSecretKey(key: string): boolean {
 
 /** Whether a key in free text precedes a secret. `card` doesn't: "invalid card: expired" reveals nothing. */
 function precedesSecret(key: string): boolean {
-  return isSecretKey(key) && !/card/i.test(key);
+  return isSecretKey(key.replace(/card/gi, '-'));
 }
 
 const mask = '‹hidden›';
-/** `token=abc`, `"apiKey": "abc"`, `Authorization: Bearer abc` */
-const assignment = /([\w-]{3,64})(["']?\s*[:=]\s*)(?:bearer\s+|basic\s+)?(?:"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/gi;
+/** The part before the value in `token=abc`, `"apiKey": "abc"` and `Authorization: Bearer abc`. */
+const assignedKey = /([\w-]{3,64})["']?\s*[:=]\s*/g;
+const assignedValue = /^(?:bearer\s+|basic\s+)?(?:"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
 
 /** Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders. */
 const maxExamined = 20_000_000;
@@ -192,5 +205,6 @@ function scalarsOf(stored: string): string[] {
     }
   }
 
-  return scalars.filter(text => text.length >= 4);
+  // An error may quote a string as it is, or escaped as in JSON.
+  return scalars.filter(text => text.length >= 4).flatMap(text => [text, JSON.stringify(text).slice(1, -1)]);
 }
