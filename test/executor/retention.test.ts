@@ -265,7 +265,7 @@ forEachDriver(driver => {
 });
 
 function trusting(clock: ManualClock) {
-  return { look: async () => ({ at: clock.now(), isNow: true }) };
+  return { trustedTime: async () => ({ at: clock.now(), isNow: true }) };
 }
 
 /** A store with the given number of old jobs, which records its calls. */
