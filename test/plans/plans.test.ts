@@ -1,7 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { Jobs } from '../../src/jobs.ts';
+import { succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
-import { sendMail } from '../support/builders.ts';
+import { aClaim, anExecutor, sendMail } from '../support/builders.ts';
 import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { allowedRows } from './allowances.ts';
@@ -86,6 +87,26 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         await relay.stop();
 
         expect(rejectedPairs).toBeLessThan(count);
+      } finally {
+        await dropOrm(orm);
+      }
+    });
+
+    test.each([100, 500, 4000])('settling does not compare each result with each job, of %i', async count => {
+      const orm = await database.create();
+      try {
+        await addJobs(orm, 'due', count, {});
+        await database.analyze(orm);
+        let rejectedPairs = 0;
+        await database.measure(orm, reading => void (rejectedPairs += reading.rejectedPairs!));
+        const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
+        await store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
+        const { attempts } = await store.claim(aClaim({ limit: 100 }));
+
+        await store.settle(attempts.map(attempt => succeeded(attempt, { resultRef: 'mail/1' })));
+
+        expect(attempts).toHaveLength(100);
+        expect(rejectedPairs).toBeLessThan(100);
       } finally {
         await dropOrm(orm);
       }

@@ -1,6 +1,7 @@
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { Keep } from '../../core/job/keep.ts';
-import type { PlacedAttempts } from '../sql/dialect.ts';
+import type { PlacedAttempts, ResultRow } from '../sql/dialect.ts';
+import { attemptKey } from '../sql/job-row.ts';
 import type { Row } from '../sql/session.ts';
 
 /** An attempt that an executor of this process has started. */
@@ -65,11 +66,11 @@ export class HeldAttempts {
   }
 
   /**
-   * Selects the successes without result or progress, grouped by which rows to keep. Returns none if an attempt is
-   * settled twice, because the first settlement must win.
+   * Selects the successes, grouped by the statement that settles them. Returns none if an attempt is settled twice,
+   * because the first settlement must win.
    */
   plainSuccesses(settlements: readonly Settlement[]): PlacedAttempts[] {
-    const groups = new Map<Keep, { places: string[]; tokens: string[]; remains: Keep }>();
+    const groups = new Map<Group, { places: string[]; tokens: string[]; remains: Keep; results: ResultRow[] | null }>();
     const seen = new Set<string>();
     for (const settlement of settlements) {
       const { token } = settlement;
@@ -77,12 +78,18 @@ export class HeldAttempts {
         return [];
       }
       const held = this.#byToken.get(token);
-      if (held !== undefined && isPlainSuccess(settlement) && isSame(settlement, held.attempt)) {
-        const remains = remainsOf(held);
-        const group = groups.get(remains) ?? { places: [], tokens: [], remains };
-        groups.set(remains, group);
+      if (held !== undefined && settlement.outcome === 'succeeded' && isSame(settlement, held.attempt)) {
+        const kind = groupOf(settlement, held);
+        const group = groups.get(kind) ?? {
+          places: [],
+          tokens: [],
+          remains: kind === 'results' ? 'everything' : kind,
+          results: kind === 'results' ? [] : null,
+        };
+        groups.set(kind, group);
         group.places.push(held.place);
         group.tokens.push(token);
+        group.results?.push(resultRow(settlement));
       }
     }
 
@@ -100,8 +107,23 @@ export function heldAttempt(attempt: Attempt, row: Row, executorId: string, isBe
   return { attempt, executorId, place, keep: (row.keep as Keep | null) ?? 'everything', isBelowCap };
 }
 
-function isPlainSuccess(settlement: Settlement): boolean {
-  return settlement.outcome === 'succeeded' && settlement.resultRef === null && settlement.progress === null;
+type Success = Extract<Settlement, { outcome: 'succeeded' }>;
+
+/** Successes with a result or a final progress to store, or plain ones by the rows that they keep. */
+type Group = 'results' | Keep;
+
+function groupOf({ resultRef, progress }: Success, held: HeldAttempt): Group {
+  const remains = remainsOf(held);
+  return resultRef !== null || (progress !== null && remains !== 'nothing') ? 'results' : remains;
+}
+
+function resultRow(success: Success): ResultRow {
+  return {
+    ...attemptKey(success),
+    new_result_ref: success.resultRef,
+    new_progress: success.progress?.value ?? 0,
+    new_message: success.progress?.message ?? null,
+  };
 }
 
 function isSame(a: AttemptRef, b: AttemptRef): boolean {

@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { scopeHash } from '../../../src/core/job/scope.ts';
 import { useJobs } from '../../support/builders.ts';
@@ -13,11 +13,12 @@ import {
   start,
   stored,
   succeeded,
+  type StoredRow,
 } from './given.ts';
 import { changesOf, now } from './half-way.ts';
 import { StatementLog } from './statement-log.ts';
 
-// A success that has nothing to tell is settled where the job was when it started. What has moved since is found by its key.
+// Successes take a fast path. It leaves cancelled, locked and moved jobs to the general path.
 
 const plain = (attempt: Attempt) => succeeded(attempt, { resultRef: null });
 
@@ -112,6 +113,69 @@ forEachDriver(driver => {
     await on.store.cancel(keyOf(attempt), {});
 
     expect(await on.store.settle([plain(attempt)])).toEqual([{ answer: 'settled', state: 'cancelled' }]);
+  });
+
+  describe.each(['everything', 'job', 'nothing'] as const)('with keep: %s', keep => {
+    /** Settles one success, and returns the job's rows without what differs between any two jobs. */
+    async function rowsAfter(given: Parameters<typeof succeeded>[1], isReported: boolean, path: 'fast' | 'general') {
+      const attempt = await aRunningJob(on, { keep, uniqueKey: 'k' });
+      if (isReported) await on.store.progress([{ ...attempt, value: 50, message: 'half' }]);
+      const settlement = succeeded(attempt, given);
+
+      // A batch that settles an attempt twice takes the general path.
+      const [result] = await on.store.settle(path === 'fast' ? [settlement] : [settlement, settlement]);
+
+      expect(result).toEqual({ answer: 'settled', state: 'succeeded' });
+      const comparable = (row: StoredRow) =>
+        Object.fromEntries(
+          Object.entries(row)
+            .filter(([column]) => !['id', 'job_id', 'token', 'created_at'].includes(column))
+            .map(([column, value]) => [
+              column,
+              column.endsWith('_at') && value !== null ? Number(value) - on.clock.now() : value,
+            ]),
+        );
+      const { job, attempts } = await stored(on, attempt);
+      return { job: job && comparable(job), attempts: attempts.map(comparable) };
+    }
+
+    test.each([
+      ['a result', { resultRef: 'mail/"1"' }],
+      ['an empty result', { resultRef: '' }],
+      ['a result and progress', { resultRef: '1', progress: { value: 90, message: 'sent' } }],
+      ['progress without a message', { resultRef: null, progress: { value: 100, message: null } }],
+      ['low progress', { resultRef: null, progress: { value: 10, message: '' } }],
+    ])('a success with %s leaves the same rows on the fast path and the general path', async (_, given) => {
+      for (const isReported of [false, true]) {
+        expect(await rowsAfter(given, isReported, 'fast')).toEqual(await rowsAfter(given, isReported, 'general'));
+      }
+    });
+
+    test('so does a plain success, except that the fast path can leave the attempt in the job’s row', async () => {
+      const given = { resultRef: null };
+      const general = await rowsAfter(given, false, 'general');
+
+      expect(await rowsAfter(given, false, 'fast')).toEqual(
+        keep === 'job' ? { job: { ...general.job, executor_id: 'executor-1' }, attempts: [] } : general,
+      );
+      expect(await rowsAfter(given, true, 'fast')).toEqual(await rowsAfter(given, true, 'general'));
+    });
+  });
+
+  test('successes with results, also after a progress report, take no more statements than plain ones', async () => {
+    const [first, ...others] = await someRunningJobs(on, 4);
+    await on.store.progress([{ ...others[0]!, value: 50, message: null }]);
+    const plainStatements = await log.of(() => on.store.settle([plain(first!)]));
+
+    const statements = await log.of(() =>
+      on.store.settle(others.map(attempt => succeeded(attempt, { resultRef: attempt.id }))),
+    );
+
+    expect(statements).toHaveLength(plainStatements.length);
+    for (const attempt of others) {
+      const written = { state: 'succeeded', result_ref: attempt.id };
+      expect(await stored(on, attempt)).toMatchObject({ job: written, attempts: [written] });
+    }
   });
 
   if (driver === 'postgresql') {

@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { PlacedAttempts } from '../dialect.ts';
+import type { PlacedAttempts, ResultRow } from '../dialect.ts';
 import { hasNoOtherRows } from '../shared/has-no-other-rows.ts';
 import { isParent } from '../shared/is-parent.ts';
 import { recordAttempts } from '../shared/record-attempts.ts';
@@ -8,23 +8,14 @@ import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Fast path for successes without result or progress. It finds the jobs by the `ctid` that their claim returned, which
- * takes no index lookup and half the work of `settleAttempts`. The fencing token is still checked. Jobs that have a
- * cancel request, have a new `ctid`, are locked or are no longer owned are left to `settleAttempts`.
+ * Fast path for successes. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile
+ * or are no longer owned are left to the general path.
  *
  * Returns one row: the tokens of the settled attempts, and of those whose jobs have children.
  */
-export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAttempts, now: Micros): Statement {
-  // The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands
-  // of jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
-  const locked = sql`
-    select l.ctid as place, l.attempt_token as token, l.executor_id
-    from ${t.job} l
-    where l.ctid = any((select ${`{"${places.join('","')}"}`}::tid[])::tid[])
-      and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
-      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${remains === 'nothing' ? sql`and ${hasNoOtherRows('l')}` : sql``}
-    for update of l skip locked
-  `;
+export function settleByPlace(t: Tables, attempts: PlacedAttempts, now: Micros): Statement {
+  const { remains, results } = attempts;
+  const locked = results === null ? lockedByRowId(t, attempts) : lockedByKey(t, results);
   if (remains === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
     return prepared(sql`
@@ -35,7 +26,7 @@ export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAtte
     `);
   }
 
-  const answer = sql`
+  const tokens = sql`
     select string_agg(token, ',') as tokens,
            string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents
     from ended
@@ -43,19 +34,65 @@ export function settleByPlace(t: Tables, { places, tokens, remains }: PlacedAtte
   const ended = sql`
     update ${t.job} j
     set state = 'succeeded', attempt_token = null, ${remains === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
-        finished_at = ${now}, unique_hash = null, revision = j.revision + 1
+        ${results === null ? sql`` : storeResult} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
     from (${locked}) locked
     where j.ctid = locked.place
-    returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.started_at
+    returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
+              coalesce(j.started_at, j.next_run_at) as started_at
   `;
   if (remains === 'job') {
-    return prepared(sql`with ended as (${ended}) ${answer}`);
+    return prepared(sql`with ended as (${ended}) ${tokens}`);
   }
 
-  const attempts = sql`
-    select scope_hash, id, attempt_count, token, executor_id, 'succeeded', progress, progress_message, null, null, null, started_at, ${now}::bigint
+  const rows = sql`
+    select scope_hash, id, attempt_count, token, executor_id, 'succeeded', progress, progress_message, null, null, result_ref,
+           started_at, ${now}::bigint
     from ended
   `;
 
-  return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, attempts)}) ${answer}`);
+  return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`);
+}
+
+const storeResult = sql`
+  result_ref = locked.new_result_ref, progress = greatest(j.progress, locked.new_progress),
+  progress_message = coalesce(locked.new_message, j.progress_message),
+`;
+
+/**
+ * Finds the jobs by the `ctid` that their claim returned, which takes no index lookup and halves the work.
+ *
+ * The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands of
+ * jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
+ */
+function lockedByRowId(t: Tables, { places, tokens, remains }: PlacedAttempts): Statement {
+  return sql`
+    select l.ctid as place, l.attempt_token as token, l.executor_id
+    from ${t.job} l
+    where l.ctid = any((select ${`{"${places.join('","')}"}`}::tid[])::tid[])
+      and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
+      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${remains === 'nothing' ? sql`and ${hasNoOtherRows('l')}` : sql``}
+    for update of l skip locked
+  `;
+}
+
+/**
+ * Finds the jobs by primary key: a handler with a final progress has usually reported progress before, which gave its
+ * job a new `ctid`.
+ *
+ * `limit` is a planner hint that prevents a full table scan. State and cancel request are one join condition: as
+ * filters, the planner would expect one matching job, and compare every running job with every result.
+ */
+function lockedByKey(t: Tables, results: readonly ResultRow[]): Statement {
+  return sql`
+    select l.ctid as place, r.token, l.executor_id, r.new_result_ref, r.new_progress, r.new_message
+    from (
+      select * from json_to_recordset(${JSON.stringify(results)}::json) as x(
+        scope_hash varchar, id varchar, ordinal integer, token varchar, new_result_ref text, new_progress integer, new_message text
+      )
+      limit ${results.length}
+    ) r
+    join ${t.job} l on l.scope_hash = r.scope_hash and l.id = r.id
+      and (l.attempt_token = r.token and l.attempt_count = r.ordinal and l.state = 'running' and l.cancel_requested_at is null) is true
+    for update of l skip locked
+  `;
 }
