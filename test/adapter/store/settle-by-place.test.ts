@@ -179,6 +179,23 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
+    test("with keep: 'job', a reported attempt ends even if its job is back at the row id of its start", async () => {
+      const em = on.orm.em.fork();
+      await em.execute('truncate durable_job cascade');
+      const attempt = await aRunningJob(on, { keep: 'job' });
+      const rowId = () => em.execute('select ctid::text from durable_job where id = ?', [attempt.id]);
+      const atStart = await rowId();
+      await aDueJob(on);
+      await on.store.progress([{ ...attempt, value: 50, message: null }]);
+      // Rewrites the table without its dead rows. Unlike `vacuum`, it doesn't depend on other open transactions.
+      await em.execute('alter table durable_job alter column priority type integer using priority + 0');
+      expect(await rowId()).toEqual(atStart);
+
+      await on.store.settle([plain(attempt)]);
+
+      expect((await stored(on, attempt)).attempts).toMatchObject([{ state: 'succeeded' }]);
+    });
+
     test('a batch of plain successes takes one statement', async () => {
       const attempts = await someRunningJobs(on, 20);
 

@@ -1,4 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import type { Keep } from '../../../core/job/keep.ts';
 import type { PlacedAttempts, ResultRow } from '../dialect.ts';
 import { hasNoOtherRows } from '../shared/has-no-other-rows.ts';
 import { isParent } from '../shared/is-parent.ts';
@@ -70,9 +71,27 @@ function lockedByRowId(t: Tables, { places, tokens, remains }: PlacedAttempts): 
     from ${t.job} l
     where l.ctid = any((select ${`{"${places.join('","')}"}`}::tid[])::tid[])
       and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
-      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${remains === 'nothing' ? sql`and ${hasNoOtherRows('l')}` : sql``}
+      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${andNoRowIsLeft(t, remains)}
     for update of l skip locked
   `;
+}
+
+/**
+ * Excludes jobs with rows that the statement would leave behind. A progress report writes an attempt row and moves the
+ * job, but a later version of the job can reuse the first `ctid`. `offset 0` keeps the check an index lookup.
+ */
+function andNoRowIsLeft(t: Tables, remains: Keep): Statement {
+  switch (remains) {
+    case 'everything':
+      return sql``;
+    case 'job':
+      return sql`and (${hasNoOtherRows('l')} or not exists (
+        select 1 from ${t.attempt} a
+        where a.scope_hash = l.scope_hash and a.job_id = l.id and a.ordinal = l.attempt_count offset 0
+      ))`;
+    case 'nothing':
+      return sql`and ${hasNoOtherRows('l')}`;
+  }
 }
 
 /**
