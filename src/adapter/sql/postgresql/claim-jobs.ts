@@ -3,7 +3,7 @@ import type { Claim, Lane, LanePlace } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import { claimToken } from './claim-token.ts';
 import { hasState } from '../has-state.ts';
-import { isStartable } from '../shared/is-startable.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../shared/is-startable.ts';
 import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 import { startedJobs } from './started-jobs.ts';
 
@@ -17,7 +17,7 @@ const plannedFor = [100, 500];
 
 /**
  * Starts due jobs of the given lanes. Rows are locked per lane with SKIP LOCKED, so concurrent claims neither collide
- * nor wait. A queue that was paused or given a concurrency limit since the poll query yields no jobs.
+ * nor wait.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
@@ -28,7 +28,7 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
         started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
     where j.ctid = any(array(select ctid from due))
       and ${hasState('j.state', 'queued')} and ${isStartable('j')}
-      and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
+      and ${executorMayStart(t, executorId)}
   `;
   const statement = sql`
     with due as (${dueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))}),
@@ -89,9 +89,7 @@ function lockedInLane(
     where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
       and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
       and (j.next_run_at, j.created_at) >= (${from.nextRunAt}, ${from.createdAt})
-      and not exists (
-        select 1 from ${t.queue} q where q.name = ${queue} and (q.paused or (q.max_running is not null and not ${isCapped}))
-      )
+      and ${queueMayStart(t, queue, isCapped)}
     order by j.next_run_at, j.created_at
     limit ${atMost}
     for update of j skip locked

@@ -1,8 +1,8 @@
 import type { Tables } from '../tables.ts';
 import type { Start } from '../dialect.ts';
-import { sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
-import { isStartable } from '../shared/is-startable.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../shared/is-startable.ts';
 import { startedJobs } from './started-jobs.ts';
 
 /** Starts one job by key. The update itself checks state, due time, attempts and queue, so only one caller wins. */
@@ -13,11 +13,8 @@ export function startJob(t: Tables, { scopeHash, id, executorId, token, now, loc
         started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
     where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'queued')}
       and j.next_run_at <= ${now} and ${isStartable('j')}
-      and not exists (
-        select 1 from ${t.queue} q
-        where q.name = j.queue and (q.paused or (q.max_running is not null and q.name <> ${lockedQueue ?? ''}))
-      )
-      and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
+      and ${queueMayStart(t, new Raw('j.queue'), sql`q.name = ${lockedQueue ?? ''}`)}
+      and ${executorMayStart(t, executorId)}
   `;
 
   return sql`with ${startedJobs(t, update)}`;

@@ -2,7 +2,7 @@ import { attemptColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import type { Claim, Lane } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
-import { isStartable } from '../shared/is-startable.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../shared/is-startable.ts';
 import { andSuspicionAtMost } from '../shared/suspicion-at-most.ts';
 
 /** A random UUIDv4, evaluated per row. */
@@ -19,8 +19,7 @@ const newToken = new Raw(
 /**
  * Starts due jobs of the given lanes. The statement takes the write lock before it reads, so no other process can
  * interleave. Each lane is read separately, in index order and up to the limit: sorting all due jobs would make
- * draining a backlog quadratic. A queue that was paused or given a concurrency limit since the poll query yields no
- * jobs.
+ * draining a backlog quadratic.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const { lanes, executorId, limit, now } = claim;
@@ -37,7 +36,7 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
       limit ${limit}
     )
       and ${isStartable()}
-      and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
+      and ${executorMayStart(t, executorId)}
     returning ${attemptColumns}, rowid as place
   `);
 }
@@ -53,9 +52,7 @@ function dueInLane(
       from ${t.job} j
       where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
         and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
-        and not exists (
-          select 1 from ${t.queue} q where q.name = ${queue} and (q.paused or (q.max_running is not null and not ${isCapped}))
-        )
+        and ${queueMayStart(t, queue, isCapped)}
       order by j.next_run_at, j.created_at
       limit ${limit}
     )

@@ -1,9 +1,9 @@
 import { attemptColumns } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import type { Start } from '../dialect.ts';
-import { sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
-import { isStartable } from '../shared/is-startable.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../shared/is-startable.ts';
 
 /** Starts one job by key. The update itself checks state, due time, attempts and queue, so only one caller wins. */
 export function startJob(t: Tables, { scopeHash, id, executorId, token, now, lockedQueue }: Start): Statement {
@@ -13,11 +13,8 @@ export function startJob(t: Tables, { scopeHash, id, executorId, token, now, loc
         started_at = ${now}, progress = 0, progress_message = null, revision = revision + 1
     where scope_hash = ${scopeHash} and id = ${id} and ${hasState('state', 'queued')}
       and next_run_at <= ${now} and ${isStartable()}
-      and not exists (
-        select 1 from ${t.queue} q
-        where q.name = queue and (q.paused or (q.max_running is not null and q.name <> ${lockedQueue ?? ''}))
-      )
-      and exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')
+      and ${queueMayStart(t, new Raw('queue'), sql`q.name = ${lockedQueue ?? ''}`)}
+      and ${executorMayStart(t, executorId)}
     returning ${attemptColumns}, rowid as place
   `;
 }
