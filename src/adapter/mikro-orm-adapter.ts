@@ -79,9 +79,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
     const dialect = sqlDialectOf(em);
     assertSameOrmCopy(em);
-    if (dialect.name === 'postgresql') {
-      warnIfOrmOutdated(em, logger);
-    }
+    warnIfOrmOutdated(em, dialect, logger);
     const session = new OwnSession(
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
       random,
@@ -91,7 +89,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       dialect,
       clock,
       creationClock: new CreationClock(clock),
-      hints: createHintChannel(em, session, dialect.name === 'postgresql' && notifications, logger),
+      hints: createHintChannel(em, session, dialect.hasNotifications && notifications, logger),
       logger,
       held: new HeldAttempts(),
       tellResolved: resolvedEmitter(events),
@@ -127,7 +125,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   /** Stores for a single call, with a connection acquire timeout whose error names `operation`. */
   storesFor(operation: string): MikroOrmStores {
     const session = this.#sessionWithTimeout(operation);
-    const searching = this.dialect.name === 'postgresql' ? withStatementTimeout(session, operation) : session;
+    const searching = withStatementTimeout(session, this.dialect, operation);
 
     return mikroOrmStores({ ...this.#parts, session, searching });
   }

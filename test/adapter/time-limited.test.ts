@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { QueryTooSlowError } from '../../src/core/contracts/control-errors.ts';
 import { sql } from '../../src/adapter/sql/statement.ts';
 import { withStatementTimeout } from '../../src/adapter/connection/statement-timeout.ts';
+import { postgresqlDialect } from '../../src/adapter/sql/postgresql/postgresql-dialect.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { createJobs, openJobs, type TestJobs } from '../support/builders.ts';
 import { dbNameOf, drivers, dropOrm } from '../support/orm.ts';
@@ -18,14 +19,14 @@ if (drivers.includes('postgresql')) {
   test('a search is limited to three seconds, and later statements on the connection are not', async () => {
     const session = sessionOf(on);
 
-    expect(await withStatementTimeout(session, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
+    expect(await withStatementTimeout(session, postgresqlDialect, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
     expect(await session.read(shown)).toEqual([{ value: '0' }]);
   });
 
   test('a shorter application timeout is kept, and a search that exceeds it throws a specific error', async () => {
     await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '200ms'`);
     const hurried = await openJobs(on);
-    expect(await withStatementTimeout(sessionOf(hurried), 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);
+    expect(await withStatementTimeout(sessionOf(hurried), postgresqlDialect, 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);
 
     await on.orm.em.fork().transactional(async em => {
       await em.execute('lock table durable_job in access exclusive mode');

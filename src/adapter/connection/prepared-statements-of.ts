@@ -16,7 +16,10 @@ export function preparedStatementsOf(
     return null;
   }
 
-  return dialect.name === 'postgresql'
-    ? new PostgresqlPreparedStatements(em, clock, isWanted)
-    : new SqlitePreparedStatements(em);
+  switch (dialect.preparedStatements) {
+    case 'named':
+      return new PostgresqlPreparedStatements(em, clock, isWanted);
+    case 'handles':
+      return new SqlitePreparedStatements(em);
+  }
 }

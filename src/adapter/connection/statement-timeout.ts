@@ -1,15 +1,20 @@
 import { QueryTooSlowError } from '../../core/contracts/control-errors.ts';
 import { isCancelledStatement } from '../sql/database-errors.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
 import { sessionWithin, type Session } from '../sql/session.ts';
-import { sql } from '../sql/statement.ts';
 
 /**
- * Wraps a session so that each read has a server-side `statement_timeout` of three seconds. The setting is
+ * Wraps a session so that each read has the dialect's server-side statement timeout, if it has one. The setting is
  * transaction-local, so it doesn't affect the application's next statement on the connection, even behind a pooler.
  *
  * @param operation the name used in the timeout error
  */
-export function withStatementTimeout(session: Session, operation: string): Session {
+export function withStatementTimeout(session: Session, { timeouts }: SqlDialect, operation: string): Session {
+  const setTimeoutStatement = timeouts.statement;
+  if (setTimeoutStatement === null) {
+    return session;
+  }
+
   const together = async <T>(work: (within: Session) => Promise<T>): Promise<T> => {
     try {
       return await session.atomically(async run => {
@@ -33,9 +38,3 @@ export function withStatementTimeout(session: Session, operation: string): Sessi
     inTransaction: (em, tables) => session.inTransaction(em, tables),
   };
 }
-
-/** Keeps the application's own timeout if that is shorter. */
-const setTimeoutStatement = sql`
-  select set_config('statement_timeout', '3s', true)
-  where current_setting('statement_timeout')::interval not between interval '1 ms' and interval '3 s'
-`;

@@ -1,22 +1,23 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
 import { hasHiddenPool } from './hidden-pool.ts';
 
-/** Warns of the faults of MikroORM 7.0 and 7.1 on PostgreSQL that the library can't work around. */
-export function warnIfOrmOutdated(em: EntityManager, logger: Logger): void {
+/** Warns of the faults of MikroORM 7.0 and 7.1 that the library can't work around. */
+export function warnIfOrmOutdated(em: EntityManager, dialect: SqlDialect, logger: Logger): void {
   const connection = em.getConnection('write');
   if ('getKnex' in connection || 'getNativeClient' in connection || !('mapOptions' in connection)) {
     return;
   }
 
-  if (!hasHiddenPool(em)) {
+  if (!dialect.hasOneWriter && !hasHiddenPool(em)) {
     logger.warn(
       { event: 'orm_outdated', limitation: 'lost_connections' },
       'a connection that breaks inside a transaction is never returned to a pool that `driverOptions` provides: ' +
         'upgrade MikroORM to 7.2, and let it create the pool',
     );
   }
-  if (!('getAbortOptions' in em)) {
+  if (dialect.canCancelStatements && !('getAbortOptions' in em)) {
     logger.warn(
       { event: 'orm_outdated', limitation: 'statement_cancellation' },
       "MikroORM 7.0 can't cancel the running statement of a job that times out: upgrade MikroORM to 7.2",

@@ -16,7 +16,6 @@ interface KyselyTransaction {
 /** A transaction of MikroORM 6. */
 interface KnexTransaction {
   readonly client: {
-    readonly dialect: string;
     acquireConnection(): Promise<{ readonly readyForQuery?: boolean }>;
   };
   isCompleted(): boolean;
@@ -116,7 +115,8 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
  */
 async function rollBackKnex(transaction: KnexTransaction, orm: KnexConnection): Promise<void> {
   const connection = await transaction.client.acquireConnection();
-  if (transaction.client.dialect === 'postgresql' && connection.readyForQuery === false) {
+  // Only a `pg` client has this flag.
+  if (connection.readyForQuery === false) {
     await Promise.allSettled([orm.getKnex().client.cancelQuery(connection), transaction.raw('select 1')]);
   }
 

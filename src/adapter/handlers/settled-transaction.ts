@@ -7,11 +7,11 @@ import { handleCancelClientErrors } from './cancel-client-errors.ts';
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
 /**
- * Transaction options that make the `signal` signal cancel the running statement on PostgreSQL. MikroORM 6 ignores them
+ * Transaction options that make `signal` cancel the running statement on PostgreSQL. MikroORM 6 ignores them
  * and SQLite statements can't be interrupted, so there the statement runs to completion.
  */
 export function cancelOptions(signal: AbortSignal, em: EntityManager): object {
-  return sqlDialectOf(em).name === 'postgresql' ? { signal: signal, inflightQueryAbortStrategy: 'cancel query' } : {};
+  return sqlDialectOf(em).canCancelStatements ? { signal, inflightQueryAbortStrategy: 'cancel query' } : {};
 }
 
 /** Runs `work`, flushes, and settles, all in one transaction. */

@@ -1,5 +1,4 @@
 import type { SqlDialect } from '../sql/dialect.ts';
-import { limitIdleTime } from '../sql/postgresql/limit-idle-time.ts';
 import type { Run, Session } from '../sql/session.ts';
 
 /**
@@ -10,8 +9,8 @@ import type { Run, Session } from '../sql/session.ts';
 export function withSharedLocks<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
   return session.atomically(async run => {
     // Don't change the timeouts of the application's transaction.
-    if (dialect.name === 'postgresql' && !session.isTransaction) {
-      await run(limitIdleTime);
+    if (dialect.timeouts.idle !== null && !session.isTransaction) {
+      await run(dialect.timeouts.idle);
     }
 
     return work(run);
