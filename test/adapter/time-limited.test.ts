@@ -19,14 +19,18 @@ if (drivers.includes('postgresql')) {
   test('a search is limited to three seconds, and later statements on the connection are not', async () => {
     const session = sessionOf(on);
 
-    expect(await withStatementTimeout(session, postgresqlDialect, 'admin.list()').read(shown)).toEqual([{ value: '3s' }]);
+    expect(await withStatementTimeout(session, postgresqlDialect, 'admin.list()').read(shown)).toEqual([
+      { value: '3s' },
+    ]);
     expect(await session.read(shown)).toEqual([{ value: '0' }]);
   });
 
   test('a shorter application timeout is kept, and a search that exceeds it throws a specific error', async () => {
     await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '200ms'`);
     const hurried = await openJobs(on);
-    expect(await withStatementTimeout(sessionOf(hurried), postgresqlDialect, 'admin.list()').read(shown)).toEqual([{ value: '200ms' }]);
+    expect(await withStatementTimeout(sessionOf(hurried), postgresqlDialect, 'admin.list()').read(shown)).toEqual([
+      { value: '200ms' },
+    ]);
 
     await on.orm.em.fork().transactional(async em => {
       await em.execute('lock table durable_job in access exclusive mode');
