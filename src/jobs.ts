@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { assertNoAmbientTransaction } from './adapter/transactions/ambient-transaction.ts';
-import { checkRegistered, warnOfOtherList } from './adapter/sql/registered.ts';
+import { checkRegistered, warnIfEntityListsDiffer } from './adapter/sql/registered.ts';
 import { acceptedBy } from './core/job/accepted-submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
 import { adminOf, type Admin } from './control/admin.ts';
@@ -115,7 +115,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     const random = Math.random;
     const events = new EventStream(logger);
     const adapter = new MikroOrmAdapter<Em>({ em, clock, logger, events, random, ...adapterOptions });
-    warnOfOtherList(em, logger);
+    warnIfEntityListsDiffer(em, logger);
     const { stores, environment } = adapter;
     const withStores = this.#withStores();
 

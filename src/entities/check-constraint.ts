@@ -14,9 +14,9 @@ export type IsOneOf = (column: string, values: readonly string[]) => string;
  * MikroORM 6 reports a permanent schema diff. Use no commas: MikroORM 7 splits SQLite's table definition at them.
  */
 export function check(name: string, expression: string | ((isOneOf: IsOneOf) => string)): Check {
-  const inWordsOf = (isOneOf: IsOneOf) => (typeof expression === 'string' ? expression : expression(isOneOf));
+  const render = (isOneOf: IsOneOf) => (typeof expression === 'string' ? expression : expression(isOneOf));
 
-  return { name, expression: inWordsOf(oneByOne), onPostgreSql: inWordsOf(inOneArray) };
+  return { name, expression: render(asOrChain), onPostgreSql: render(asAnyArray) };
 }
 
 /**
@@ -28,10 +28,10 @@ export function checksOnSqlite(checks: readonly Check[]): Check[] {
   return checks.map(check => ({ ...check, onPostgreSql: null }));
 }
 
-const oneByOne: IsOneOf = (column, values) => values.map(value => `${column} = '${value}'`).join(' or ');
+const asOrChain: IsOneOf = (column, values) => values.map(value => `${column} = '${value}'`).join(' or ');
 
 /**
  * PostgreSQL parses CHECK constraints for every write, and one array comparison is cheaper than a chain of `or`.
  * `is true` keeps MikroORM 6 from treating the column as an enum.
  */
-const inOneArray: IsOneOf = (column, values) => `((${column})::text = any ('{${values.join(',')}}'::text[])) is true`;
+const asAnyArray: IsOneOf = (column, values) => `((${column})::text = any ('{${values.join(',')}}'::text[])) is true`;

@@ -18,19 +18,19 @@ export class CheckedStringType extends FixedStringType {
     if (!this.meta) return type; // The first call comes before the type is attached to an entity.
 
     if (databaseOf(platform) === 'postgresql') {
-      speakPostgreSql(this.meta);
+      usePostgreSqlChecks(this.meta);
 
       return type;
     }
 
-    speakSqlite(this.meta);
+    useSqliteIndexes(this.meta);
 
     return readsChecks(platform) ? type : [type, ...takeChecks(this.meta)].join(' ');
   }
 }
 
 /** Switches the constraints to their PostgreSQL variants. Those added by the application are unchanged. */
-function speakPostgreSql(meta: EntityMetadata): void {
+function usePostgreSqlChecks(meta: EntityMetadata): void {
   meta.checks = meta.checks.flatMap(check => {
     const { onPostgreSql = check.expression } = check as Partial<Check>;
     return onPostgreSql === null ? [] : [{ ...check, expression: onPostgreSql }];
@@ -38,7 +38,7 @@ function speakPostgreSql(meta: EntityMetadata): void {
 }
 
 /** Switches the indexes to their SQLite variants, where the schema qualifies the index name, not the table name. */
-function speakSqlite(meta: EntityMetadata): void {
+function useSqliteIndexes(meta: EntityMetadata): void {
   meta.indexes = meta.indexes.map(index => ({
     ...index,
     expression: ((index as Partial<Index>).onSqlite as typeof index.expression) ?? index.expression,

@@ -3,7 +3,7 @@ import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 export const idempotencyStates = ['in_progress', 'completed'] as const;
 export type IdempotencyState = (typeof idempotencyStates)[number];
@@ -40,7 +40,7 @@ export const idempotencyClaimSchema: EntitySchema<DurableIdempotencyClaim> = def
   name: 'DurableIdempotencyClaim',
   tableName: 'durable_idempotency_claim',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     keyHash: column.string().fieldName('key_hash').length(64).primary(),
     scope: column.text().fieldName('scope'),

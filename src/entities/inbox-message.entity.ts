@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { check } from './check-constraint.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
 export const inboxStates = ['processing', 'processed', 'failed', 'dead_lettered'] as const;
@@ -55,7 +55,7 @@ export const inboxMessageSchema: EntitySchema<DurableInboxMessage> = defineEntit
   name: 'DurableInboxMessage',
   tableName: 'durable_inbox_message',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     messageId: column.string().fieldName('message_id').length(255).primary(),
     consumer: column.string().fieldName('consumer').length(255).primary(),

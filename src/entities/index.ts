@@ -10,7 +10,7 @@ import { jobStatisticsSchema } from './job-statistics.entity.ts';
 import { jobSchema } from './job.entity.ts';
 import { outboxMessageSchema } from './outbox-message.entity.ts';
 import { recurringJobSchema } from './recurring-job.entity.ts';
-import { withOwnNumbers } from './own-numbers.ts';
+import { withReservedIds } from './reserved-ids.ts';
 
 export {
   IdempotencyClaim,
@@ -36,13 +36,13 @@ export {
   type MissedPolicy,
   type OverlapPolicy,
 } from './recurring-job.entity.ts';
-export { ReadOnlyEntityError } from './refuse-removal.ts';
+export { ReadOnlyEntityError } from './read-only-entity.ts';
 
 /**
  * The library's tables. Add them to the `entities` of your MikroORM configuration:
  * `entities: [Order, …, ...jobEntities]`.
  */
-export const jobEntities: EntitySchema[] = withOwnNumbers([
+export const jobEntities: EntitySchema[] = withReservedIds([
   jobSchema,
   jobAttemptSchema,
   jobDependencySchema,

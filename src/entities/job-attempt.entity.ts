@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { attemptStates, type AttemptState } from '../core/job/states.ts';
 import { check, checksOnSqlite } from './check-constraint.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
 /** One attempt of a job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
@@ -46,7 +46,7 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
   name: 'DurableJobAttempt',
   tableName: 'durable_job_attempt',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     scopeHash: column.string().fieldName('scope_hash').length(64).primary(),
     jobId: column.string().fieldName('job_id').length(128).primary(),

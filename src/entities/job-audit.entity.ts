@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * An audit log entry for an operator action. Read-only. Timestamps are microseconds since the Unix epoch, and absent
@@ -38,7 +38,7 @@ export const jobAuditSchema: EntitySchema<DurableJobAudit> = defineEntity<Durabl
   name: 'DurableJobAudit',
   tableName: 'durable_job_audit',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     id: column.string().fieldName('id').length(36).primary(),
     at: column.bigint().fieldName('at'),

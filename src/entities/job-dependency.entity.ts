@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 /** One parent that a job waits for, in the same scope. Read-only. */
 class DurableJobDependency {
@@ -26,7 +26,7 @@ export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEnt
   name: 'DurableJobDependency',
   tableName: 'durable_job_dependency',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     scopeHash: p.type(CheckedStringType).$type<string>().fieldName('scope_hash').length(64).primary(),
     jobId: column.string().fieldName('job_id').length(128).primary(),

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
 /**
@@ -36,7 +36,7 @@ export const jobExecutorSchema: EntitySchema<DurableExecutor> = defineEntity<Dur
   name: 'DurableExecutor',
   tableName: 'durable_executor',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     id: column.string().fieldName('id').length(128).primary(),
     name: column.string().fieldName('name').length(255),

@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * The settings of a queue. A queue without a row isn't paused and has no concurrency limit. Read-only. Timestamps are
@@ -29,7 +29,7 @@ export const jobQueueSchema: EntitySchema<DurableJobQueue> = defineEntity<Durabl
   name: 'DurableJobQueue',
   tableName: 'durable_job_queue',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     name: p.type(CheckedStringType).$type<string>().fieldName('name').length(255).primary(),
     paused: column.boolean().fieldName('paused'),

@@ -1,6 +1,6 @@
 import { defineEntity, type EntitySchema } from '@mikro-orm/core';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 /** The statistics of one executor for a five-minute period. Read-only. */
 class DurableJobStatistics {
@@ -19,7 +19,7 @@ export const jobStatisticsSchema: EntitySchema<DurableJobStatistics> = defineEnt
   name: 'DurableJobStatistics',
   tableName: 'durable_job_statistics',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     since: column.bigint().fieldName('since').primary(),
     executorId: column.string().fieldName('executor_id').length(128).primary(),

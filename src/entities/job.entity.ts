@@ -3,7 +3,7 @@ import { finishedStates, jobStates, type JobState } from '../core/job/states.ts'
 import { check, checksOnSqlite } from './check-constraint.ts';
 import { createIndex, createUniqueIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
 /**
@@ -113,7 +113,7 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
   name: 'DurableJob',
   tableName: 'durable_job',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     scopeHash: column.string().fieldName('scope_hash').length(64).primary(),
     id: column.string().fieldName('id').length(128).primary(),

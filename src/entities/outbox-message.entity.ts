@@ -3,7 +3,7 @@ import { outboxStates, type OutboxState } from '../core/messages/outbox-states.t
 import { check } from './check-constraint.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
 /**
@@ -72,7 +72,7 @@ export const outboxMessageSchema: EntitySchema<DurableOutboxMessage> = defineEnt
   name: 'DurableOutboxMessage',
   tableName: 'durable_outbox_message',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     id: column.string().fieldName('id').length(255).primary(),
     destination: column.string().fieldName('destination').length(255).nullable(),

@@ -3,7 +3,7 @@ import { check } from './check-constraint.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
-import { refuseRemoval } from './refuse-removal.ts';
+import { throwOnRemoval } from './read-only-entity.ts';
 
 /** Policies for missed occurrences: one job for all of them, no job, or one job each up to a limit. */
 export const missedPolicies = ['one', 'none', 'all'] as const;
@@ -78,7 +78,7 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
   name: 'DurableRecurringJob',
   tableName: 'durable_recurring_job',
   readonly: true,
-  hooks: { beforeDelete: [refuseRemoval] },
+  hooks: { beforeDelete: [throwOnRemoval] },
   properties: {
     scopeHash: column.string().fieldName('scope_hash').length(64).primary(),
     id: column.string().fieldName('id').length(128).primary(),

@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { isDataException, isRowRefused } from '../adapter/sql/database-errors.ts';
+import { isDataException, isRowRejected } from '../adapter/sql/database-errors.ts';
 import { isJobsError } from '../core/basics/errors.ts';
 import type { Message } from '../core/messages/message.ts';
 import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
@@ -124,6 +124,6 @@ function tryResultFor(error: unknown): TryResult {
     return { outcome: 'invalid', reply: 'reject', error };
   }
 
-  const isAboutRow = code === 'MESSAGE_REFUSED' || isRowRefused(error) || isDataException(error);
+  const isAboutRow = code === 'MESSAGE_REFUSED' || isRowRejected(error) || isDataException(error);
   return { outcome: isAboutRow ? 'refused' : 'unavailable', reply: 'requeue', error };
 }

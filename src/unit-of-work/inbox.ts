@@ -10,18 +10,18 @@ import {
 } from '../core/messages/message.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { InboxState } from '../entities/index.ts';
-import { lapsedError, type Acquired, type Receipt } from '../adapter/sql/messages/receipt.ts';
-import { completeReceipt } from '../adapter/sql/messages/complete-receipt.ts';
-import { deadLetterSuspect } from '../adapter/sql/messages/dead-letter-suspect.ts';
-import { failReceipt } from '../adapter/sql/messages/fail-receipt.ts';
-import { insertReceipt } from '../adapter/sql/messages/insert-receipt.ts';
-import { markDiscarded } from '../adapter/sql/messages/mark-discarded.ts';
-import { postponeReceipt } from '../adapter/sql/messages/postpone-receipt.ts';
-import { probeInbox } from '../adapter/sql/messages/probe-inbox.ts';
-import { readReceipt } from '../adapter/sql/messages/read-receipt.ts';
-import { reclaimReceipt } from '../adapter/sql/messages/reclaim-receipt.ts';
-import { renewReceipt } from '../adapter/sql/messages/renew-receipt.ts';
-import { takeOverReceipt } from '../adapter/sql/messages/take-over-receipt.ts';
+import { leaseExpiredError, type Acquired, type Receipt } from '../adapter/sql/inbox/receipt.ts';
+import { completeReceipt } from '../adapter/sql/inbox/complete-receipt.ts';
+import { deadLetterSuspect } from '../adapter/sql/inbox/dead-letter-suspect.ts';
+import { failReceipt } from '../adapter/sql/inbox/fail-receipt.ts';
+import { insertReceipt } from '../adapter/sql/inbox/insert-receipt.ts';
+import { markDiscarded } from '../adapter/sql/inbox/mark-discarded.ts';
+import { postponeReceipt } from '../adapter/sql/inbox/postpone-receipt.ts';
+import { probeInbox } from '../adapter/sql/inbox/probe-inbox.ts';
+import { readReceipt } from '../adapter/sql/inbox/read-receipt.ts';
+import { reclaimReceipt } from '../adapter/sql/inbox/reclaim-receipt.ts';
+import { renewReceipt } from '../adapter/sql/inbox/renew-receipt.ts';
+import { takeOverReceipt } from '../adapter/sql/inbox/take-over-receipt.ts';
 
 interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash'> {
   readonly state: InboxState;
@@ -80,7 +80,7 @@ export class Inbox {
   async takeOver(delivery: Delivery, maxFailures: number): Promise<Acquired> {
     const { write, tables } = this.#session;
     if (await this.#transition(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {
-      return { answer: 'dead_lettered', error: new Error(lapsedError) };
+      return { answer: 'dead_lettered', error: new Error(leaseExpiredError) };
     }
 
     const now = this.#clock.now();
@@ -166,7 +166,7 @@ function answerFor(stored: StoredReceipt, delivery: Delivery, now: Micros): Acqu
     case 'processing':
     case 'failed': {
       const until = Number(stored.busyUntil);
-      const isSuspect = stored.state === 'processing' || stored.lastError === lapsedError;
+      const isSuspect = stored.state === 'processing' || stored.lastError === leaseExpiredError;
       return isSuspect && until <= now ? { answer: 'suspect' } : { answer: 'busy', until };
     }
   }

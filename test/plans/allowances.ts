@@ -23,7 +23,7 @@ const allowances: readonly Allowance[] = [
   // A lane is counted up to 10,000 due and 10,000 scheduled jobs.
   { statement: /: with lanes\(.* as counted/, rows: () => 30_000 },
   // For the pruner's default batch, a scan of tables this small is the cheapest plan. The last step checks that pruning scales.
-  { statement: /^an executor: with (doomed|old\(id\)|results) as /, rows: size => 3 * size },
+  { statement: /^an executor: with (prunable|old\(id\)|results) as /, rows: size => 3 * size },
   // Setting jobs aside reads the first 1,000 of their lane, and each of them again to update it.
   { statement: /: with head as materialized/, rows: () => 2000 },
   // No index has the newest jobs of a state: they are searched 10,000 at a time, after a count of up to 5,000.

@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
-import { deleteReceipts } from '../../src/adapter/sql/messages/delete-receipts.ts';
-import { deleteFinishedMessages } from '../../src/adapter/sql/messages/outbox-lists.ts';
+import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
+import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { createDashboard } from '../../src/dashboard/index.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { discardedError, lapsedError } from '../../src/adapter/sql/messages/receipt.ts';
+import { discardedError, leaseExpiredError } from '../../src/adapter/sql/inbox/receipt.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
@@ -68,7 +68,11 @@ forEachDriver(driver => {
       await lapse();
 
       expect(await consume(handleOrder)).toMatchObject({ outcome: 'processed' });
-      expect(await receiptOf(world)).toMatchObject({ failureCount: 1, lastError: lapsedError, nextAttemptAt: null });
+      expect(await receiptOf(world)).toMatchObject({
+        failureCount: 1,
+        lastError: leaseExpiredError,
+        nextAttemptAt: null,
+      });
     });
 
     test('dead-letters a suspect with no failures left, without a call, until it is replayed', async () => {
@@ -78,9 +82,9 @@ forEachDriver(driver => {
       expect(await consume(uncalled)).toEqual({
         outcome: 'dead_lettered',
         reply: 'reject',
-        error: new Error(lapsedError),
+        error: new Error(leaseExpiredError),
       });
-      expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 3, lastError: lapsedError }]);
+      expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 3, lastError: leaseExpiredError }]);
 
       await operator().replay('m-1', 'billing');
       expect(await consume()).toMatchObject({ outcome: 'processed' });
@@ -239,7 +243,7 @@ forEachDriver(driver => {
       await lapse();
       await brokerInbox().markDiscarded(aMessage());
       await lapse();
-      expect(await listed()).toMatchObject([{ lastError: `${discardedError}\nlast error: ${lapsedError}` }]);
+      expect(await listed()).toMatchObject([{ lastError: `${discardedError}\nlast error: ${leaseExpiredError}` }]);
 
       expect(await operator().replay('m-1', 'billing')).toBe('waits_for_delivery');
       expect(await listed()).toEqual([]);

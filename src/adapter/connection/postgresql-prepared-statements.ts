@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../core/basics/clock.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import { isPreparedRefused } from '../sql/database-errors.ts';
+import { isPreparedStatementRejected } from '../sql/database-errors.ts';
 import { nativeClientOf } from './native-client.ts';
 import {
   isUnchangedByOnQuery,
@@ -93,7 +93,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
       );
     } catch (error) {
       // The statement wasn't executed. Its retry and all later statements are sent as plain SQL.
-      if (isPreparedRefused(error)) {
+      if (isPreparedStatementRejected(error)) {
         this.#Query = null;
       }
       throw error;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { mayBeOldServer } from './close-when-read-only.ts';
-import { isPreparedRefused, isTransient } from '../sql/database-errors.ts';
+import { isPreparedStatementRejected, isTransient } from '../sql/database-errors.ts';
 
 const maxTries = 40;
 const baseDelayMs = 5;
@@ -22,7 +22,7 @@ export async function retryTransient<T>(work: () => Promise<T>, random: () => nu
     try {
       return await work();
     } catch (error) {
-      if (attempt >= maxTries || !(isTransient(error) || isPreparedRefused(error) || mayBeOldServer(error))) {
+      if (attempt >= maxTries || !(isTransient(error) || isPreparedStatementRejected(error) || mayBeOldServer(error))) {
         throw error;
       }
     }

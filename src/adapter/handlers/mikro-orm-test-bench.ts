@@ -11,7 +11,7 @@ import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.t
 import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { hasOpenTransaction } from '../transactions/open-transaction.ts';
-import { stagedJobs } from '../sql/shared/staged-jobs.ts';
+import { stagedJobs } from '../sql/jobs/staged-jobs.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { StoreParts } from '../store/store-parts.ts';
 import type { Tables } from '../sql/tables.ts';

@@ -60,13 +60,13 @@ export function isLockTimeout(error: unknown): boolean {
  * Whether the database rejected the statement, so that it wrote nothing: any SQLSTATE except those for a lost
  * connection, exhausted resources or a server failure. System error codes (EPIPE) look like SQLSTATEs but start with E.
  */
-export function isRefusal(error: unknown): boolean {
+export function isRejectedByDatabase(error: unknown): boolean {
   const code = codeOf(error);
   return /^(?!E|08|53|57|58|XX)[0-9A-Z]{5}$/.test(code) || /^SQLITE_(CONSTRAINT|TOOBIG|MISMATCH)/.test(code);
 }
 
 /** Whether a constraint or a trigger refused a row, so that the same statement may succeed for other rows. */
-export function isRowRefused(error: unknown): boolean {
+export function isRowRejected(error: unknown): boolean {
   return /^(23|P0|SQLITE_CONSTRAINT)/.test(codeOf(error));
 }
 
@@ -84,7 +84,7 @@ export function isPoolTimeout(error: unknown): boolean {
  * Whether a statement failed because it was prepared: it is missing from the connection or already exists there (a
  * pooler in transaction mode), or a migration changed its result type.
  */
-export function isPreparedRefused(error: unknown): boolean {
+export function isPreparedStatementRejected(error: unknown): boolean {
   const code = codeOf(error);
   return (
     code === '26000' || code === '42P05' || (code === '0A000' && /cached plan/.test(String((error as Error).message)))

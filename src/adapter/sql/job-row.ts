@@ -14,7 +14,6 @@ import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/store
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
 import type { NewJobRow } from './job-columns.ts';
 import type { Row } from './session.ts';
-import type { RowKey } from './dialect.ts';
 import { Raw } from './statement.ts';
 
 /** The due time comes from `now`. `createdAt` orders the jobs and may be slightly ahead of it. */
@@ -184,6 +183,8 @@ export function toAttemptSnapshot(key: JobKey, row: Row): AttemptSnapshot {
 }
 
 /** A job's primary key. */
+export type RowKey = readonly [scopeHash: string, id: string];
+
 export function hashedKey({ scope, id }: JobKey): RowKey {
   return [scopeHash(scope), id];
 }

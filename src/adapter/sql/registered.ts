@@ -15,7 +15,7 @@ export function checkRegistered(em: EntityManager): void {
 }
 
 /** MikroORM reads `entitiesTs` where it runs TypeScript, as its CLI does, and `entities` elsewhere. */
-export function warnOfOtherList(em: EntityManager, logger: Logger): void {
+export function warnIfEntityListsDiffer(em: EntityManager, logger: Logger): void {
   const { entities, entitiesTs } = em.config.getAll();
   const lacking = hasOurs(entities) ? 'entitiesTs' : 'entities';
 

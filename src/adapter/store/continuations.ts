@@ -7,16 +7,16 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
-import { hashedKey } from '../sql/job-row.ts';
+import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
-import type { Candidates, MovedRow, RowKey, SqlDialect, TransitionedRow } from '../sql/dialect.ts';
+import type { Candidates, JobStateRow, SqlDialect, TransitionedRow } from '../sql/dialect.ts';
 import { stagedOf, type Staged } from './staged.ts';
 import type { MovingParts } from './store-parts.ts';
 
 /** The parent states that resolve children. An interrupted parent keeps them waiting. */
 const endsForChildren: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
 /** A job that has just changed state. If `is_parent` is missing, it may have children. */
-type EndedJobRow = MovedRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
+type EndedJobRow = JobStateRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
 
 /** Half the lock timeout of `touchParents`. */
 const longWait: Micros = 1_000_000;
@@ -102,7 +102,7 @@ export class Continuations {
   }
 
   /** A deleted job counts as cancelled. It had no awaiting child, but one may have been submitted meanwhile. */
-  async afterDeletion(deleted: readonly MovedRow[]): Promise<void> {
+  async afterDeletion(deleted: readonly JobStateRow[]): Promise<void> {
     await this.afterEnding(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
 
@@ -159,7 +159,7 @@ export class Continuations {
    *
    * @returns the number of cancelled jobs
    */
-  async #cancelBelow(cancelled: readonly MovedRow[]): Promise<number> {
+  async #cancelBelow(cancelled: readonly JobStateRow[]): Promise<number> {
     const keys = cancelled.map(row => [row.scope_hash, row.id] as const);
     return (await this.#resolveChildren(keys)).cancelled;
   }

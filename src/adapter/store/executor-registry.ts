@@ -5,17 +5,17 @@ import type { Micros } from '../../core/basics/time.ts';
 import { toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import {
-  anyLapsed,
+  anyLeaseExpired,
   deleteExecutors,
   insertExecutor,
-  lapseExecutors,
+  expireExecutors,
   nextLeaseEnd,
   renewLease,
   stopExecutor,
   stopUnleasedExecutors,
   updateExecutorMetadata,
-} from '../sql/shared/executors.ts';
-import { orphanedJobs, runningJobs } from '../sql/shared/running-jobs.ts';
+} from '../sql/attempts/executors.ts';
+import { orphanedJobs, runningJobs } from '../sql/attempts/running-jobs.ts';
 
 /** More attempts than any executor runs. */
 const maxHeld = 100_000;
@@ -78,11 +78,11 @@ export class ExecutorRegistry {
   ): Promise<Omit<RecoverLapsedAnswer, 'recovered'> & { readonly orphans: RunningAttempt[] }> {
     const { read, tables, write } = this.#session;
     const now = this.#clock.now();
-    if ((await read(anyLapsed(tables, Math.max(horizon ?? now, now)))).length === 0) {
+    if ((await read(anyLeaseExpired(tables, Math.max(horizon ?? now, now)))).length === 0) {
       return { lapsed: [], orphans: [] };
     }
 
-    const lapsed = await write(lapseExecutors(tables, now));
+    const lapsed = await write(expireExecutors(tables, now));
     const orphans = await read(orphanedJobs(tables, limit));
     const [next] = horizon === undefined ? [] : await read(nextLeaseEnd(tables, horizon));
     return {

@@ -1,9 +1,9 @@
 import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
-import { isRowRefused } from '../sql/database-errors.ts';
-import type { Doomed } from '../sql/dialect.ts';
+import { isRowRejected } from '../sql/database-errors.ts';
+import type { Prunable } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
-import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/shared/expired-keys.ts';
+import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/jobs/expired-keys.ts';
 import { sql } from '../sql/statement.ts';
 
 /** Bounds the failed statements of one call when most rows are refused. */
@@ -15,11 +15,11 @@ const maxRefusals = 100;
  */
 export class ExpiredJobs {
   readonly #session: Session;
-  readonly #delete: (doomed: Doomed) => Promise<number>;
+  readonly #delete: (prunable: Prunable) => Promise<number>;
   /** The last row that was tried by key. The next call continues after it. */
   readonly #positions = new Map<FinishedState, ExpiredRow>();
 
-  constructor(session: Session, deleteJobs: (doomed: Doomed) => Promise<number>) {
+  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<number>) {
     this.#session = session;
     this.#delete = deleteJobs;
   }
@@ -43,7 +43,7 @@ export class ExpiredJobs {
         deleted += await this.#delete({ of: 'state', ...page });
         this.#positions.delete(state);
       } catch (error) {
-        if (!isRowRefused(error)) {
+        if (!isRowRejected(error)) {
           throw error;
         }
         refusals.push(error);
@@ -92,7 +92,7 @@ export class ExpiredJobs {
       });
       return true;
     } catch (error) {
-      if (!isRowRefused(error)) {
+      if (!isRowRejected(error)) {
         throw error;
       }
       return false;

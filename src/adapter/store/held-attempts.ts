@@ -1,6 +1,6 @@
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { Keep } from '../../core/job/keep.ts';
-import type { PlacedAttempts, ResultRow } from '../sql/dialect.ts';
+import type { Successes, ResultRow } from '../sql/dialect.ts';
 import { attemptKey } from '../sql/job-row.ts';
 import type { Row } from '../sql/session.ts';
 
@@ -9,10 +9,10 @@ export interface HeldAttempt {
   readonly attempt: Attempt;
   readonly executorId: string;
   /** The row id of the job, as returned when the attempt started. */
-  readonly place: string;
+  readonly rowId: string;
   readonly keep: Keep;
   /** Whether the queue has a concurrency limit, so that ending the attempt frees capacity. */
-  readonly isBelowCap: boolean;
+  readonly hasConcurrencyLimit: boolean;
   /** Whether a settlement failed with an error and may have been committed anyway. */
   readonly isInDoubt?: true;
 }
@@ -32,13 +32,13 @@ export class HeldAttempts {
 
   /** @returns whether this freed capacity in a queue with a concurrency limit */
   remove(attempts: readonly AttemptRef[]): boolean {
-    let hasRoom = false;
+    let isFreed = false;
     for (const { token } of attempts) {
-      hasRoom = this.#byToken.get(token)?.isBelowCap || hasRoom;
+      isFreed = this.#byToken.get(token)?.hasConcurrencyLimit || isFreed;
       this.#byToken.delete(token);
     }
 
-    return hasRoom;
+    return isFreed;
   }
 
   doubt(attempts: readonly AttemptRef[]): void {
@@ -60,17 +60,17 @@ export class HeldAttempts {
   }
 
   /** Which of the job's rows to keep if this attempt succeeds without a result. */
-  remainsOf({ token }: AttemptRef): Keep {
+  rowsToKeep({ token }: AttemptRef): Keep {
     const held = this.#byToken.get(token);
-    return held === undefined ? 'everything' : remainsOf(held);
+    return held === undefined ? 'everything' : rowsToKeep(held);
   }
 
   /**
    * Selects the successes, grouped by the statement that settles them. Returns none if an attempt is settled twice,
    * because the first settlement must win.
    */
-  plainSuccesses(settlements: readonly Settlement[]): PlacedAttempts[] {
-    const groups = new Map<Group, { places: string[]; tokens: string[]; remains: Keep; results: ResultRow[] | null }>();
+  successesAmong(settlements: readonly Settlement[]): Successes[] {
+    const groups = new Map<Group, { rowIds: string[]; tokens: string[]; keep: Keep; results: ResultRow[] | null }>();
     const seen = new Set<string>();
     for (const settlement of settlements) {
       const { token } = settlement;
@@ -81,13 +81,13 @@ export class HeldAttempts {
       if (held !== undefined && settlement.outcome === 'succeeded' && isSame(settlement, held.attempt)) {
         const kind = groupOf(settlement, held);
         const group = groups.get(kind) ?? {
-          places: [],
+          rowIds: [],
           tokens: [],
-          remains: kind === 'results' ? 'everything' : kind,
+          keep: kind === 'results' ? 'everything' : kind,
           results: kind === 'results' ? [] : null,
         };
         groups.set(kind, group);
-        group.places.push(held.place);
+        group.rowIds.push(held.rowId);
         group.tokens.push(token);
         group.results?.push(resultRow(settlement));
       }
@@ -98,13 +98,13 @@ export class HeldAttempts {
 }
 
 /** A job with an earlier failed or interrupted attempt keeps all its rows. */
-function remainsOf({ attempt, keep }: HeldAttempt): Keep {
+function rowsToKeep({ attempt, keep }: HeldAttempt): Keep {
   return attempt.attempt === 1 ? keep : 'everything';
 }
 
-export function heldAttempt(attempt: Attempt, row: Row, executorId: string, isBelowCap: boolean): HeldAttempt {
-  const place = String(row.place);
-  return { attempt, executorId, place, keep: (row.keep as Keep | null) ?? 'everything', isBelowCap };
+export function heldAttempt(attempt: Attempt, row: Row, executorId: string, hasConcurrencyLimit: boolean): HeldAttempt {
+  const rowId = String(row.row_id);
+  return { attempt, executorId, rowId, keep: (row.keep as Keep | null) ?? 'everything', hasConcurrencyLimit };
 }
 
 type Success = Extract<Settlement, { outcome: 'succeeded' }>;
@@ -113,8 +113,8 @@ type Success = Extract<Settlement, { outcome: 'succeeded' }>;
 type Group = 'results' | Keep;
 
 function groupOf({ resultRef, progress }: Success, held: HeldAttempt): Group {
-  const remains = remainsOf(held);
-  return resultRef !== null || (progress !== null && remains !== 'nothing') ? 'results' : remains;
+  const keep = rowsToKeep(held);
+  return resultRef !== null || (progress !== null && keep !== 'nothing') ? 'results' : keep;
 }
 
 function resultRow(success: Success): ResultRow {

@@ -11,7 +11,7 @@ import {
   readKey,
   releaseKey,
   type KeyRequest,
-} from '../sql/shared/idempotency-claims.ts';
+} from '../sql/attempts/idempotency-claims.ts';
 
 /** Stores the idempotency keys of `job.once`. */
 export class MikroOrmIdempotencyStore implements IdempotencyStore {

@@ -6,7 +6,7 @@ import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { Row, Session } from '../sql/session.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
 import type { StoreParts } from './store-parts.ts';
-import { limitQueue, pauseQueue, readQueues } from '../sql/shared/queues.ts';
+import { limitQueue, pauseQueue, readQueues } from '../sql/claims/queues.ts';
 
 /** Stores queue settings: the paused flag and the concurrency limit. */
 export class MikroOrmQueueStore implements QueueStore {

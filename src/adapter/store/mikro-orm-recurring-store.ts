@@ -20,11 +20,11 @@ import { compareTexts } from '../../core/basics/text.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { AuditTrail, type AuditParts } from './audit/audit-trail.ts';
 import { insertOrGet } from './submits/insert-or-get.ts';
-import type { JobKeyRow, RecurringMove } from '../sql/dialect.ts';
+import type { JobKeyRow, RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import type { StoreParts } from './store-parts.ts';
 import { withSharedLocks } from './with-shared-locks.ts';
-import { toRecurringJob } from '../sql/recurring-row.ts';
+import { toRecurringJob } from '../sql/recurring/recurring-row.ts';
 import type { Run } from '../sql/session.ts';
 import {
   activeOfRecurring,
@@ -35,13 +35,13 @@ import {
   pageOfRecurring,
   farthestRecurring,
   pauseRecurring,
-  putRecurringBack,
+  rewindRecurring,
   readRecurring,
   removeOtherRecurring,
   removeRecurring,
   resumeRecurring,
   upsertRecurring,
-} from '../sql/shared/recurring.ts';
+} from '../sql/recurring/recurring-jobs.ts';
 
 type RecurringStoreParts = AuditParts & Pick<StoreParts, 'clock' | 'hints'>;
 
@@ -145,7 +145,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
     const { dialect, session } = this.#parts;
 
     const answers = await withSharedLocks(session, dialect, async run => {
-      const rows = await dialect.moveRecurring(run, session.tables, firings.map(moveOf));
+      const rows = await dialect.advanceRecurring(run, session.tables, firings.map(moveOf));
       const won = new Map(rows.map(toRecurringJob).map(job => [keyText(job), job]));
       const made = await this.#make(
         run,
@@ -172,7 +172,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
 
   async putBack(schedule: PutBack): Promise<number> {
     const { session } = this.#parts;
-    const { length } = await session.write(putRecurringBack(session.tables, schedule, this.#clock.now()));
+    const { length } = await session.write(rewindRecurring(session.tables, schedule, this.#clock.now()));
 
     this.#changed();
     return length;
@@ -242,7 +242,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 }
 
-function moveOf({ key, expected, next, occurrences }: Firing): RecurringMove {
+function moveOf({ key, expected, next, occurrences }: Firing): RecurringAdvance {
   const [scope_hash, id] = hashedKey(key);
   return { scope_hash, id, expected, new_next: next, new_last: occurrences.at(-1) ?? null };
 }

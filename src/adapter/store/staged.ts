@@ -1,8 +1,7 @@
 import { dueLanesOf } from '../../core/stores/due-lanes.ts';
 import type { DueLanes } from '../../core/contracts/due-lane.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { hashedKey } from '../sql/job-row.ts';
-import type { RowKey } from '../sql/dialect.ts';
+import { hashedKey, type RowKey } from '../sql/job-row.ts';
 
 /** The work that remains after a transaction commits. */
 export interface Staged {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { lastSign } from '../../../src/adapter/sql/finding/last-sign.ts';
+import { lastIdCharacter } from '../../../src/adapter/sql/search/last-id-character.ts';
 import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/postgresql-search.ts';
 import { sqliteSearch } from '../../../src/adapter/sql/sqlite/sqlite-search.ts';
 import { sql, values, type Statement } from '../../../src/adapter/sql/statement.ts';
@@ -43,7 +43,7 @@ forEachDriver(driver => {
       const known = (await run(named)).map(row => row.name as string);
 
       for (const name of known) {
-        const last = (await run(lastSign(name)))[0]!.last_sign as string | null;
+        const last = (await run(lastIdCharacter(name)))[0]!.last_character as string | null;
         expect([name, last === null]).toEqual([name, /^(cs|da|hu)-/.test(name)]);
         const outside = sql`
           with given(id) as (${values(ids.map(id => [id]))})

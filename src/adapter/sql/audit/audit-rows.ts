@@ -7,7 +7,7 @@ import { oneOf } from '../one-of.ts';
 import type { Row } from '../session.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { unplanned } from '../unplanned.ts';
+import { opaqueLimit } from '../opaque-limit.ts';
 
 export function insertAudit(
   t: Tables,
@@ -40,13 +40,13 @@ export function listAudit(
     from ${t.audit}
     where ${range(filter, after)} ${to === null ? sql`` : sql`and id >= ${to}`} ${matching(filter)}
     order by id desc
-    limit ${unplanned(limit)}
+    limit ${opaqueLimit(limit)}
   `;
 }
 
 /** The `count`th entry after the cursor, newest first. */
-export function auditEnd(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
-  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${unplanned(count - 1)}`;
+export function auditBound(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
+  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${opaqueLimit(count - 1)}`;
 }
 
 export function pruneAudit(t: Tables, before: Micros, limit: number): Statement {

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
-import type { Doomed } from '../dialect.ts';
-import { doomedJobs } from '../shared/doomed-jobs.ts';
+import type { Prunable } from '../dialect.ts';
+import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
@@ -8,18 +8,18 @@ import { sql, type Statement } from '../statement.ts';
  * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies
  * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent.
  */
-export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
+export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   return sql`
-    with doomed as materialized (
-      ${doomedJobs(t, doomed)}
+    with prunable as materialized (
+      ${prunableJobs(t, prunable)}
       for update of j skip locked
     ),
     waits as materialized (
       select d.scope_hash, d.job_id, d.parent_id
-      from doomed x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.job_id = x.id
+      from prunable x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.job_id = x.id
       union
       select d.scope_hash, d.job_id, d.parent_id
-      from doomed x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.parent_id = x.id
+      from prunable x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.parent_id = x.id
       where x.state = 'succeeded'
     ),
     dependencies as (
@@ -27,9 +27,9 @@ export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
       where d.scope_hash = w.scope_hash and d.job_id = w.job_id and d.parent_id = w.parent_id
     ),
     attempts as (
-      delete from ${t.attempt} a using doomed x where a.scope_hash = x.scope_hash and a.job_id = x.id
+      delete from ${t.attempt} a using prunable x where a.scope_hash = x.scope_hash and a.job_id = x.id
     )
-    delete from ${t.job} j using doomed x
+    delete from ${t.job} j using prunable x
     where j.scope_hash = x.scope_hash and j.id = x.id
     returning j.scope_hash, j.id, j.state
   `;

@@ -23,13 +23,13 @@ export function insertSimilarJobs(
   const own: Partial<Record<keyof NewJobRow, Statement>> = {
     id: sql`x.id`,
     payload: sql`x.payload`,
-    created_at: sql`${firstCreatedAt - 1}::bigint + x.place`,
+    created_at: sql`${firstCreatedAt - 1}::bigint + x.ordinal`,
   };
   const selected = names.map(name => own[name] ?? sql`${similar[name]}`);
 
   return prepared(sql`
     insert into ${t.job} (${new Raw(names.join(', '))})
     select ${selected.reduce((all, one) => sql`${all}, ${one}`)}
-    from unnest(string_to_array(${ids}, chr(31)), string_to_array(${payloads}, chr(31))) with ordinality as x(id, payload, place)
+    from unnest(string_to_array(${ids}, chr(31)), string_to_array(${payloads}, chr(31))) with ordinality as x(id, payload, ordinal)
   `);
 }

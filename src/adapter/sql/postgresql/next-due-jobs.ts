@@ -1,5 +1,5 @@
-import { beyond, orders } from '../finding/positions.ts';
-import type { DuePage } from '../finding/search-statements.ts';
+import { afterCursor, orders } from '../search/positions.ts';
+import type { DuePage } from '../search/search-statements.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -34,7 +34,7 @@ export function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, 
     select scope_hash, ${snapshotColumns()}
     from lane cross join lateral (
       select * from ${t.job}
-      where ${inLane} and (next_run_at, created_at) >= ${cursor} ${beyond('due', after)}
+      where ${inLane} and (next_run_at, created_at) >= ${cursor} ${afterCursor('due', after)}
         and next_run_at <= coalesce((select next_run_at from page_end), ${Number.MAX_SAFE_INTEGER})
       order by next_run_at, created_at fetch first (${limit}) rows with ties
     ) as part

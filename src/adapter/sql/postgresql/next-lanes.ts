@@ -8,10 +8,10 @@ import { sql, type Statement } from '../statement.ts';
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   return sql`
-    with recursive lanes(queue, name, version, priority, place) as (
+    with recursive lanes(queue, name, version, priority, ordinal) as (
       select ${after.queue}::varchar, ${after.name}::varchar, ${after.version}::varchar, ${after.priority}::integer, 0
       union all
-      select next.queue, next.name, next.version, next.priority, lanes.place + 1
+      select next.queue, next.name, next.version, next.priority, lanes.ordinal + 1
       from lanes cross join lateral (
         (
           select j.queue, j.name, j.version, j.priority
@@ -29,8 +29,8 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
         )
         limit 1
       ) next
-      where lanes.place < ${limit}
+      where lanes.ordinal < ${limit}
     )
-    select queue, name, version, priority from lanes where place > 0
+    select queue, name, version, priority from lanes where ordinal > 0
   `;
 }

@@ -2,31 +2,31 @@ import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { lastSign } from '../finding/last-sign.ts';
+import { lastIdCharacter } from '../search/last-id-character.ts';
 import { nextDueJobs } from './next-due-jobs.ts';
 import { nextLanes } from './next-lanes.ts';
-import { dueTimes } from '../finding/due-times.ts';
-import { allLanes, beyond, orders } from '../finding/positions.ts';
-import type { SearchStatements } from '../finding/search-statements.ts';
-import { jobsOfSet } from '../finding/small-sets.ts';
+import { dueTimes } from '../search/due-times.ts';
+import { allLanes, afterCursor, orders } from '../search/positions.ts';
+import type { SearchStatements } from '../search/search-statements.ts';
+import { jobsOfSet } from '../search/small-sets.ts';
 
 /**
  * A planner hint that is no limit at run time. PostgreSQL plans a subquery with a LIMIT separately from the outer
  * conditions. If it can't evaluate the LIMIT, it prefers a fast-start index scan to reading and sorting the whole
  * range.
  */
-const untilEnough = new Raw('limit (select null::bigint)');
+const opaqueNoLimit = new Raw('limit (select null::bigint)');
 
 /** Pages are fetched `with ties` in index order, so that only the page's rows are sorted by primary key. */
 export const postgresqlSearch: SearchStatements = {
   examined: 10_000,
-  examinedAtOnce: 10_000,
-  countedAtOnce: 100_000,
-  few: 5000,
+  examinedPerStatement: 10_000,
+  countedPerStatement: 100_000,
+  maxSmallSetSize: 5000,
   positionOf: new Raw('strpos'),
   idsFrom: async (run, prefix) => {
-    const [row] = await run(lastSign());
-    const last = row!.last_sign as string | null;
+    const [row] = await run(lastIdCharacter());
+    const last = row!.last_character as string | null;
 
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
@@ -37,9 +37,9 @@ export const postgresqlSearch: SearchStatements = {
       from (
         select * from ${t.job}
         where created_at <= ${range.last} and created_at >= ${range.first}
-        order by created_at desc ${untilEnough}
+        order by created_at desc ${opaqueNoLimit}
       ) as part
-      where true ${beyond('created', after)} ${matching}
+      where true ${afterCursor('created', after)} ${matching}
       order by created_at desc fetch first (${limit}) rows with ties
     ) as page
     order by ${orders.created}
@@ -53,9 +53,9 @@ export const postgresqlSearch: SearchStatements = {
         from (
           select * from ${t.job}
           where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
-          order by finished_at desc ${untilEnough}
+          order by finished_at desc ${opaqueNoLimit}
         ) as part
-        where true ${beyond('ended', after)} ${matching}
+        where true ${afterCursor('ended', after)} ${matching}
         order by finished_at desc fetch first (${limit}) rows with ties
       )`;
     });
@@ -77,7 +77,7 @@ export const postgresqlSearch: SearchStatements = {
         and (next_run_at, created_at) <= (${to.at}, ${to.createdAt})
       offset 0
     ) as part
-    where true ${lanes} ${beyond('due', after)} ${matching}
+    where true ${lanes} ${afterCursor('due', after)} ${matching}
     order by ${orders.due}
     limit ${limit}
   `,
@@ -86,15 +86,15 @@ export const postgresqlSearch: SearchStatements = {
 
   dueTimes: (t, part) => dueTimes(t, waitingLanes(t), part, new Raw(`string_agg(times, ',')`)),
 
-  ofSet: (t, set, order, { matching, limit }) => sql`
+  readSmallSet: (t, set, order, { matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
-    from (${jobsOfSet(t, set, null, 2 * postgresqlSearch.few)}) as few_jobs
+    from (${jobsOfSet(t, set, null, 2 * postgresqlSearch.maxSmallSetSize)}) as few_jobs
     where true ${matching}
     order by ${order}
     limit ${limit}
   `,
 
-  family: (t, [scopeHash, id], limit) => sql`
+  dependencyGraph: (t, [scopeHash, id], limit) => sql`
     with recursive member(id) as (
       select ${id}::varchar
       union
@@ -105,9 +105,9 @@ export const postgresqlSearch: SearchStatements = {
       ) as near
     )
     select ${snapshotColumns('j')}
-    from (select id, row_number() over () as place from (select id from member limit ${limit}) as ids) as closest
+    from (select id, row_number() over () as ordinal from (select id from member limit ${limit}) as ids) as closest
     left join lateral (select * from ${t.job} where scope_hash = ${scopeHash} and id = closest.id limit 1) as j on true
-    order by closest.place
+    order by closest.ordinal
   `,
 };
 

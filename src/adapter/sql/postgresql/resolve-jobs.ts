@@ -1,9 +1,9 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
-import { isParent } from '../shared/is-parent.ts';
-import { resolveCandidates, resolveVerdicts } from '../shared/resolve-candidates.ts';
-import type { WhereLocked } from './lock-wait-policy.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { resolveCandidates, resolveVerdicts } from '../dependencies/resolve-candidates.ts';
+import type { LockWaitPolicy } from './lock-wait-policy.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
@@ -19,7 +19,7 @@ import { sql, type Statement } from '../statement.ts';
  * checked outside the joins. Inside them, the planner expects few awaiting jobs and reads them all for each updated job
  * (measured: 20 s instead of 0.2 s to cancel 3,000 jobs).
  */
-export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, whereLocked: WhereLocked): Statement {
+export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lockWaitPolicy: LockWaitPolicy): Statement {
   return sql`
     with recursive
     candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates)}),
@@ -48,7 +48,7 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, wher
       select j.scope_hash, j.id, j.state, d.new_state
       from decided d join ${t.job} j on j.scope_hash = d.scope_hash and j.id = d.id
       order by j.scope_hash, j.id
-      for update of j ${whereLocked}
+      for update of j ${lockWaitPolicy}
     )
     update ${t.job} j
     set state = l.new_state,

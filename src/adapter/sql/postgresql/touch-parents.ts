@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import type { RowKey } from '../dialect.ts';
+import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
-import type { Doomed, MovedRow } from '../dialect.ts';
-import { doomedJobs } from '../shared/doomed-jobs.ts';
+import type { Prunable, JobStateRow } from '../dialect.ts';
+import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
@@ -8,30 +8,30 @@ import { jsonRows } from './json-rows.ts';
  * Step 1 of deleting finished jobs: the jobs. It takes the write lock, so none of them can be retried in the meantime.
  * Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.
  */
-export function deleteFinishedJobs(t: Tables, doomed: Doomed): Statement {
+export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   return sql`
-    with doomed as (${doomedJobs(t, doomed)})
+    with prunable as (${prunableJobs(t, prunable)})
     delete from ${t.job}
-    where (scope_hash, id) in (select scope_hash, id from doomed)
+    where (scope_hash, id) in (select scope_hash, id from prunable)
     returning scope_hash, id, state
   `;
 }
 
 /** Step 2: their attempts. */
-export function deleteAttemptsOf(t: Tables, jobs: readonly MovedRow[]): Statement {
+export function deleteAttemptsOf(t: Tables, jobs: readonly JobStateRow[]): Statement {
   return sql`delete from ${t.attempt} where (scope_hash, job_id) in (${keysOf(jobs)})`;
 }
 
 /** Step 3: their dependencies on parents. */
-export function deleteWaitsOf(t: Tables, jobs: readonly MovedRow[]): Statement {
+export function deleteDependenciesOf(t: Tables, jobs: readonly JobStateRow[]): Statement {
   return sql`delete from ${t.dependency} where (scope_hash, job_id) in (${keysOf(jobs)})`;
 }
 
 /** Step 4: the dependencies on succeeded jobs. Those on other jobs remain, so the children see a missing parent. */
-export function deleteWaitsFor(t: Tables, jobs: readonly MovedRow[]): Statement {
+export function deleteDependenciesOn(t: Tables, jobs: readonly JobStateRow[]): Statement {
   return sql`delete from ${t.dependency} where (scope_hash, parent_id) in (${keysOf(jobs)})`;
 }
 
-function keysOf(jobs: readonly MovedRow[]): Statement {
+function keysOf(jobs: readonly JobStateRow[]): Statement {
   return sql`select scope_hash, id from ${jsonRows(jobs, ['scope_hash', 'id'])}`;
 }

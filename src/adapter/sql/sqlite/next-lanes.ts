@@ -18,7 +18,7 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   )`;
 
   return sql`
-    with recursive lanes(lane, place) as (
+    with recursive lanes(lane, ordinal) as (
       select json_array(${queue}, ${name}, ${version}, ${priority}), 0
       union all
       select coalesce(
@@ -26,13 +26,13 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
         ${firstLane(sql`j.queue = ${its.queue} and j.name = ${its.name} and j.version > ${its.version}`)},
         ${firstLane(sql`j.queue = ${its.queue} and j.name > ${its.name}`)},
         ${firstLane(sql`j.queue > ${its.queue}`)}
-      ), place + 1
+      ), ordinal + 1
       from lanes
-      where lane is not null and place < ${limit}
+      where lane is not null and ordinal < ${limit}
     )
     select ${its.queue} as queue, ${its.name} as name, ${its.version} as version, ${its.priority} as priority
     from lanes
-    where lane is not null and place > 0
+    where lane is not null and ordinal > 0
   `;
 }
 

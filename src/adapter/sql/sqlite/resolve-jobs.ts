@@ -1,8 +1,8 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
-import { isParent } from '../shared/is-parent.ts';
-import { resolveCandidates, resolveVerdicts } from '../shared/resolve-candidates.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { resolveCandidates, resolveVerdicts } from '../dependencies/resolve-candidates.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**

@@ -3,17 +3,17 @@ import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { nextLanes } from './next-lanes.ts';
-import { dueTimes } from '../finding/due-times.ts';
-import { allLanes, beyond, orders } from '../finding/positions.ts';
-import type { SearchStatements } from '../finding/search-statements.ts';
-import { jobsOfSet } from '../finding/small-sets.ts';
+import { dueTimes } from '../search/due-times.ts';
+import { allLanes, afterCursor, orders } from '../search/positions.ts';
+import type { SearchStatements } from '../search/search-statements.ts';
+import { jobsOfSet } from '../search/small-sets.ts';
 
 /** `indexed by` forces the index. Otherwise SQLite sorts the whole table for one page: 6.7 s with a million jobs. */
 export const sqliteSearch: SearchStatements = {
   examined: 2000,
-  examinedAtOnce: 1000,
-  countedAtOnce: 10_000,
-  few: 2000,
+  examinedPerStatement: 1000,
+  countedPerStatement: 10_000,
+  maxSmallSetSize: 2000,
   positionOf: new Raw('instr'),
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
@@ -21,7 +21,7 @@ export const sqliteSearch: SearchStatements = {
   created: (t, { range, after, matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
     from ${t.job} indexed by durable_job_listing
-    where created_at <= ${range.last} and created_at >= ${range.first} ${beyond('created', after)} ${matching}
+    where created_at <= ${range.last} and created_at >= ${range.first} ${afterCursor('created', after)} ${matching}
     order by ${orders.created}
     limit ${limit}
   `,
@@ -32,7 +32,7 @@ export const sqliteSearch: SearchStatements = {
         select scope_hash, ${snapshotColumns()}
         from ${t.job} indexed by durable_job_finished
         where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
-          ${beyond('ended', after)} ${matching}
+          ${afterCursor('ended', after)} ${matching}
         order by ${orders.ended}
         limit ${limit}
       )`;
@@ -47,23 +47,23 @@ export const sqliteSearch: SearchStatements = {
     from lane cross join ${t.job} indexed by durable_job_claim
     where queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued' ${lanes}
       and next_run_at >= ${after?.at ?? 0} and next_run_at <= ${to.at} and (next_run_at, created_at) <= (${to.at}, ${to.createdAt})
-      ${beyond('due', after)} ${matching}
+      ${afterCursor('due', after)} ${matching}
     order by ${orders.due}
     limit ${limit}
   `,
 
   dueTimes: (t, part) => dueTimes(t, waitingLanes(t), part, new Raw(`group_concat(times)`)),
 
-  ofSet: (t, set, order, { matching, limit }) => sql`
+  readSmallSet: (t, set, order, { matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
     from ${t.job}
-    where rowid in (${jobsOfSet(t, set, { place: 'rowid' }, 2 * sqliteSearch.few)}) ${matching}
+    where rowid in (${jobsOfSet(t, set, { row_id: 'rowid' }, 2 * sqliteSearch.maxSmallSetSize)}) ${matching}
     order by +${order}
     limit ${limit}
   `,
 
   // Two recursive terms: with an `or` in one, SQLite reads the whole scope.
-  family: (t, [scopeHash, id], limit) => sql`
+  dependencyGraph: (t, [scopeHash, id], limit) => sql`
     with recursive member(id) as (
       select ${id}
       union

@@ -1,7 +1,7 @@
 import { entryOf, noteOfCall, type AuditNote } from '../../../core/stores/audit-note.ts';
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/contracts/audit-queries.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import { auditEnd, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
+import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { StoreParts } from '../store-parts.ts';
 
@@ -70,7 +70,7 @@ export class AuditTrail {
   ): Promise<AuditAnswer> {
     const { session, searching = session, dialect } = this.#parts;
     const { read, tables } = searching;
-    const [end] = isIndexed(filter) ? [] : await read(auditEnd(tables, filter, after, dialect.search.examined));
+    const [end] = isIndexed(filter) ? [] : await read(auditBound(tables, filter, after, dialect.search.examined));
     const to = end === undefined ? null : (end.id as string);
     const rows = await read(listAudit(tables, filter, { after, to, limit: limit + 1 }));
     const entries = rows.slice(0, limit).map(toAuditEntry);
@@ -93,8 +93,8 @@ export class AuditTrail {
   /** Not cached: a new version may run before its migration, and an application may have one schema per tenant. */
   async #hasTable(run: Run): Promise<boolean> {
     const { session, dialect, logger } = this.#parts;
-    const isThere = await dialect.hasTable(run, session.tables.audit);
-    if (!isThere && !warned.has(logger)) {
+    const isAnyPriority = await dialect.hasTable(run, session.tables.audit);
+    if (!isAnyPriority && !warned.has(logger)) {
       warned.add(logger);
       logger.warn(
         { event: 'audit_missing' },
@@ -102,7 +102,7 @@ export class AuditTrail {
       );
     }
 
-    return isThere;
+    return isAnyPriority;
   }
 }
 

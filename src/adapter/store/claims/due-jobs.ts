@@ -16,9 +16,9 @@ import {
 import { roomsBelowCaps } from './rooms-below-caps.ts';
 import { bareLane, byFirstJob, earliest, groupsByUrgency, hasRoom, toLane, type SeenLane } from './seen-lane.ts';
 import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
-import type { Lane, LanePlace, SqlDialect, Start } from '../../sql/dialect.ts';
-import { look } from '../../sql/shared/look.ts';
-import { cappedQueueOf } from '../../sql/shared/queues.ts';
+import type { Lane, LanePosition, SqlDialect, Start } from '../../sql/dialect.ts';
+import { pollLanes } from '../../sql/claims/poll-lanes.ts';
+import { limitedQueueOf } from '../../sql/claims/queues.ts';
 import { prepared } from '../../sql/statement.ts';
 import { heldAttempt } from '../held-attempts.ts';
 import type { StoreParts } from '../store-parts.ts';
@@ -29,7 +29,7 @@ import { withSharedLocks } from '../with-shared-locks.ts';
 interface Claimed {
   readonly attempts: Attempt[];
   /** The position of the last claimed job, if the claim covered a single lane. */
-  readonly last: LanePlace | null;
+  readonly last: LanePosition | null;
 }
 
 const nothing: Claimed = { attempts: [], last: null };
@@ -79,7 +79,7 @@ export class DueJobs {
       return this.#hold(row, job, false);
     }
 
-    const [capped] = await this.#session.read(cappedQueueOf(this.#session.tables, job.scopeHash, job.id));
+    const [capped] = await this.#session.read(limitedQueueOf(this.#session.tables, job.scopeHash, job.id));
     if (capped === undefined) {
       return null;
     }
@@ -128,7 +128,7 @@ export class DueJobs {
 
   /** Claims from notified lanes, skipping the poll query. Queues with a concurrency limit yield no jobs here. */
   async #claimTold(request: ClaimRequest, told: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
-    const lanes = told.map(lane => ({ ...lane, isCapped: false }));
+    const lanes = told.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
     const { attempts } = lanes.length > 0 && request.limit > 0 ? await this.#claimFrom(request, lanes, now) : nothing;
 
     return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false };
@@ -136,7 +136,7 @@ export class DueJobs {
 
   async #lookAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
-    const statement = look(this.#session.tables, request, now);
+    const statement = pollLanes(this.#session.tables, request, now);
     // Prepare only while draining a backlog. An idle executor would pay an extra statement per poll to refresh the
     // plan.
     const isBusy = this.#known.has(executorId);
@@ -158,7 +158,7 @@ export class DueJobs {
     }
 
     const { attempts, last, begun } = await this.#claimInSteps(request, due, now);
-    if (attempts.length === limit && !due.some(lane => lane.isCapped)) {
+    if (attempts.length === limit && !due.some(lane => lane.hasConcurrencyLimit)) {
       const known = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
       this.#known.set(executorId, knownAfter(known, begun, attempts, last));
     }
@@ -180,7 +180,7 @@ export class DueJobs {
     // If the lanes don't fit one statement, reduce the batch size. The next claim gets the rest.
     const limit = due.length > maxLanes ? Math.min(request.limit, maxLanes) : request.limit;
     const claimed: Attempt[] = [];
-    let last: LanePlace | null = null;
+    let last: LanePosition | null = null;
     let begun = 0;
 
     for (
@@ -203,9 +203,9 @@ export class DueJobs {
     request: ClaimRequest,
     lanes: readonly Lane[],
     now: Micros,
-    from: LanePlace | null = null,
+    from: LanePosition | null = null,
   ): Promise<Claimed> {
-    const capped = new Set(lanes.filter(({ isCapped }) => isCapped).map(({ queue }) => queue));
+    const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
     const rows =
       capped.size > 0
         ? await withSharedLocks(this.#session, this.#dialect, run =>
@@ -223,7 +223,7 @@ export class DueJobs {
 
   /** Claims within the concurrency limits. The queue rows stay locked from the count until the transaction ends. */
   async #claimBelowCaps(session: Session, request: ClaimRequest, due: readonly Lane[], now: Micros): Promise<Row[]> {
-    const capped = [...new Set(due.filter(lane => lane.isCapped).map(lane => lane.queue))].sort();
+    const capped = [...new Set(due.filter(lane => lane.hasConcurrencyLimit).map(lane => lane.queue))].sort();
     const roomOf = await roomsBelowCaps(session, this.#dialect, capped);
 
     const claimed: Row[] = [];
@@ -246,7 +246,7 @@ export class DueJobs {
     { executorId, limit, maxSuspicion }: ClaimRequest,
     lanes: readonly Lane[],
     now: Micros,
-    { session = this.#session, from = null }: { readonly session?: Session; readonly from?: LanePlace | null } = {},
+    { session = this.#session, from = null }: { readonly session?: Session; readonly from?: LanePosition | null } = {},
   ): Promise<Row[]> {
     const claim = { lanes: lanes.map(bareLane), from, executorId, limit, maxSuspicion, now };
     return (await this.#dialect.claimJobs(session, claim)).sort(byClaimOrder);
@@ -265,6 +265,6 @@ function byDueTime(a: Attempt, b: Attempt): number {
   return b.priority - a.priority || a.scheduledFor - b.scheduledFor;
 }
 
-function placeOf(row: Row | undefined): LanePlace | null {
+function placeOf(row: Row | undefined): LanePosition | null {
   return row === undefined ? null : { nextRunAt: Number(row.next_run_at), createdAt: Number(row.created_at) };
 }

@@ -1,7 +1,7 @@
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { SeenLane } from './seen-lane.ts';
-import type { LanePlace } from '../../sql/dialect.ts';
+import type { LanePosition } from '../../sql/dialect.ts';
 
 /**
  * Cached lanes (queue + name + version + priority) that filled the last claim, and the period in which they can be
@@ -13,7 +13,7 @@ export interface KnownLanes {
   /** The number of leading lanes already claimed from. The position of their next jobs is unknown. */
   readonly begun: number;
   /** The position of the last claimed job, if there is a single lane. */
-  readonly from: LanePlace | null;
+  readonly from: LanePosition | null;
   readonly isHeldBack: boolean;
   readonly since: Micros;
   readonly until: Micros;
@@ -57,7 +57,7 @@ export function knownAfter(
   known: KnownLanes,
   claimedFrom: number,
   attempts: readonly Attempt[],
-  from: LanePlace | null,
+  from: LanePosition | null,
 ): KnownLanes {
   const lowest = Math.min(...attempts.map(({ priority }) => priority));
   const emptied = known.lanes.findIndex(({ priority }) => priority <= lowest);

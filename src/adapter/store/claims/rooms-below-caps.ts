@@ -1,6 +1,6 @@
 import type { Row, Session } from '../../sql/session.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { countRunning } from '../../sql/shared/queues.ts';
+import { countRunning } from '../../sql/claims/queues.ts';
 
 /**
  * The free capacity of each queue under its concurrency limit. Locks the queue rows, so the result holds until the

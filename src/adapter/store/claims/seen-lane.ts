@@ -1,11 +1,11 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Row } from '../../sql/session.ts';
-import type { Lane, LanePlace } from '../../sql/dialect.ts';
+import type { Lane, LanePosition } from '../../sql/dialect.ts';
 
 /** A poll query result: a lane (queue + name + version + priority) with queued jobs, and its queue's settings. */
 export interface SeenLane extends Lane {
   /** The position of the lane's first job. */
-  readonly first: LanePlace;
+  readonly first: LanePosition;
   /** Whether the first job is due but can't be started. */
   readonly isBlocked: boolean;
   readonly isPaused: boolean;
@@ -15,7 +15,7 @@ export interface SeenLane extends Lane {
 }
 
 export function toLane(row: Row): SeenLane {
-  const [nextRunAt, createdAt, blocked] = (row.first_place as string).split(' ');
+  const [nextRunAt, createdAt, blocked] = (row.first_position as string).split(' ');
 
   return {
     queue: row.queue as string,
@@ -25,14 +25,14 @@ export function toLane(row: Row): SeenLane {
     first: { nextRunAt: Number(nextRunAt), createdAt: Number(createdAt) },
     isBlocked: blocked !== undefined,
     isPaused: Boolean(row.paused),
-    isCapped: row.max_running !== null,
+    hasConcurrencyLimit: row.max_running !== null,
     maxRunning: row.max_running === null ? null : Number(row.max_running),
     running: Number(row.running),
   };
 }
 
-export function bareLane({ queue, name, version, priority, isCapped }: Lane): Lane {
-  return { queue, name, version, priority, isCapped };
+export function bareLane({ queue, name, version, priority, hasConcurrencyLimit }: Lane): Lane {
+  return { queue, name, version, priority, hasConcurrencyLimit };
 }
 
 export function hasRoom({ maxRunning, running }: SeenLane): boolean {
@@ -61,7 +61,7 @@ export interface LaneGroup {
 export function groupsByUrgency(due: readonly Lane[]): LaneGroup[] {
   const groups = new Map<string, LaneGroup>();
   for (const lane of due) {
-    const queue = lane.isCapped ? lane.queue : null;
+    const queue = lane.hasConcurrencyLimit ? lane.queue : null;
     const key = JSON.stringify([lane.priority, queue]);
     groups.set(key, { queue, lanes: [...(groups.get(key)?.lanes ?? []), lane] });
   }

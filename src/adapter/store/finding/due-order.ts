@@ -1,7 +1,7 @@
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
-import { hasOnly } from '../../sql/finding/matching.ts';
-import { allLanes } from '../../sql/finding/positions.ts';
-import type { DueTimesPart, SearchTimes } from '../../sql/finding/search-statements.ts';
+import { hasOnly } from '../../sql/search/matching.ts';
+import { allLanes } from '../../sql/search/positions.ts';
+import type { DueTimesPart, SearchTimes } from '../../sql/search/search-statements.ts';
 import { oneOf } from '../../sql/one-of.ts';
 import type { Row } from '../../sql/session.ts';
 import { sql } from '../../sql/statement.ts';

@@ -9,11 +9,11 @@ import type {
 import { scopeHash } from '../../../core/job/scope.ts';
 import { storedMetadataOf } from '../../../core/job/stored-fields.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { matching } from '../../sql/finding/matching.ts';
-import { beyond, orders } from '../../sql/finding/positions.ts';
-import type { SearchStatements, SearchTimes } from '../../sql/finding/search-statements.ts';
-import { scopeHashes } from '../../sql/finding/scope-hashes.ts';
-import { countSets, smallSetsFor, type SmallSet } from '../../sql/finding/small-sets.ts';
+import { matching } from '../../sql/search/matching.ts';
+import { afterCursor, orders } from '../../sql/search/positions.ts';
+import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
+import { scopeHashes } from '../../sql/search/scope-hashes.ts';
+import { countSets, smallSetsFor, type SmallSet } from '../../sql/search/small-sets.ts';
 import { toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { sql, type Statement } from '../../sql/statement.ts';
@@ -79,9 +79,9 @@ export class JobSearch {
 
   async #inSet(set: SmallSet, matches: Statement, filter: JobFilter, request: SearchRequest): Promise<Found> {
     const { read, tables } = this.#session;
-    const part = { matching: sql`${beyond(request.order, request.after)} ${matches}`, limit: request.limit + 1 };
+    const part = { matching: sql`${afterCursor(request.order, request.after)} ${matches}`, limit: request.limit + 1 };
 
-    return pageOf(await read(this.#statements.ofSet(tables, set, orders[request.order], part)), filter, request);
+    return pageOf(await read(this.#statements.readSmallSet(tables, set, orders[request.order], part)), filter, request);
   }
 
   async #inOrder(order: SearchOrder, filter: JobFilter, request: SearchRequest): Promise<Found> {
@@ -91,7 +91,7 @@ export class JobSearch {
     let place = request.after;
 
     for (;;) {
-      const count = Math.min(left, this.#statements.examinedAtOnce);
+      const count = Math.min(left, this.#statements.examinedPerStatement);
       const end = order.isExact ? null : await order.endOf(place, count);
       rows.push(...(await order.read(place, end, limit + 1 - rows.length)));
       if (end === null || rows.length > limit) {
@@ -116,7 +116,7 @@ export class JobSearch {
     if (sets.length === 0) {
       return null;
     }
-    const most = this.#statements.few;
+    const most = this.#statements.maxSmallSetSize;
     const [counts] = await read(countSets(tables, sets, most + 1));
 
     return sets.find((_, index) => Number(counts![`set_${index}`]) <= most) ?? null;
@@ -125,7 +125,7 @@ export class JobSearch {
   /** All scope hashes, or null if there are too many scopes to look up the ids in each. */
   async #scopes({ ids }: JobFilter): Promise<string[] | null> {
     const { read, tables } = this.#session;
-    const most = Math.min(maxScopes, Math.floor(this.#statements.few / Math.max(1, ids?.length ?? 1)));
+    const most = Math.min(maxScopes, Math.floor(this.#statements.maxSmallSetSize / Math.max(1, ids?.length ?? 1)));
     const rows = await read(scopeHashes(tables, '', most + 1));
 
     return rows.length > most ? null : rows.map(({ hash }) => hash as string);

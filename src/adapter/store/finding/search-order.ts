@@ -1,6 +1,6 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
-import type { SearchStatements, SearchTimes } from '../../sql/finding/search-statements.ts';
+import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import type { Statement } from '../../sql/statement.ts';
 

@@ -1,9 +1,9 @@
 import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { microsOf, type Micros } from '../../../core/basics/time.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../../core/job/states.ts';
-import { createdEnd, endedEnd } from '../../sql/finding/part-ends.ts';
-import { hasOnly } from '../../sql/finding/matching.ts';
-import type { InstantRange, SearchTimes } from '../../sql/finding/search-statements.ts';
+import { createdAtBound, finishedAtBound } from '../../sql/search/time-bounds.ts';
+import { hasOnly } from '../../sql/search/matching.ts';
+import type { InstantRange, SearchTimes } from '../../sql/search/search-statements.ts';
 import type { Row } from '../../sql/session.ts';
 import { sql } from '../../sql/statement.ts';
 import { byDueTime } from './due-order.ts';
@@ -23,7 +23,7 @@ function byCreation({ session: { read, tables }, statements, filter, matching }:
     read: (after, to, limit) => {
       return read(statements.created(tables, { range: rangeOf(after, to), after, matching: conditions, limit }));
     },
-    endOf: async (after, count) => endIn(await read(createdEnd(tables, rangeOf(after, null), count))),
+    endOf: async (after, count) => endIn(await read(createdAtBound(tables, rangeOf(after, null), count))),
   };
 }
 
@@ -41,7 +41,9 @@ function byEnd({ session: { read, tables }, statements, filter, matching }: Orde
       return states.length === 0 ? [] : read(statements.ended(tables, states, part));
     },
     endOf: async (after, count) => {
-      return states.length === 0 ? null : endIn(await read(endedEnd(tables, states, rangeOf(after, null), count)));
+      return states.length === 0
+        ? null
+        : endIn(await read(finishedAtBound(tables, states, rangeOf(after, null), count)));
     },
   };
 }

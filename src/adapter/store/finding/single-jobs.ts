@@ -2,11 +2,11 @@ import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { JobDetails, JobFamily } from '../../../core/job/job-details.ts';
 import type { JobSnapshot } from '../../../core/job/snapshot.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { dependenciesOf } from '../../sql/finding/dependencies-of.ts';
-import { readDetails, toDetails } from '../../sql/finding/job-details.ts';
-import { jobsWithId } from '../../sql/finding/jobs-with-id.ts';
-import { scopeHashes } from '../../sql/finding/scope-hashes.ts';
-import type { SearchStatements } from '../../sql/finding/search-statements.ts';
+import { dependenciesOf } from '../../sql/search/dependencies-of.ts';
+import { readDetails, toDetails } from '../../sql/search/job-details.ts';
+import { jobsWithId } from '../../sql/search/jobs-with-id.ts';
+import { scopeHashes } from '../../sql/search/scope-hashes.ts';
+import type { SearchStatements } from '../../sql/search/search-statements.ts';
 import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
 
@@ -39,7 +39,7 @@ export async function readFamily(
   limit: number,
 ): Promise<JobFamily> {
   const [scopeHash, id] = hashedKey(key);
-  const rows = await read(statements.family(tables, [scopeHash, id], limit + 1));
+  const rows = await read(statements.dependencyGraph(tables, [scopeHash, id], limit + 1));
   const jobs = rows.slice(0, limit).flatMap(row => (row.id === null ? [] : toSnapshot(row)));
   const found = new Set(jobs.map(job => job.id));
   if (!found.has(id)) {

@@ -11,14 +11,14 @@ import type {
   LaneQueries,
 } from '../../../core/contracts/queries/lane-queries.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { matching } from '../../sql/finding/matching.ts';
+import { matching } from '../../sql/search/matching.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import { readTogether, type Session } from '../../sql/session.ts';
-import { countLanes } from '../../sql/shared/count-lanes.ts';
-import { countLanesBefore, placeOfJob } from '../../sql/shared/jobs-before.ts';
-import { dueByQueue } from '../../sql/shared/list-jobs.ts';
-import { awaitedParents } from '../../sql/shared/parents-of.ts';
-import { orphanedJobs } from '../../sql/shared/running-jobs.ts';
+import { countLanes } from '../../sql/claims/count-lanes.ts';
+import { countLanesBefore, positionOfJob } from '../../sql/claims/jobs-before.ts';
+import { dueByQueue } from '../../sql/jobs/list-jobs.ts';
+import { awaitedParents } from '../../sql/dependencies/parents-of.ts';
+import { orphanedJobs } from '../../sql/attempts/running-jobs.ts';
 import { boundedCount, countOnWay } from '../finding/bounded-count.ts';
 import type { StoreParts } from '../store-parts.ts';
 import { countTogether, sumTogether, type LaneCount } from './count-together.ts';
@@ -72,10 +72,10 @@ export class MikroOrmLaneQueries implements LaneQueries {
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
-    const { positionOf, examinedAtOnce: atOnce } = this.#dialect.search;
+    const { positionOf, examinedPerStatement: atOnce } = this.#dialect.search;
     const looks = { matching: matching(filter, positionOf), atOnce };
-    const count = await boundedCount(filter, upTo, (way, left) => {
-      return way.hasLanes ? this.#countQueued(filter, left) : countOnWay(this.#session, way, looks, left);
+    const count = await boundedCount(filter, upTo, (range, left) => {
+      return range.hasLanes ? this.#countQueued(filter, left) : countOnWay(this.#session, range, looks, left);
     });
     return Object.freeze(count);
   }
@@ -86,7 +86,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
     return readTogether(this.#session, async session => {
       const { read, tables } = session;
       const now = this.#clock.now();
-      const [row] = await read(placeOfJob(tables, ...hashedKey(key)));
+      const [row] = await read(positionOfJob(tables, ...hashedKey(key)));
       if (row === undefined) {
         return { count: 0, isMore: false };
       }
@@ -100,7 +100,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
       const lanes = found.filter(lane => lane.priority >= place.priority && isCounted(lane));
 
       const statement: LaneCount['statement'] = (some, limit) => countLanesBefore(tables, some, place, now, limit);
-      return sumTogether(session, lanes, { statement, entriesAtOnce: this.#dialect.search.countedAtOnce }, upTo);
+      return sumTogether(session, lanes, { statement, entriesAtOnce: this.#dialect.search.countedPerStatement }, upTo);
     });
   }
 
@@ -126,7 +126,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
   #countAt(now: Micros): LaneCount {
     return {
       statement: (lanes, limit) => countLanes(this.#session.tables, lanes, now, limit),
-      entriesAtOnce: this.#dialect.search.countedAtOnce,
+      entriesAtOnce: this.#dialect.search.countedPerStatement,
     };
   }
 }

@@ -12,11 +12,11 @@ import type {
 } from '../../../core/contracts/messages/inbox-queries.ts';
 import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { contentOf } from '../../../core/messages/message.ts';
-import { listDeadLettered, receiptExists, reviveReceipt, sendAgain } from '../../sql/messages/inbox-lists.ts';
-import { readMessage } from '../../sql/messages/outbox-lists.ts';
-import { discardedError } from '../../sql/messages/receipt.ts';
+import { listDeadLettered, receiptExists, reviveReceipt, resendSentMessage } from '../../sql/inbox/inbox-lists.ts';
+import { readMessage } from '../../sql/outbox/outbox-lists.ts';
+import { discardedError } from '../../sql/inbox/receipt.ts';
 import type { Row, Session } from '../../sql/session.ts';
-import { stuckReceipts } from '../../sql/messages/stuck-receipts.ts';
+import { stuckReceipts } from '../../sql/inbox/stuck-receipts.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';
@@ -83,7 +83,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
         sent!.name === receipt.name &&
         sent!.version === receipt.version &&
         sha256(contentOf(document) ?? '') === receipt.contentHash;
-      const again = isSame ? await run(sendAgain(tables, messageId, sha256(document), now)) : [];
+      const again = isSame ? await run(resendSentMessage(tables, messageId, sha256(document), now)) : [];
       const answer = again.length > 0 ? 'resent' : 'waits_for_delivery';
       const message = { scope: null, id: messageId };
       await this.#audit.note(run, by, [noteOf('replay_message', message, answer, { consumer })]);

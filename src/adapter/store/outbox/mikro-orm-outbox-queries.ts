@@ -22,7 +22,7 @@ import {
   readMessage,
   resendMessages,
   unsentMessages,
-} from '../../sql/messages/outbox-lists.ts';
+} from '../../sql/outbox/outbox-lists.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreParts } from '../store-parts.ts';

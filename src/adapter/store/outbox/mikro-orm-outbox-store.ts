@@ -12,12 +12,12 @@ import type {
   StoredMessage,
 } from '../../../core/contracts/messages/outbox-store.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { isRowRefused } from '../../sql/database-errors.ts';
+import { isRowRejected } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { firstOfKeys } from '../../sql/messages/first-of-keys.ts';
-import { deleteMessagesById, dueMessageIds, finishedMessageIds } from '../../sql/messages/outbox-ids.ts';
-import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/messages/outbox-lists.ts';
-import type { MessageClaim, MessageOutcomeRow } from '../../sql/messages/outbox-moves.ts';
+import { firstOfKeys } from '../../sql/outbox/first-of-keys.ts';
+import { deleteMessagesById, dueMessageIds, finishedMessageIds } from '../../sql/outbox/outbox-ids.ts';
+import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/outbox/outbox-lists.ts';
+import type { MessageClaim, MessageOutcomeRow } from '../../sql/outbox/outbox-claims.ts';
 import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { RefusedRows } from './refused-rows.ts';
@@ -210,7 +210,7 @@ async function unlessRefused(statement: Promise<Row[]>): Promise<Row[] | null> {
   try {
     return await statement;
   } catch (error) {
-    if (isRowRefused(error)) {
+    if (isRowRejected(error)) {
       return null;
     }
     throw error;

@@ -1,7 +1,7 @@
 import { uptime } from '../../../core/basics/clock.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { OnRowRefused } from '../../../core/contracts/messages/outbox-store.ts';
-import { isRowRefused } from '../../sql/database-errors.ts';
+import { isRowRejected } from '../../sql/database-errors.ts';
 import type { Row } from '../../sql/session.ts';
 
 const skipFor: Micros = 60_000_000;
@@ -29,7 +29,7 @@ export class RefusedRows {
     try {
       return await write(items);
     } catch (error) {
-      if (!isRowRefused(error) || items.length === 0 || this.ids.size >= maxRows) {
+      if (!isRowRejected(error) || items.length === 0 || this.ids.size >= maxRows) {
         throw error;
       }
       if (items.length === 1) {

@@ -6,8 +6,8 @@ import {
   outboxDifferences,
   type FrozenMessage,
 } from '../../../core/messages/message.ts';
-import { insertOutboxMessages, type NewMessage } from '../../sql/messages/insert-outbox-messages.ts';
-import { readOutboxMessages } from '../../sql/messages/read-outbox-messages.ts';
+import { insertOutboxMessages, type NewMessage } from '../../sql/outbox/insert-outbox-messages.ts';
+import { readOutboxMessages } from '../../sql/outbox/read-outbox-messages.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
 

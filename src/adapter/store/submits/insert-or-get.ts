@@ -12,9 +12,9 @@ import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
-import { deleteDependencies, deleteJobs } from '../../sql/shared/delete-jobs.ts';
-import { insertDependencies, missingParents } from '../../sql/shared/insert-dependencies.ts';
-import { readByIdentity, readByUniqueHash } from '../../sql/shared/read-jobs.ts';
+import { deleteDependencies, deleteJobs } from '../../sql/jobs/delete-jobs.ts';
+import { insertDependencies, missingParents } from '../../sql/dependencies/insert-dependencies.ts';
+import { readByIdentity, readByUniqueHash } from '../../sql/jobs/read-jobs.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 /**

@@ -3,14 +3,14 @@ import { dueLanesOf } from '../../../core/stores/due-lanes.ts';
 import { nextTurn, flushMicrotasks } from '../../../core/loops/next-turn.ts';
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
-import { isRefusal } from '../../sql/database-errors.ts';
+import { isRejectedByDatabase } from '../../sql/database-errors.ts';
 import { dueHint, type Hints } from '../../../core/stores/notification-channel.ts';
 import { chunksOf } from './inserts.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew } from '../../sql/job-row.ts';
 import type { Session } from '../../sql/session.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
-import { insertNewJobs } from '../../sql/shared/insert-new-jobs.ts';
+import { insertNewJobs } from '../../sql/jobs/insert-new-jobs.ts';
 
 export interface JointSubmitsParts {
   /** Creates the session for one batch. */
@@ -109,7 +109,7 @@ export class JointSubmits {
   }
 
   #refuse({ submission, answer }: Entry, groupSize: number, error: unknown): void {
-    if (groupSize > 1 && isRefusal(error)) {
+    if (groupSize > 1 && isRejectedByDatabase(error)) {
       answer.resolve(this.#parts.alone(submission));
     } else {
       answer.reject(error);

@@ -73,8 +73,8 @@ export async function submitSimilar(
   }
 
   const job = snapshotOfNew(similar);
-  return submissions.map(({ id }, place) => {
-    const own = { id, nextRunAt: dateOf(now), createdAt: dateOf(firstCreatedAt + place) };
+  return submissions.map(({ id }, index) => {
+    const own = { id, nextRunAt: dateOf(now), createdAt: dateOf(firstCreatedAt + index) };
     return Object.freeze({ job: Object.freeze({ ...job, ...own }), created: true, matched: 'none' });
   });
 }

@@ -11,7 +11,7 @@ import {
 } from '../../../core/transitions/operator-actions.ts';
 import { hashedKey, rowKeyOf } from '../../sql/job-row.ts';
 import { sessionWithin } from '../../sql/session.ts';
-import { cancelledChildren } from '../../sql/shared/cancelled-children.ts';
+import { cancelledChildren } from '../../sql/dependencies/cancelled-children.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
 import type { StoreParts } from '../store-parts.ts';

@@ -1,0 +1,20 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { LaneKey } from '../dialect.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { isStartable } from './may-start.ts';
+
+/** The jobs that aren't startable among the first 1,000 due jobs of a lane. They block the jobs behind them. */
+export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros): Statement {
+  return sql`
+    with head as materialized (
+      select j.scope_hash, j.scope, j.id, ${isStartable('j')} as is_startable
+      from ${t.job} j
+      where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
+        and j.state = 'queued' and j.next_run_at <= ${now}
+      order by j.next_run_at, j.created_at
+      limit 1000
+    )
+    select scope_hash, scope, id from head where not is_startable
+  `;
+}

@@ -1,0 +1,29 @@
+import type { RowKey } from '../job-row.ts';
+import type { Tables } from '../tables.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
+
+/**
+ * Whether a job has children. Lets most settlements skip the statement that resolves them.
+ *
+ * It reads the first entry of a range in the order of `durable_job_dependency_resolve`, so that PostgreSQL uses that
+ * index regardless of statistics. Otherwise, when a few parents have most of the children, it scans all dependencies
+ * for each childless job (measured: 9 ms instead of 8 µs with 50,000 rows). The range has an upper bound because the
+ * scan would also read the dead entries after it while an old transaction is open.
+ */
+export function isParent(t: Tables, row: { readonly scopeHash: string; readonly id: string }): Statement {
+  const [scopeHash, id] = [new Raw(row.scopeHash), new Raw(row.id)];
+
+  return sql`${id} in (
+    select d.parent_id from ${t.dependency} d
+    where d.scope_hash = ${scopeHash} and d.parent_id between ${id} and ${id}
+    order by d.parent_id limit 1
+  )`;
+}
+
+export function parentsAmong(t: Tables, keys: readonly RowKey[]): Statement {
+  return sql`
+    select column1 as scope_hash, column2 as id
+    from (${values(keys)}) as asked
+    where ${isParent(t, { scopeHash: 'asked.column1', id: 'asked.column2' })}
+  `;
+}

@@ -1,0 +1,64 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { InboxFilter } from '../../../core/contracts/messages/inbox-queries.ts';
+import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { oneOf } from '../one-of.ts';
+
+/**
+ * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the last one first. Each state is
+ * read separately, in the order of the index.
+ */
+export function listDeadLettered(
+  { inbox }: Tables,
+  { consumers, names }: InboxFilter,
+  after: MessagePosition | null,
+  limit: number,
+): Statement {
+  const position =
+    after === null
+      ? sql``
+      : sql`and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
+
+  const newest = (state: Statement) => sql`
+    select message_id, consumer, name, version, state, failure_count, last_error, received_at, finished_at
+    from ${inbox}
+    where state = ${state} and finished_at is not null
+      ${oneOf(sql`consumer`, consumers)} ${oneOf(sql`name`, names)} ${position}
+    order by finished_at desc, message_id desc, consumer desc
+    limit ${limit}
+  `;
+
+  return sql`
+    select * from (${newest(sql`'dead_lettered'`)}) as dead
+    union all select * from (${newest(sql`'failed'`)}) as waiting
+    union all select * from (${newest(sql`'processing'`)}) as running
+    order by finished_at desc, message_id desc, consumer desc
+    limit ${limit}
+  `;
+}
+
+/** Makes a listed message due with no failures, so that the next delivery acquires it. No row: it isn't listed. */
+export function reviveReceipt({ inbox }: Tables, messageId: string, consumer: string, now: Micros): Statement {
+  return sql`
+    update ${inbox}
+    set state = 'failed', token = null, lease_until = null, failure_count = 0, next_attempt_at = ${now}, finished_at = null
+    where message_id = ${messageId} and consumer = ${consumer}
+      and (state = 'dead_lettered' or (state <> 'processed' and finished_at is not null))
+    returning name, version, content_hash as "contentHash"
+  `;
+}
+
+export function receiptExists({ inbox }: Tables, messageId: string, consumer: string): Statement {
+  return sql`select 1 as found from ${inbox} where message_id = ${messageId} and consumer = ${consumer}`;
+}
+
+/** Resends a message that was already sent. It keeps its original position within its ordering key. */
+export function resendSentMessage({ outbox }: Tables, id: string, documentSha256: string, now: Micros): Statement {
+  return sql`
+    update ${outbox}
+    set state = 'pending', next_send_at = ${now}, failure_count = 0, finished_at = null, receipt = null
+    where id = ${id} and document_sha256 = ${documentSha256} and state = 'sent'
+    returning id
+  `;
+}

@@ -1,0 +1,29 @@
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import type { Delivery } from '../../../core/messages/message.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import { leaseExpiredError, type Receipt } from './receipt.ts';
+
+/**
+ * Acquires a suspect: a message whose lease expired, so it may have crashed its process. The expired lease counts as a
+ * failure; a suspect that was only postponed keeps its count.
+ *
+ * `next_attempt_at` on a `processing` receipt records that this try is isolated from other suspects. Version 0.2
+ * doesn't isolate suspects, and clears that column when it takes a receipt over.
+ */
+export function takeOverReceipt(
+  { inbox }: Tables,
+  { messageId, consumer }: Delivery,
+  { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
+  now: Micros,
+): Statement {
+  return sql`
+    update ${inbox}
+    set state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = ${now},
+      failure_count = failure_count + case when state = 'processing' then 1 else 0 end, last_error = ${leaseExpiredError}
+    where message_id = ${messageId} and consumer = ${consumer}
+      and ((state = 'processing' and lease_until <= ${now})
+        or (state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and last_error = ${leaseExpiredError}))
+    returning failure_count, last_error
+  `;
+}

@@ -1,0 +1,41 @@
+import type { Tables } from '../tables.ts';
+import type { Prunable } from '../dialect.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { list, sql, values, type Statement } from '../statement.ts';
+
+/**
+ * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans `durable_job_finished` in
+ * order and stops at the limit.
+ */
+export function prunableJobs(t: Tables, prunable: Prunable): Statement {
+  // The offset keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
+  const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
+    select 1
+    from ${t.dependency} d
+    where d.scope_hash = j.scope_hash and d.parent_id = j.id
+      and (select c.state from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id) = 'awaiting'
+    limit 1 offset 0
+  ))`;
+
+  switch (prunable.of) {
+    case 'state':
+      return sql`
+        select j.scope_hash, j.id, j.state
+        from ${t.job} j
+        where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${hasNoAwaitingChild}
+        order by j.finished_at
+        limit ${prunable.limit}
+      `;
+    case 'keys':
+      // `cross join` and `is true` force key lookups. Without statistics, the plan would start from all jobs in the
+      // state.
+      return sql`
+        select j.scope_hash, j.id, j.state
+        from (${values(prunable.keys)}) as wanted
+        cross join ${t.job} j
+        where j.scope_hash = wanted.column1 and j.id = wanted.column2
+          and (j.state in (${list(prunable.states)}) and j.finished_at is not null) is true and ${hasNoAwaitingChild}
+          ${prunable.condition ?? sql``}
+      `;
+  }
+}

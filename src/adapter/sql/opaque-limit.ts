@@ -1,0 +1,9 @@
+import { sql, type Statement } from './statement.ts';
+
+/**
+ * A LIMIT or OFFSET that the planner can't evaluate, so that it prefers an index scan that stops early. If it knows the
+ * number and the statistics predict fewer rows than that, PostgreSQL reads and sorts every matching row.
+ */
+export function opaqueLimit(count: number): Statement {
+  return sql`(select ${count})`;
+}

@@ -1,0 +1,17 @@
+import { attemptColumns } from '../../job-row.ts';
+import { recordStarts } from '../../attempts/record-attempts.ts';
+import { sql, type Statement } from '../../statement.ts';
+import type { Tables } from '../../tables.ts';
+
+/**
+ * The end of a statement that starts jobs: writes their attempt rows and returns the jobs.
+ *
+ * @param update an update of the jobs `j`
+ */
+export function startedJobs(t: Tables, update: Statement): Statement {
+  return sql`
+    started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, ctid as row_id),
+    attempts as (${recordStarts(t, sql`started j where true`)})
+    select * from started
+  `;
+}

@@ -1,0 +1,117 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { Keep } from '../../../core/job/keep.ts';
+import type { Successes, ResultRow } from '../dialect.ts';
+import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { recordAttempts } from '../attempts/record-attempts.ts';
+import { prepared, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { hasState } from '../has-state.ts';
+
+/**
+ * Fast path for successes. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile
+ * or are no longer owned are left to the general path.
+ *
+ * Returns one row: the tokens of the settled attempts, and of those whose jobs have children.
+ */
+export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
+  const { keep, results } = attempts;
+  const locked = results === null ? lockedByRowId(t, attempts) : lockedByKey(t, results);
+  if (keep === 'nothing') {
+    // A job with `keep: 'nothing'` can't have children.
+    return prepared(sql`
+      with ended as (
+        delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked)) returning j.attempt_token as token
+      )
+      select string_agg(token, ',') as tokens, null as parents from ended
+    `);
+  }
+
+  const tokens = sql`
+    select string_agg(token, ',') as tokens,
+           string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents
+    from ended
+  `;
+  const ended = sql`
+    update ${t.job} j
+    set state = 'succeeded', attempt_token = null, ${keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
+        ${results === null ? sql`` : storeResult} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
+    from (${locked}) locked
+    where j.ctid = locked.row_id
+    returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
+              coalesce(j.started_at, j.next_run_at) as started_at
+  `;
+  if (keep === 'job') {
+    return prepared(sql`with ended as (${ended}) ${tokens}`);
+  }
+
+  const rows = sql`
+    select scope_hash, id, attempt_count, token, executor_id, 'succeeded', progress, progress_message, null, null, result_ref,
+           started_at, ${now}::bigint
+    from ended
+  `;
+
+  return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`);
+}
+
+const storeResult = sql`
+  result_ref = locked.new_result_ref, progress = greatest(j.progress, locked.new_progress),
+  progress_message = coalesce(locked.new_message, j.progress_message),
+`;
+
+/**
+ * Finds the jobs by the `ctid` that their claim returned, which takes no index lookup and halves the work.
+ *
+ * The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands of
+ * jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
+ */
+function lockedByRowId(t: Tables, { rowIds, tokens, keep }: Successes): Statement {
+  return sql`
+    select l.ctid as row_id, l.attempt_token as token, l.executor_id
+    from ${t.job} l
+    where l.ctid = any((select ${`{"${rowIds.join('","')}"}`}::tid[])::tid[])
+      and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
+      and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${andNoRowIsLeft(t, keep)}
+    for update of l skip locked
+  `;
+}
+
+/**
+ * Excludes jobs with rows that the statement would leave behind. A progress report writes an attempt row and moves the
+ * job, but a later version of the job can reuse the first `ctid`. `offset 0` keeps the check an index lookup.
+ */
+function andNoRowIsLeft(t: Tables, keep: Keep): Statement {
+  switch (keep) {
+    case 'everything':
+      return sql``;
+    case 'job':
+      return sql`and (${hasNoOtherRows('l')} or not exists (
+        select 1 from ${t.attempt} a
+        where a.scope_hash = l.scope_hash and a.job_id = l.id and a.ordinal = l.attempt_count offset 0
+      ))`;
+    case 'nothing':
+      return sql`and ${hasNoOtherRows('l')}`;
+  }
+}
+
+/**
+ * Finds the jobs by primary key: a handler with a final progress has usually reported progress before, which gave its
+ * job a new `ctid`.
+ *
+ * `limit` is a planner hint that prevents a full table scan. State and cancel request are one join condition: as
+ * filters, the planner would expect one matching job, and compare every running job with every result.
+ */
+function lockedByKey(t: Tables, results: readonly ResultRow[]): Statement {
+  return sql`
+    select l.ctid as row_id, r.token, l.executor_id, r.new_result_ref, r.new_progress, r.new_message
+    from (
+      select * from json_to_recordset(${JSON.stringify(results)}::json) as x(
+        scope_hash varchar, id varchar, ordinal integer, token varchar, new_result_ref text, new_progress integer, new_message text
+      )
+      limit ${results.length}
+    ) r
+    join ${t.job} l on l.scope_hash = r.scope_hash and l.id = r.id
+      and (l.attempt_token = r.token and l.attempt_count = r.ordinal and l.state = 'running' and l.cancel_requested_at is null) is true
+    for update of l skip locked
+  `;
+}

@@ -1,0 +1,26 @@
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import type { IndexRange } from './index-ranges.ts';
+
+/**
+ * Counts the jobs in a slice of an index range (`looked_at`), and those of them that match (`matches`).
+ *
+ * @param matching conditions that begin with `and`
+ */
+export function countInRange(
+  t: Tables,
+  { where, order }: IndexRange,
+  matching: Statement,
+  { offset, limit }: { readonly offset: number; readonly limit: number },
+): Statement {
+  return sql`
+    select count(*) as looked_at, count(*) filter (where is_match) as matches
+    from (
+      select (1 = 1 ${matching}) as is_match
+      from ${t.job}
+      where ${where}
+      order by ${order}
+      limit ${limit} offset ${offset}
+    ) as part
+  `;
+}

@@ -1,0 +1,33 @@
+import { dateOf } from '../../../core/basics/time.ts';
+import type { JobDetails } from '../../../core/job/job-details.ts';
+import type { Keep } from '../../../core/job/keep.ts';
+import { traceContextOf } from '../../../core/job/trace-context.ts';
+import { snapshotColumns } from '../job-columns.ts';
+import { numberOrNull, toSnapshot, type RowKey } from '../job-row.ts';
+import type { Row } from '../session.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
+  return sql`
+    select ${snapshotColumns()}, payload, payload_override, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep
+    from ${t.job}
+    where scope_hash = ${scopeHash} and id = ${id}
+  `;
+}
+
+export function toDetails(row: Row): JobDetails {
+  const retryUntil = numberOrNull(row.retry_until);
+
+  return Object.freeze({
+    ...toSnapshot(row),
+    payload: row.payload as string,
+    repairedPayload: row.payload_override as string | null,
+    trace: traceContextOf({ traceParent: row.trace_parent, traceState: row.trace_state }),
+    timeoutMs: numberOrNull(row.timeout_ms),
+    retryUntil: retryUntil === null ? null : dateOf(retryUntil),
+    // With `keep: 'job'`, a succeeded job still has its `executor_id`.
+    executorId: row.state === 'running' ? (row.executor_id as string) : null,
+    ...(row.keep !== null && { keep: row.keep as Keep }),
+  });
+}

@@ -1,0 +1,77 @@
+import { type JobFilter, searchedTexts, type SearchedText } from '../../../core/contracts/queries/job-filter.ts';
+import { microsOf } from '../../../core/basics/time.ts';
+import { scopeHash } from '../../../core/job/scope.ts';
+import { isFinished } from '../../../core/job/states.ts';
+import { oneOf } from '../one-of.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
+
+/**
+ * Translates a filter into conditions that each begin with `and`. Metadata is matched as a substring of its JSON, so a
+ * search must recheck the results: a label made only of punctuation could match across two other labels.
+ *
+ * @param positionOf the database's substring position function, which returns 0 for no match
+ */
+export function matching(filter: JobFilter, positionOf: Raw): Statement {
+  const { scope, states, queues, names, reasons, recurringId, ids, idPrefix } = filter;
+  const { createdFrom, createdBefore, finishedFrom, finishedBefore } = filter;
+
+  return all([
+    scope === undefined ? sql`` : sql`and scope_hash = ${scopeHash(scope)}`,
+    oneOf(sql`state`, states),
+    // Redundant, but the planner needs it to use the partial index of finished jobs.
+    states?.every(isFinished) ? sql`and finished_at is not null` : sql``,
+    oneOf(sql`queue`, queues),
+    oneOf(sql`name`, names),
+    oneOf(sql`failure_reason`, reasons),
+    recurringId === undefined ? sql`` : sql`and recurring_id = ${recurringId}`,
+    createdFrom === undefined ? sql`` : sql`and created_at >= ${microsOf(createdFrom)}`,
+    createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
+    finishedFrom === undefined ? sql`` : sql`and finished_at >= ${microsOf(finishedFrom)}`,
+    finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
+    oneOf(sql`id`, ids),
+    idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
+    hasLabels(filter, positionOf),
+    hasText(filter, positionOf),
+  ]);
+}
+
+function hasLabels({ metadata = {} }: JobFilter, positionOf: Raw): Statement {
+  return all(
+    Object.entries(metadata).map(([label, value]) => {
+      return sql`and ${positionOf}(metadata, ${`${JSON.stringify(label)}:${JSON.stringify(value)}`}) > 0`;
+    }),
+  );
+}
+
+function hasText({ text, textIn = searchedTexts }: JobFilter, positionOf: Raw): Statement {
+  if (text === undefined) {
+    return sql``;
+  }
+  const isIn = (column: Raw, searched: string) => sql`or ${positionOf}(${column}, ${searched}) > 0`;
+  const escaped = JSON.stringify(text).slice(1, -1);
+  const searches = textIn.flatMap(where => {
+    const { column, isJson } = textColumns[where];
+    return [isIn(column, text), ...(isJson && escaped !== text ? [isIn(column, escaped)] : [])];
+  });
+
+  return sql`and (1 = 0 ${all(searches)})`;
+}
+
+const textColumns: Readonly<Record<SearchedText, { readonly column: Raw; readonly isJson?: true }>> = {
+  id: { column: new Raw('id') },
+  uniqueKey: { column: new Raw('unique_key') },
+  metadata: { column: new Raw('metadata'), isJson: true },
+  error: { column: new Raw('last_error') },
+  payload: { column: new Raw('coalesce(payload_override, payload)'), isJson: true },
+};
+
+/** Whether the filter sets no fields other than `fields`. */
+export function hasOnly(filter: JobFilter, fields: ReadonlyArray<keyof JobFilter>): boolean {
+  return Object.entries(filter).every(([field, value]) => {
+    return value === undefined || (fields as readonly string[]).includes(field);
+  });
+}
+
+function all(conditions: readonly Statement[]): Statement {
+  return conditions.reduce((before, condition) => sql`${before} ${condition}`, sql``);
+}

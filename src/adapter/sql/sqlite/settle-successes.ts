@@ -1,0 +1,80 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { Successes, ResultRow } from '../dialect.ts';
+import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { recordAttempts } from '../attempts/record-attempts.ts';
+import { prepared, Raw, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { jsonRows } from './json-rows.ts';
+import { columnOf } from './patch-jobs.ts';
+import { hasState } from '../has-state.ts';
+
+/** Step 1 of `settleSuccesses`, only with `keep: 'everything'`: records the attempts. */
+export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
+  const outcome =
+    attempts.results === null
+      ? sql`j.progress, j.progress_message, null, null, null`
+      : sql`max(j.progress, x.new_progress), coalesce(x.new_message, j.progress_message), null, null, x.new_result_ref`;
+  const rows = sql`
+    select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'succeeded', ${outcome},
+           coalesce(j.started_at, j.next_run_at), ${now}
+    ${ownedJobs(t, attempts)}
+  `;
+
+  return prepared(recordAttempts(t, rows));
+}
+
+/**
+ * Fast path for successes. It finds the jobs by the rowid that their claim returned, which avoids a lookup by the long
+ * primary key. Returns the rowids of the settled jobs; the rest are left to the general path.
+ */
+export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
+  const owned = sql`select j.rowid ${ownedJobs(t, attempts)}`;
+  if (attempts.keep === 'nothing') {
+    // MikroORM 6 returns no rows for a statement that starts with `delete`.
+    return prepared(sql`
+      with owned(row_id) as (${owned})
+      delete from ${t.job} where rowid in (select row_id from owned) returning rowid as row_id
+    `);
+  }
+
+  const key = { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') };
+  const target =
+    attempts.results === null
+      ? sql`where rowid in (${owned})`
+      : sql`
+          , result_ref = o.new_result_ref, progress = max(progress, o.new_progress),
+          progress_message = coalesce(o.new_message, progress_message)
+          from (select j.rowid as row_id, x.new_result_ref, x.new_progress, x.new_message ${ownedJobs(t, attempts)}) as o
+          where ${new Raw(columnOf(t.job, 'rowid'))} = o.row_id
+        `;
+
+  return prepared(sql`
+    update ${t.job}
+    set state = 'succeeded', attempt_token = null, ${attempts.keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
+        finished_at = ${now}, unique_hash = null, revision = revision + 1
+    ${target}
+    returning rowid as row_id, ${isParent(t, key)} as is_parent
+  `);
+}
+
+/** Checks the fencing token as well as the rowid: VACUUM may renumber rows, and a new job may reuse a deleted rowid. */
+function ownedJobs(t: Tables, attempts: Successes): Statement {
+  return sql`
+    from ${attempts.results === null ? rowIdByToken(attempts) : resultRows(attempts, attempts.results)} as x
+    cross join ${t.job} j
+    where j.rowid = x.value and j.attempt_token = x.key and ${hasState('j.state', 'running')} and j.cancel_requested_at is null
+      ${attempts.keep === 'everything' ? sql`` : sql`and ${hasNoOtherRows('j')}`}
+  `;
+}
+
+/** Each token as `key` and its rowid as `value`. A JSON object needs no extraction per column. */
+function rowIdByToken({ rowIds, tokens }: Successes): Statement {
+  return sql`json_each(${`{${tokens.map((token, index) => `"${token}":${rowIds[index]}`).join()}}`})`;
+}
+
+/** The columns of `rowIdByToken`, and the results. */
+function resultRows({ rowIds }: Successes, results: readonly ResultRow[]): Statement {
+  const rows = results.map((result, index) => ({ ...result, key: result.token, value: Number(rowIds[index]) }));
+  return jsonRows(rows, ['key', 'value', 'new_result_ref', 'new_progress', 'new_message']);
+}
