@@ -5,6 +5,7 @@ import { consoleLogger } from '../../src/core/basics/logger.ts';
 import { AttemptProgress } from '../../src/executor/attempts/attempt-progress.ts';
 import { Backoff } from '../../src/core/loops/backoff.ts';
 import { Poller } from '../../src/executor/claims/poller.ts';
+import { Reconciler } from '../../src/executor/claims/reconciler.ts';
 import { settlesWithin, sleep } from '../../src/core/loops/sleep.ts';
 import { verdictFor, type Ending } from '../../src/executor/attempts/verdict.ts';
 import { WakeUp } from '../../src/core/loops/wake-up.ts';
@@ -203,4 +204,18 @@ test('backoff delays double up to their limit and reset after a success', () => 
 
   expect(delays).toEqual([50, 100, 200, 300, 300]);
   expect(backOff.next()).toBe(50);
+});
+
+test('once a claim has failed, every later reconciliation allows for its late commit', async () => {
+  const calls: boolean[] = [];
+  const reconciler = new Reconciler(async hasClaimFailed => void calls.push(hasClaimFailed));
+
+  for (const cause of ['request', 'request', 'claimFailed', 'request', 'request'] as const) {
+    reconciler[cause]();
+    expect(reconciler.isPending).toBe(true);
+    await reconciler.run();
+    expect(reconciler.isPending).toBe(false);
+  }
+
+  expect(calls).toEqual([false, false, true, true, true]);
 });
