@@ -107,6 +107,10 @@ describe('rejected', () => {
     expect(() => new Schedule(cron, 'UTC')).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option: 'cron', value: cron }));
   }); // prettier-ignore
 
+  test.each(['0 9:30 * * *', '*/5 * * * aug:OCT *'])('%s, which has a colon', cron => {
+    expect(() => new Schedule(cron, 'UTC')).toThrow(/`cron`.*without a colon/);
+  });
+
   test.each([null, 5, {}])('%p, which is not a string', cron => {
     expect(() => new Schedule(cron as never, 'UTC')).toThrow(/`cron`/);
   });

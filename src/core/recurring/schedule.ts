@@ -110,6 +110,10 @@ function parsed(cron: string, timeZone: string): Cron {
   if (typeof cron !== 'string' || cron.length > 255 || ![5, 6].includes(cron.trim().split(/\s+/).length)) {
     throw new InvalidOptionError('cron', 'be a cron expression of five fields, or six with seconds first', cron);
   }
+  // croner reads a string with a colon as the date of a single run.
+  if (cron.includes(':')) {
+    throw new InvalidOptionError('cron', `be a cron expression without a colon, such as '30 9 * * *' for 9:30`, cron);
+  }
 
   try {
     // Without `fixedTimeRule`, croner treats `30 2,14 * * *` as an interval, so 02:30 would fire twice when daylight
