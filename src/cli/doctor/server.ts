@@ -88,12 +88,12 @@ export const connections: Check = {
   name: 'enough connections',
   on: 'postgresql',
   run: async invocation => {
-    const [row] = await queryRows<{ readonly most: number }>(
+    const [row] = await queryRows<{ readonly available: number }>(
       invocation,
-      `select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int as most`,
+      `select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int as available`,
     );
     const needed = await maxConnectionsOf(invocation);
-    const available = Number(row!.most);
+    const available = Number(row!.available);
 
     return needed <= available
       ? []

@@ -1,4 +1,4 @@
-// Improves pages that work without it. It stands in the head, so that the colours are right before anything is drawn.
+// Progressive enhancement: the pages work without this script. It loads in <head> to set the theme before the first paint.
 (() => {
   const root = document.documentElement;
   const find = (selector, within = document) => [...within.querySelectorAll(selector)];
@@ -7,11 +7,11 @@
     times: { label: 'Time zone', local: 'Local', utc: 'UTC' },
     keys: { label: 'Search shortcut (/)', on: 'On', off: 'Off' },
   };
-  const stored = name => `mikro-orm-jobs.${name}`;
-  // Some browsers refuse to keep anything.
+  const storageKey = name => `mikro-orm-jobs.${name}`;
+  // Reading localStorage throws if the browser blocks storage.
   const setting = name => {
     try {
-      return localStorage.getItem(stored(name)) ?? Object.keys(choices[name])[1];
+      return localStorage.getItem(storageKey(name)) ?? Object.keys(choices[name])[1];
     } catch {
       return Object.keys(choices[name])[1];
     }
@@ -21,15 +21,15 @@
 
   // Times
 
-  const two = number => String(number).padStart(2, '0');
+  const twoDigits = number => String(number).padStart(2, '0');
   function showTimes(within) {
     const isLocal = setting('times') === 'local';
     for (const element of find('time', within)) {
       const at = new Date(element.dateTime);
       const [day, clock] = isLocal
         ? [
-            `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`,
-            `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`,
+            `${at.getFullYear()}-${twoDigits(at.getMonth() + 1)}-${twoDigits(at.getDate())}`,
+            `${twoDigits(at.getHours())}:${twoDigits(at.getMinutes())}:${twoDigits(at.getSeconds())}`,
           ]
         : [at.toISOString().slice(0, 10), at.toISOString().slice(11, 19)];
       element.title = `${at.toLocaleString()} · ${at.toISOString()}`;
@@ -39,47 +39,47 @@
     }
   }
 
-  // What is new
+  // Auto-refresh
 
   const openedAt = new Date().toISOString();
-  const pause = 30 * 60_000;
-  const longest = 60_000;
-  let lastMove = Date.now();
+  const idleTimeoutMs = 30 * 60_000;
+  const maxBackoffMs = 60_000;
+  let lastActivityAt = Date.now();
   let failures = 0;
-  let lastSaid = 0;
+  let lastAnnouncedAt = 0;
   let timer;
 
-  function isBusy(part) {
+  function isInUse(region) {
     const selection = getSelection();
     return (
-      part.contains(document.activeElement) ||
-      part.querySelector('details[open], :popover-open') !== null ||
-      (selection !== null && !selection.isCollapsed && selection.containsNode(part, true))
+      region.contains(document.activeElement) ||
+      region.querySelector('details[open], :popover-open') !== null ||
+      (selection !== null && !selection.isCollapsed && selection.containsNode(region, true))
     );
   }
 
-  function renew(fresh) {
-    const parts = new Map(find('[data-live]', fresh).map(part => [part.dataset.live, part]));
-    for (const part of find('[data-live]')) {
-      const next = parts.get(part.dataset.live);
-      if (next === undefined || isBusy(part)) continue;
+  function updateLiveRegions(fresh) {
+    const regions = new Map(find('[data-live]', fresh).map(region => [region.dataset.live, region]));
+    for (const region of find('[data-live]')) {
+      const next = regions.get(region.dataset.live);
+      if (next === undefined || isInUse(region)) continue;
 
-      const before = part.querySelector('.state, .button')?.textContent;
-      const ticked = find(':checked', part).map(box => box.value);
+      const before = region.querySelector('.state, .button')?.textContent;
+      const selected = find(':checked', region).map(box => box.value);
       showTimes(next);
-      for (const box of find('[type=checkbox]', next)) box.checked ||= ticked.includes(box.value);
-      part.replaceChildren(...next.childNodes);
-      const after = part.querySelector('.state, .button')?.textContent;
-      // What an action answered is no longer how things are.
-      if (part.dataset.live === 'state' && after !== before) find('main > .notice')[0]?.remove();
-      if (['state', 'news'].includes(part.dataset.live) && after && after !== before) say(after);
+      for (const box of find('[type=checkbox]', next)) box.checked ||= selected.includes(box.value);
+      region.replaceChildren(...next.childNodes);
+      const after = region.querySelector('.state, .button')?.textContent;
+      // The job's state has changed, so the notice of the last action is outdated.
+      if (region.dataset.live === 'state' && after !== before) find('main > .notice')[0]?.remove();
+      if (['state', 'news'].includes(region.dataset.live) && after && after !== before) announce(after);
     }
     addCopyButtons();
-    if (find('[data-live^="job "]').some(row => !parts.has(row.dataset.live))) tellOfMoves();
+    if (find('[data-live^="job "]').some(row => !regions.has(row.dataset.live))) showListChangedLink();
   }
 
-  /** Rows that are in this list no more stay until the reader wants to see the new one. */
-  function tellOfMoves() {
+  /** Rows that have left the list stay until the user refreshes, so that the rows being read don't shift. */
+  function showListChangedLink() {
     const news = find('[data-live=news]')[0];
     if (!news || news.querySelector('a')) return;
     const link = Object.assign(document.createElement('a'), { className: 'button', href: location.href });
@@ -87,69 +87,69 @@
     news.append(link);
   }
 
-  function say(text) {
-    if (Date.now() - lastSaid < 10_000) return;
-    lastSaid = Date.now();
+  function announce(text) {
+    if (Date.now() - lastAnnouncedAt < 10_000) return;
+    lastAnnouncedAt = Date.now();
     find('[data-announce]')[0].textContent = text;
   }
 
-  function tell(text, button) {
-    const place = find('[data-polling]')[0];
-    place.replaceChildren(text, ...(button ? [button] : []));
+  function showPollingStatus(text, button) {
+    const status = find('[data-polling]')[0];
+    status.replaceChildren(text, ...(button ? [button] : []));
   }
 
-  async function look() {
+  async function poll() {
     if (document.hidden) return;
-    if (Date.now() - lastMove > pause) {
+    if (Date.now() - lastActivityAt > idleTimeoutMs) {
       const button = Object.assign(document.createElement('button'), {
         className: 'button quiet',
         textContent: 'Resume',
       });
-      return tell('Updates paused ', button);
+      return showPollingStatus('Updates paused ', button);
     }
 
-    const address = new URL(location.href);
-    address.searchParams.set('since', openedAt);
+    const url = new URL(location.href);
+    url.searchParams.set('since', openedAt);
     try {
-      const response = await fetch(address, { headers: { accept: 'text/html' } });
+      const response = await fetch(url, { headers: { accept: 'text/html' } });
       if (response.redirected || response.status === 401 || response.status === 403) {
-        return tell('You are signed out. Reload the page.');
+        return showPollingStatus('You are signed out. Reload the page.');
       }
-      if (response.status === 404) return tell('This item no longer exists.');
+      if (response.status === 404) return showPollingStatus('This item no longer exists.');
       if (!response.ok) throw new Error(String(response.status));
-      renew(new DOMParser().parseFromString(await response.text(), 'text/html'));
+      updateLiveRegions(new DOMParser().parseFromString(await response.text(), 'text/html'));
       failures = 0;
-      tell('');
+      showPollingStatus('');
     } catch {
       failures++;
-      tell('Connection lost, retrying');
+      showPollingStatus('Connection lost, retrying');
     }
-    plan();
+    schedulePoll();
   }
 
-  function plan() {
+  function schedulePoll() {
     clearTimeout(timer);
-    const every = Number(root.dataset.refresh) * 1000;
-    if (every > 0) timer = setTimeout(look, Math.min(longest, every * 2 ** failures));
+    const intervalMs = Number(root.dataset.refresh) * 1000;
+    if (intervalMs > 0) timer = setTimeout(poll, Math.min(maxBackoffMs, intervalMs * 2 ** failures));
   }
 
-  // The page
+  // Controls
 
   function addCopyButtons() {
     if (!navigator.clipboard) return;
-    for (const place of find('[data-copy]:not(:has(.copy))')) {
+    for (const container of find('[data-copy]:not(:has(.copy))')) {
       const button = Object.assign(document.createElement('button'), {
         type: 'button',
         className: 'copy',
         textContent: 'Copy',
       });
       button.addEventListener('click', async () => {
-        const texts = find('[data-text]', place).map(part => part.textContent);
+        const texts = find('[data-text]', container).map(element => element.textContent);
         await navigator.clipboard.writeText(texts.join('\n'));
         button.textContent = 'Copied';
         setTimeout(() => (button.textContent = 'Copy'), 1500);
       });
-      (place.querySelector('h1, h2') ?? place).append(button);
+      (container.querySelector('h1, h2') ?? container).append(button);
     }
   }
 
@@ -162,7 +162,7 @@
       select.append(...Object.entries(options).map(([value, text]) => new Option(text, value)));
       select.value = setting(name);
       select.addEventListener('change', () => {
-        localStorage.setItem(stored(name), select.value);
+        localStorage.setItem(storageKey(name), select.value);
         applyTheme();
         showTimes(document);
       });
@@ -194,17 +194,17 @@
     addSettings();
     addCopyButtons();
     addSelectAll();
-    plan();
+    schedulePoll();
 
-    // What was done is told once.
-    const address = new URL(location.href);
-    for (const name of ['told', 'n', 'left']) address.searchParams.delete(name);
-    history.replaceState(null, '', address);
+    // Remove the action's result from the URL, so that a reload doesn't show its notice again.
+    const url = new URL(location.href);
+    for (const name of ['told', 'n', 'left']) url.searchParams.delete(name);
+    history.replaceState(null, '', url);
   });
 
   document.addEventListener('submit', ({ target }) => {
     if (target.method !== 'get') return;
-    // An address without empty fields is easier to send to somebody.
+    // Disabled fields aren't submitted, which keeps empty parameters out of the URL.
     for (const field of find('input, select', target)) field.disabled = field.value === '';
     setTimeout(() => find(':disabled', target).forEach(field => (field.disabled = false)));
   });
@@ -223,16 +223,16 @@
   });
 
   document.addEventListener('click', ({ target }) => {
-    for (const drop of find('.drop[open]')) if (!drop.contains(target)) drop.open = false;
+    for (const dropdown of find('.drop[open]')) if (!dropdown.contains(target)) dropdown.open = false;
   });
 
-  for (const move of ['pointermove', 'click', 'keydown', 'scroll', 'visibilitychange']) {
+  for (const type of ['pointermove', 'click', 'keydown', 'scroll', 'visibilitychange']) {
     document.addEventListener(
-      move,
+      type,
       () => {
-        const wasPaused = Date.now() - lastMove > pause;
-        lastMove = Date.now();
-        if ((wasPaused || move === 'visibilitychange') && !document.hidden) void look();
+        const wasPaused = Date.now() - lastActivityAt > idleTimeoutMs;
+        lastActivityAt = Date.now();
+        if ((wasPaused || type === 'visibilitychange') && !document.hidden) void poll();
       },
       { passive: true },
     );

@@ -7,7 +7,7 @@ import { numberText } from './number.ts';
 import { table, type Column } from './table.ts';
 import { age, duration } from './time.ts';
 
-/** The table of queues with their load. @param extraColumns extra columns to append */
+/** The table of queues with their load. */
 export function queueTable(
   { now }: Pick<Context, 'now'>,
   rows: readonly QueueRow[],

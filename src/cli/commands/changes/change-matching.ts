@@ -54,7 +54,7 @@ export async function changeMatching(
     await askConfirmation();
   }
 
-  const { answer: result, isStopped } =
+  const { result, isStopped } =
     preview === 0 ? noChanges : await changeUpTo(invocation, change, filter, { limit, interrupted });
   if (isJson) {
     stdout.json({ ...result, ...(isStopped && { isStopped }) });
@@ -67,7 +67,7 @@ export async function changeMatching(
   return isStopped || (preview > 0 && result.affected === 0) ? exitCodes.problemFound : exitCodes.ok;
 }
 
-const noChanges: BulkRun = { answer: { matched: 0, affected: 0 }, isStopped: false };
+const noChanges: BulkRun = { result: { matched: 0, affected: 0 }, isStopped: false };
 
 /**
  * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
@@ -113,7 +113,7 @@ async function changeUpTo(
   for (;;) {
     // The `limit` of a bulk call is at most 1,000, or `'all'`.
     const left = limit - total.affected;
-    const { answer: result, isStopped } = await runUntilStopped(
+    const { result, isStopped } = await runUntilStopped(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
         return change.changeMany(jobs, filter, { ...options, onProgress }, values);
@@ -129,7 +129,7 @@ async function changeUpTo(
       if (terminal.err.columns !== null) {
         terminal.err.write('\r\x1b[K');
       }
-      return { answer: total, isStopped };
+      return { result: total, isStopped };
     }
   }
 }

@@ -17,7 +17,7 @@ export interface Change {
   /** The phrase for the preview, such as `would be retried`. */
   readonly previewText: string;
   /** Changes one job, and returns a key of `resultTexts`. */
-  readonly changeOne: (jobs: ScopedJobs<never>, id: string, how: ChangeContext) => Promise<string>;
+  readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
   /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
   readonly resultTexts: Readonly<Record<string, string>>;
   /** Changes all matching jobs. */

@@ -24,7 +24,7 @@ export async function previewOf(
   filter: JobFilter,
   limit: number,
 ): Promise<Preview> {
-  const { answer: result, isStopped } = await runUntilStopped(
+  const { result, isStopped } = await runUntilStopped(
     onProgress => change.changeMany(jobs, filter, { limit: 'all', preview: true, onProgress }, values),
     ({ matched }) => matched >= maxExamined,
   );

@@ -2,7 +2,7 @@ import type { BulkAnswer } from '../../../index.ts';
 
 export interface BulkRun {
   /** The counts up to the point where the call ended. */
-  readonly answer: BulkAnswer;
+  readonly result: BulkAnswer;
   readonly isStopped: boolean;
 }
 
@@ -21,11 +21,11 @@ export async function runUntilStopped(
         throw stopSignal;
       }
     });
-    return { answer: result, isStopped: false };
+    return { result, isStopped: false };
   } catch (error) {
     if (error !== stopSignal) {
       throw error;
     }
-    return { answer: last, isStopped: true };
+    return { result: last, isStopped: true };
   }
 }
