@@ -5,6 +5,8 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { Store } from '../../core/contracts/store.ts';
+import type { JobDetails } from '../../core/job/job-details.ts';
+import type { Keep } from '../../core/job/keep.ts';
 
 /** The job didn't finish within the `timeout` of `wait()`. */
 export class WaitTimeoutError extends JobsError {
@@ -33,17 +35,23 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
   const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
 
   let seen: JobSnapshot | null = null;
-  let isLeaving = false;
+  let keep: Keep | undefined;
   for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
-    const job = await jobs.get(key);
+    let job: JobSnapshot | null;
+    if (seen === null) {
+      // Only the details have `keep`. Read them instead of the snapshot: the job may be deleted between two reads.
+      const details = await jobs.details(key);
+      job = details && snapshotOf(details);
+      keep = details?.keep;
+    } else {
+      job = await jobs.get(key);
+    }
+
     if (job !== null && isFinished(job.state)) {
       return job;
     }
-    if (job === null && seen !== null && isLeaving) {
+    if (job === null && seen !== null && keep === 'nothing' && canSucceedOnFirstAttempt(seen)) {
       return Object.freeze({ ...seen, state: 'succeeded' });
-    }
-    if (job !== null && seen === null) {
-      isLeaving = await leavesOnSuccess(jobs, key);
     }
     seen = job;
     if (signal.aborted) {
@@ -54,11 +62,23 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
   }
 }
 
-/**
- * Whether the job is deleted on success (`keep: 'nothing'`); any other job disappears only if somebody deletes it. A
- * job that has disappeared since the last poll counts as deleted on success.
- */
-async function leavesOnSuccess(jobs: Store, key: JobKey): Promise<boolean> {
-  const details = await jobs.details(key);
-  return details === null || details.keep === 'nothing';
+/** Only a successful first attempt deletes a job with `keep: 'nothing'`. Any other job that is gone was purged. */
+function canSucceedOnFirstAttempt({ state, attemptCount, cancelRequestedAt }: JobSnapshot): boolean {
+  return cancelRequestedAt === null && attemptCount === (state === 'running' ? 1 : 0);
 }
+
+function snapshotOf(details: JobDetails): JobSnapshot {
+  const fields = Object.entries(details).filter(([field]) => !(field in detailFields));
+  return Object.freeze(Object.fromEntries(fields)) as JobSnapshot;
+}
+
+/** A record, so that the compiler reports a missing field. */
+const detailFields: Readonly<Record<Exclude<keyof JobDetails, keyof JobSnapshot>, true>> = {
+  payload: true,
+  repairedPayload: true,
+  trace: true,
+  timeoutMs: true,
+  retryUntil: true,
+  executorId: true,
+  keep: true,
+};
