@@ -19,7 +19,8 @@ export interface QueueLoad {
 /**
  * Pauses queues and sets their concurrency limits, across all executors and scopes. A change applies to claims that
  * begin afterwards. `pause`, `resume` and `limit` return the queue's job counts, in a type that is also assignable to
- * `void`.
+ * `void`. The jobs are counted after the change is committed, so that a slow count can't delay or prevent a pause. A
+ * call that rejects may therefore have taken effect; it is safe to repeat.
  */
 export interface QueueControl {
   /**

@@ -147,6 +147,21 @@ forEachDriver(driver => {
     expect(await queues.resume('mial')).toEqual({ awaiting: 0, queued: 0, running: 0 });
   });
 
+  test('a queue is paused even if counting its jobs for the result fails', async () => {
+    await jobs().submit(mail.create({}));
+    const connection = hosts[0]!.orm.em.getConnection('write');
+    await connection.execute('alter table durable_job rename to durable_job_away');
+
+    try {
+      await expect(jobs().queues.pause('mails')).rejects.toThrow();
+    } finally {
+      await connection.execute('alter table durable_job_away rename to durable_job');
+    }
+
+    expect(await jobs().queues.list()).toMatchObject([{ name: 'mails', isPaused: true }]);
+    expect(await jobs().queues.pause('mails')).toEqual({ awaiting: 0, queued: 1, running: 0 });
+  });
+
   test('lag is measured from the due time: future jobs neither count nor hide late ones', async () => {
     const soon = new Date('2030-01-01T00:10Z');
     await jobs().submit([mail.create({}, { id: 'soon', notBefore: soon }), report.create({})]);
