@@ -6,7 +6,7 @@ import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import {
-  isBack,
+  isRequeued,
   isCancelled,
   emitCancelled,
   emitResurrected,
@@ -49,7 +49,7 @@ export function purgeMany(store: Store, states: readonly FinishedState[], getAct
 export function retryMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
   return changeMany(getActor, {
     apply: (keys, by) => store.retryAll(keys, by),
-    isChanged: isBack,
+    isChanged: isRequeued,
     emit: (key, answer, by) => emitRetried(events, key, answer, by),
   });
 }
@@ -57,7 +57,7 @@ export function retryMany(store: Store, events: EventEmitter, getActor: BulkActo
 export function resurrectMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
   return changeMany(getActor, {
     apply: (keys, by) => store.resurrectAll(keys, by),
-    isChanged: isBack,
+    isChanged: isRequeued,
     emit: (key, answer, by) => emitResurrected(events, key, answer, by),
   });
 }
@@ -87,7 +87,7 @@ export function requeueManyWithDescendants(
         childless.push(key);
       } else {
         const { answer, children } = await requeueWithDescendants(store, events, key, how);
-        [...(isBack(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
+        [...(isRequeued(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
       }
     }
 

@@ -63,7 +63,7 @@ export function emitRetried(
   state: RetryAnswer | null,
   { actor }: DoneBy,
 ): void {
-  if (events.isHeard && isBack(state)) {
+  if (events.isHeard && isRequeued(state)) {
     events.emit({ event: 'job_retried', scope, id, state, actor: actor ?? null });
   }
 }
@@ -87,7 +87,7 @@ export function emitResurrected(
   state: RetryAnswer | null,
   { repair, actor }: Resurrection,
 ): void {
-  if (events.isHeard && isBack(state)) {
+  if (events.isHeard && isRequeued(state)) {
     events.emit({ event: 'job_resurrected', scope, id, state, repaired: repair !== undefined, actor: actor ?? null });
   }
 }
@@ -114,7 +114,7 @@ export function isCancelled(answer: CancelAnswer): answer is 'cancelled' | 'requ
   return answer === 'cancelled' || answer === 'requested';
 }
 
-export function isBack(answer: RetryAnswer | null): answer is 'queued' | 'awaiting' {
+export function isRequeued(answer: RetryAnswer | null): answer is 'queued' | 'awaiting' {
   return answer === 'queued' || answer === 'awaiting';
 }
 

@@ -1,6 +1,7 @@
 import type { Micros } from '../../core/basics/time.ts';
 import { runningJobs } from './running-jobs.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
+import type { StoredJob } from '../tables/stored-job.ts';
 
 export function isActive(database: MemoryDatabase, executorId: string): boolean {
   return database.executors.get(executorId)?.state === 'active';
@@ -34,4 +35,9 @@ export function deleteExecutors(database: MemoryDatabase, before: Micros, limit:
   gone.forEach(({ id }) => database.executors.delete(id));
 
   return gone.length;
+}
+
+/** Running jobs whose executor has lapsed, has stopped or never registered. */
+export function orphanedJobs(database: MemoryDatabase): StoredJob[] {
+  return database.jobs.inState('running').filter(job => !isActive(database, job.executorId!));
 }

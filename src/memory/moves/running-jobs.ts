@@ -1,5 +1,4 @@
 import type { RunningFilter } from '../../core/contracts/job-store.ts';
-import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
@@ -14,9 +13,4 @@ export function runningJobs(
     .inState('running')
     .filter(job => executorId === undefined || job.executorId === executorId)
     .filter(job => !unleased || !hasLease(job.executorId!));
-}
-
-/** Running jobs whose executor has lapsed, has stopped or never registered. */
-export function orphanedJobs(database: MemoryDatabase): StoredJob[] {
-  return database.jobs.inState('running').filter(job => !isActive(database, job.executorId!));
 }

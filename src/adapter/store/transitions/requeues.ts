@@ -2,7 +2,7 @@ import type { JobKey } from '../../../core/basics/job-key.ts';
 import { slicesOf } from '../../../core/basics/slices.ts';
 import type { FamilyAnswer, ReturnAnswer } from '../../../core/contracts/bulk-changes.ts';
 import type { RetryAnswer } from '../../../core/contracts/operator-answers.ts';
-import { isBack } from '../../../core/events/emit-job-events.ts';
+import { isRequeued } from '../../../core/events/emit-job-events.ts';
 import {
   needsRootRequeued,
   requeue,
@@ -62,7 +62,9 @@ export class Requeues {
       results.set(rowKeyOf(key), await this.one(key, options));
     }
 
-    return keys.map(key => results.get(rowKeyOf(key)) ?? 'not_found').map(result => (isBack(result) ? result : null));
+    return keys
+      .map(key => results.get(rowKeyOf(key)) ?? 'not_found')
+      .map(result => (isRequeued(result) ? result : null));
   }
 
   /** Requeues a job and the descendants that were cancelled because of it, in one transaction. */
@@ -75,9 +77,9 @@ export class Requeues {
       const [root] = (await applyTransitions(within, [key], requestFor(action))).decisions;
       const answer = root?.result ?? 'not_found';
       const children =
-        isBack(answer) || !needsRootRequeued(options) ? await requeueDescendants(within, key, options) : [];
+        isRequeued(answer) || !needsRootRequeued(options) ? await requeueDescendants(within, key, options) : [];
 
-      const requeued = isBack(answer) ? [{ ...key, state: answer }, ...children] : children;
+      const requeued = isRequeued(answer) ? [{ ...key, state: answer }, ...children] : children;
       await this.#audit.note(
         run,
         options,
@@ -123,7 +125,7 @@ async function requeueDescendants(parts: StoreParts, root: JobKey, options: Requ
 
     for (const keys of slicesOf(children, maxKeys)) {
       for (const { item, result } of (await applyTransitions(parts, keys, request)).decisions) {
-        if (isBack(result)) {
+        if (isRequeued(result)) {
           requeued.push({ ...item, state: result });
           parents.push(item);
         }
