@@ -78,6 +78,18 @@ const cases: readonly Case[] = [
     ],
   },
   {
+    title: 'files import each other in no cycle, not even types',
+    rule: rules.importsFormNoCycle,
+    broken: {
+      'src/a.ts': `import './b.ts';\nimport './c.ts';\nimport './e.ts';`,
+      'src/b.ts': `import type { C } from './c.ts';\nimport './e.ts';`,
+      'src/c.ts': `export type { D } from './d.ts';`,
+      'src/d.ts': `type B = import('./b.ts').B;`,
+      'src/e.ts': `import 'node:os';`,
+    },
+    said: ['src/b.ts imports src/c.ts imports src/d.ts imports src/b.ts'],
+  },
+  {
     title: 'every import is of a source file',
     rule: rules.importsExist,
     broken: { 'src/core/a.ts': `import './b.ts';\nimport './c.ts';\nimport '../../test/d.ts';`, 'src/core/b.ts': '' },
@@ -185,6 +197,16 @@ const cases: readonly Case[] = [
     rule: rules.filesAreShort,
     broken: { 'src/core/a.ts': 'a;\n'.repeat(300), 'src/core/b.ts': 'b;\n'.repeat(301) },
     said: ['src/core/b.ts has 301 lines, 300 at the most'],
+  },
+  {
+    title: 'no folder has more than 25 files, the conformance list aside',
+    rule: rules.foldersAreSmall,
+    broken: Object.fromEntries(
+      Object.entries({ 'src/a': 25, 'src/a/b': 26, 'src/conformance/facts': 26 }).flatMap(([folder, count]) =>
+        Array.from({ length: count }, (_, index) => [`${folder}/${index}.ts`, '']),
+      ),
+    ),
+    said: ['src/a/b has 26 files; split it by subject into at most 25'],
   },
   {
     title: 'files are named in kebab case',

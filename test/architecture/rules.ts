@@ -12,12 +12,15 @@ export interface Manifest {
 export type Rule = (tree: SourceTree, manifest: Manifest) => string[];
 
 const maxLines = 300;
+const maxFilesInFolder = 25;
 /** The files that supply the real clock and randomness. */
 const pureFolders = ['core', 'control', 'adapter', 'executor', 'unit-of-work', 'memory', 'conformance', 'testing'].map(
   name => `src/${name}/`,
 );
 const clockFile = 'src/core/basics/clock.ts';
 const rootFiles = ['src/jobs.ts', 'src/memory/memory-jobs.ts'];
+/** A flat list with one file for each group of conformance tests. */
+const conformanceList = 'src/conformance/facts';
 const indexFile = 'src/index.ts';
 
 export const everyFileHasALayer: Rule = tree =>
@@ -31,6 +34,27 @@ export const importsPointOneWay: Rule = tree =>
 
     return isAllowed ? [] : [`${found.file} imports ${found.specifier}: ${from?.name} may not import ${to.name}`];
   });
+
+/** Reports one cycle for each import that closes one. */
+export const importsFormNoCycle: Rule = tree => {
+  const imports = new Map([...tree.keys()].map(file => [file, new Set<string>()]));
+  importsIn(tree).forEach(({ file, target }) => target !== null && imports.get(file)!.add(target));
+  const visited = new Set<string>();
+
+  const cyclesFrom = (file: string, importers: readonly string[]): string[] => {
+    if (importers.includes(file)) {
+      return [[...importers.slice(importers.indexOf(file)), file].join(' imports ')];
+    }
+    if (visited.has(file)) {
+      return [];
+    }
+    visited.add(file);
+
+    return [...(imports.get(file) ?? [])].flatMap(target => cyclesFrom(target, [...importers, file]));
+  };
+
+  return [...tree.keys()].flatMap(file => cyclesFrom(file, []));
+};
 
 export const importsExist: Rule = tree =>
   importsIn(tree)
@@ -91,6 +115,16 @@ export const filesAreShort: Rule = tree =>
     .map(([file, text]) => [file, text.trimEnd().split('\n').length] as const)
     .filter(([, lines]) => lines > maxLines)
     .map(([file, lines]) => `${file} has ${lines} lines, ${maxLines} at the most`);
+
+export const foldersAreSmall: Rule = tree => {
+  const folders = [...tree.keys()].map(file => file.slice(0, file.lastIndexOf('/')));
+
+  return [...new Set(folders)]
+    .filter(folder => folder.startsWith('src') && folder !== conformanceList)
+    .map(folder => [folder, folders.filter(other => other === folder).length] as const)
+    .filter(([, files]) => files > maxFilesInFolder)
+    .map(([folder, files]) => `${folder} has ${files} files; split it by subject into at most ${maxFilesInFolder}`);
+};
 
 export const filesAreNamedInKebabCase: Rule = tree =>
   [...tree.keys()].filter(file => !/^([a-z0-9]+(-[a-z0-9]+)*\/)+[a-z0-9]+(-[a-z0-9]+)*(\.entity)?\.ts$/.test(file));
