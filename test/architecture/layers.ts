@@ -1,15 +1,15 @@
-/** What a layer is made of, and what its files may import besides each other. Types count as imports, too. */
+/** A layer's files, and what they may import besides each other. Type imports count too. */
 export interface Layer {
   readonly name: string;
   /** A folder, or one file. */
   readonly path: string;
-  /** Other layers: by name. `core` and `adapter` stand for all rooms in them. */
+  /** Other layers, by name. `core` and `adapter` include all of their sublayers. */
   readonly layers: readonly string[];
-  /** Packages and modules of Node; `type` in front: its types only. */
+  /** Packages and Node modules. A `type` prefix allows type imports only. */
   readonly packages: readonly string[];
 }
 
-/** What the ways to brokers have in common. */
+/** The imports that all broker transports share. */
 const ofBrokers = [
   'transports/reply-of.ts',
   'transports/read-document.ts',
@@ -21,11 +21,11 @@ const ofBrokers = [
 ];
 
 /**
- * The rooms of the house, from the ground up: each imports only from those above it in this list. A file's layer is the
- * one whose path fits best, so a room that isn't listed here, such as a new folder in `src/adapter`, has none.
+ * The layers, lowest first: each imports only from those above it in this list. A file belongs to the layer whose path
+ * matches best, so an unlisted folder, such as a new one in `src/adapter`, has none.
  */
 export const layers: readonly Layer[] = [
-  // What a job is and what becomes of it: rules and contracts, without a database.
+  // The job model and its transitions: rules and contracts, without a database.
   room('core/basics', [], ['node:crypto', 'node:util']),
   room('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   room('core/messages', ['core/basics'], []),
@@ -39,14 +39,14 @@ export const layers: readonly Layer[] = [
   room('core/monitoring', ['core/contracts'], []),
   room('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
   room('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
-  // Where spans and metrics can be made, and what is done where nobody wants any.
+  // Instrumentation hooks for spans and metrics, and their no-op defaults.
   room(
     'core/telemetry',
     ['core/loops', 'core/messages', 'core/job', 'core/contracts', 'core/events', 'core/attempts'],
     [],
   ),
 
-  // The calls of people.
+  // The admin API.
   room('control', ['core'], ['node:timers/promises']),
 
   // MikroORM and SQL.
@@ -77,7 +77,7 @@ export const layers: readonly Layer[] = [
   room('executor/attempts', ['core'], []),
   room('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
   room('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
-  // Sends outgoing messages; works on a store, too.
+  // Sends outgoing messages; it also works on a store.
   room('relay', ['core'], ['node:timers/promises']),
   room(
     'unit-of-work',
@@ -85,18 +85,18 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core', 'node:crypto'],
   ),
 
-  // Jobs without a database; memory-jobs.ts puts them together.
+  // Jobs without a database, assembled by memory-jobs.ts.
   room('memory/tables', ['core'], []),
   room('memory/moves', ['core', 'memory/tables'], ['uuid']),
   room('memory', ['core', 'memory/tables', 'memory/moves'], []),
   file('memory/memory-jobs.ts', ['core', 'control', 'executor', 'memory', 'memory/tables'], []),
   file('memory/index.ts', ['memory', 'memory/tables', 'memory/memory-jobs.ts'], []),
 
-  // What others prove their stores and test their jobs with.
+  // Kits for testing custom stores and application jobs.
   room('conformance', ['core'], ['node:assert/strict', 'node:util']),
   room('testing', ['core', 'executor/attempts', 'executor/maintenance', 'executor'], ['node:crypto', 'node:os']),
 
-  // Ways to other systems: each is a subpath of its own, which nothing imports.
+  // Transports: each is its own subpath, which nothing imports.
   file('transports/reply-of.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
   file('transports/read-document.ts', ['core'], []),
   file('transports/missing-package-error.ts', ['core'], []),
@@ -125,7 +125,7 @@ export const layers: readonly Layer[] = [
   room('transports/bullmq', ['core'], ['type bullmq']),
   room('transports/webhook', ['core'], ['node:crypto']),
 
-  // How the parts fit together, and what users get of them.
+  // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
   file(
     'jobs.ts',
@@ -147,9 +147,9 @@ export const layers: readonly Layer[] = [
     ['core', 'control', 'entities', 'executor', 'relay', 'unit-of-work', 'jobs-options.ts', 'jobs.ts'],
     [],
   ),
-  // Pages for operators: a user of the library like any other, so that whatever they show, scripts can read as well.
+  // The dashboard uses only the public API, so scripts can read everything that it shows.
   room('dashboard', ['index.ts'], ['node:crypto', 'node:timers/promises', 'type node:http']),
-  // A subpath of its own, for whoever has Nest.
+  // The NestJS integration, a separate subpath.
   room(
     'nestjs',
     [
@@ -164,9 +164,9 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core', '@nestjs/common', '@nestjs/core'],
   ),
   room('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
-  // Another user, who measures what the others do.
+  // The OpenTelemetry integration, another user of the public API.
   room('opentelemetry', ['index.ts'], ['@mikro-orm/core', '@opentelemetry/api']),
-  // The command line: a program of its own, which nothing imports.
+  // The CLI: a separate program, which nothing imports.
   room(
     'cli',
     ['index.ts', 'dashboard'],

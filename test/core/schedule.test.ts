@@ -42,18 +42,18 @@ describe('the next occurrence', () => {
     ['falls on the first instant after the gap (London)', '15 1 * * *', 'Europe/London', '2026-03-28T12:00Z', ['2026-03-29T01:00:00Z', '2026-03-30T00:15:00Z']],
     ['falls on the first instant after a gap of half an hour', '15 2 * * *', 'Australia/Lord_Howe', '2026-10-02T20:00Z', ['2026-10-03T15:30:00Z', '2026-10-04T15:15:00Z']],
     ['falls on the first instant after a gap at midnight', '0 0 * * *', 'America/Sao_Paulo', '2014-10-18T04:00Z', ['2014-10-19T03:00:00Z', '2014-10-20T02:00:00Z']],
-    ['isn’t lost beside a zone that changes at midnight', '0 0 10 * *', 'America/Sao_Paulo', '2014-10-19T00:00Z', ['2014-11-10T02:00:00Z', '2014-12-10T02:00:00Z']],
+    ['isn\'t lost in a zone that changes at midnight', '0 0 10 * *', 'America/Sao_Paulo', '2014-10-19T00:00Z', ['2014-11-10T02:00:00Z', '2014-12-10T02:00:00Z']],
     ['is one, where a skipped time falls on another', '0 2,3 * * *', 'Europe/Berlin', '2026-03-28T12:00Z', ['2026-03-29T01:00:00Z', '2026-03-30T00:00:00Z', '2026-03-30T01:00:00Z']],
-    ['comes once in the hour that comes twice (New York)', '30 1 * * *', 'America/New_York', '2026-11-01T04:30Z', ['2026-11-01T05:30:00Z', '2026-11-02T06:30:00Z']],
-    ['comes once in the hour that comes twice (Berlin)', '30 2 * * *', 'Europe/Berlin', '2026-10-24T12:00Z', ['2026-10-25T00:30:00Z', '2026-10-26T01:30:00Z']],
-    ['comes once in the hour that comes twice, asked within its second half', '30 2 * * *', 'Europe/Berlin', '2026-10-25T01:10Z', ['2026-10-26T01:30:00Z']],
-    ['comes once in the half hour that comes twice', '45 1 * * *', 'Australia/Lord_Howe', '2026-04-04T12:00Z', ['2026-04-04T14:45:00Z', '2026-04-05T15:15:00Z']],
-    ['comes once in the hour before midnight that comes twice', '30 23 * * *', 'America/Sao_Paulo', '2015-02-21T12:00Z', ['2015-02-22T01:30:00Z', '2015-02-23T02:30:00Z']],
+    ['occurs once in the repeated hour (New York)', '30 1 * * *', 'America/New_York', '2026-11-01T04:30Z', ['2026-11-01T05:30:00Z', '2026-11-02T06:30:00Z']],
+    ['occurs once in the repeated hour (Berlin)', '30 2 * * *', 'Europe/Berlin', '2026-10-24T12:00Z', ['2026-10-25T00:30:00Z', '2026-10-26T01:30:00Z']],
+    ['occurs once in the repeated hour, computed within its second half', '30 2 * * *', 'Europe/Berlin', '2026-10-25T01:10Z', ['2026-10-26T01:30:00Z']],
+    ['occurs once in the repeated half hour', '45 1 * * *', 'Australia/Lord_Howe', '2026-04-04T12:00Z', ['2026-04-04T14:45:00Z', '2026-04-05T15:15:00Z']],
+    ['occurs once in the repeated hour before midnight', '30 23 * * *', 'America/Sao_Paulo', '2015-02-21T12:00Z', ['2015-02-22T01:30:00Z', '2015-02-23T02:30:00Z']],
     ['goes on each minute, also asked within the repeated hour', '* * * * *', 'Europe/Amsterdam', '2023-10-29T01:10:30Z', ['2023-10-29T01:11:00Z', '2023-10-29T01:12:00Z']],
     ['goes on each minute out of the gap', '* * * * *', 'Europe/London', '2026-03-29T00:58Z', ['2026-03-29T00:59:00Z', '2026-03-29T01:00:00Z', '2026-03-29T01:01:00Z']],
     ['goes on each hour through the repeated one', '0 * * * *', 'America/New_York', '2026-11-01T04:30Z', ['2026-11-01T05:00:00Z', '2026-11-01T06:00:00Z', '2026-11-01T07:00:00Z']],
     ['goes on each quarter through a repeated half hour', '*/15 * * * *', 'Australia/Lord_Howe', '2026-04-04T14:30Z', ['2026-04-04T14:45:00Z', '2026-04-04T15:00:00Z', '2026-04-04T15:15:00Z', '2026-04-04T15:30:00Z']],
-    ['leaves out what a pattern of steps has inside the gap', '*/20 2 * * *', 'Europe/Berlin', '2026-03-28T12:00Z', ['2026-03-30T00:00:00Z', '2026-03-30T00:20:00Z']],
+    ['skips the steps that fall inside the gap', '*/20 2 * * *', 'Europe/Berlin', '2026-03-28T12:00Z', ['2026-03-30T00:00:00Z', '2026-03-30T00:20:00Z']],
   ]; // prettier-ignore
 
   test.each(zones)('%s: %s in %s', (_, cron, zone, after, expected) => {
@@ -166,19 +166,19 @@ describe('a random expression', () => {
 describe('a plan', () => {
   const due = '2026-01-01T00:00Z';
   const plans: Array<[what: string, cron: string, now: string, missed: Missed, fire: string[], next: string]> = [
-    ['fires what is due on the instant', '* * * * *', '2026-01-01T00:00:00Z', 'one', [due], '2026-01-01T00:01Z'],
-    ['fires what is due since less than a minute', '* * * * *', '2026-01-01T00:00:59.999Z', 'one', [due], '2026-01-01T00:01Z'],
-    ['fires the latest of two, when the next has come', '* * * * *', '2026-01-01T00:01:00Z', 'one', ['2026-01-01T00:01Z'], '2026-01-01T00:02Z'],
+    ['fires an occurrence that is due exactly now', '* * * * *', '2026-01-01T00:00:00Z', 'one', [due], '2026-01-01T00:01Z'],
+    ['fires an occurrence that is less than a minute late', '* * * * *', '2026-01-01T00:00:59.999Z', 'one', [due], '2026-01-01T00:01Z'],
+    ['fires the later of two due occurrences', '* * * * *', '2026-01-01T00:01:00Z', 'one', ['2026-01-01T00:01Z'], '2026-01-01T00:02Z'],
     ['makes up for the latest', '*/5 * * * *', '2026-01-01T01:03Z', 'one', ['2026-01-01T01:00Z'], '2026-01-01T01:05Z'],
     ['makes up for a daily one, hours late', '0 0 * * *', '2026-01-01T23:59Z', 'one', [due], '2026-01-02T00:00Z'],
     ['makes up for none', '*/5 * * * *', '2026-01-01T01:03Z', 'none', [], '2026-01-01T01:05Z'],
-    ['makes up for none, but fires what is due now', '*/5 * * * *', '2026-01-01T01:00:30Z', 'none', ['2026-01-01T01:00Z'], '2026-01-01T01:05Z'],
+    ['catches up on none, but fires the occurrence that is due now', '*/5 * * * *', '2026-01-01T01:00:30Z', 'none', ['2026-01-01T01:00Z'], '2026-01-01T01:05Z'],
     ['does not take a minute for missed', '0 0 * * *', '2026-01-01T00:01:00Z', 'none', [due], '2026-01-02T00:00Z'],
     ['takes more than a minute for missed', '0 0 * * *', '2026-01-01T00:01:00.001Z', 'none', [], '2026-01-02T00:00Z'],
     ['makes up for the latest so many, the earliest first', '*/5 * * * *', '2026-01-01T01:03Z', { upTo: 3 }, ['2026-01-01T00:50Z', '2026-01-01T00:55Z', '2026-01-01T01:00Z'], '2026-01-01T01:05Z'],
     ['makes up for all, where they are fewer', '*/5 * * * *', '2026-01-01T00:07Z', { upTo: 1000 }, [due, '2026-01-01T00:05Z'], '2026-01-01T00:10Z'],
     ['makes up for the latest second, from within the next', '* * * * * *', '2026-01-01T00:10:00.500Z', 'one', ['2026-01-01T00:10Z'], '2026-01-01T00:10:01Z'],
-    ['makes up for as many seconds as it is told, from within one', '* * * * * *', '2026-01-01T00:10:00.500Z', { upTo: 2 }, ['2026-01-01T00:09:59Z', '2026-01-01T00:10Z'], '2026-01-01T00:10:01Z'],
+    ['catches up on `upTo` per-second occurrences, starting mid-second', '* * * * * *', '2026-01-01T00:10:00.500Z', { upTo: 2 }, ['2026-01-01T00:09:59Z', '2026-01-01T00:10Z'], '2026-01-01T00:10:01Z'],
     ['passes over the same occurrence, when the clock was set back since', '* * * * *', '2025-12-31T23:59:59.980Z', 'one', [due], '2026-01-01T00:01Z'],
   ]; // prettier-ignore
 

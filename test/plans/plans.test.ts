@@ -32,7 +32,7 @@ const databases = await Promise.all(
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   test.each(Object.keys(statistics))(
-    '%s: no statement of the workload reads more beside ten times the backlog and history',
+    '%s: no statement of the workload reads more with ten times the backlog and history',
     async state => {
       const before = await costliestReadings(database, statistics[state]!, small);
       const after = await costliestReadings(database, statistics[state]!, large);
@@ -113,7 +113,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     });
 
     test.each(['never', 'before the backlog', 'freshly'])(
-      'analyzed %s: start() and 50 jobs read under 20,000 rows and index entries beside large backlogs and 2,000 running jobs',
+      'analyzed %s: start() and 50 jobs read under 20,000 rows and index entries with large backlogs and 2,000 running jobs',
       async when => {
         const orm = await database.create();
         try {
