@@ -3,7 +3,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { JobControl } from '../../src/control/jobs/job-control.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { StoreHint } from '../../src/core/contracts/store-hint.ts';
-import { Heard } from '../executor/support/heard.ts';
+import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { aDueJob, aJobIn, aRunningJob, start, stored, succeeded } from './store/given.ts';
@@ -101,7 +101,7 @@ forEachDriver(driver => {
       const { id: cancelled } = await aDueJob(on);
       const { id: retried } = await aJobIn(on, 'failed');
       const { id: marked } = await aJobIn(on, 'interrupted');
-      const heard = new Heard(on.jobs.events);
+      const heard = new EventRecorder(on.jobs.events);
 
       const em = on.orm.em.fork();
       await em.begin();
@@ -139,7 +139,7 @@ forEachDriver(driver => {
 
     test('a change rolled back with its savepoint sends no event and no notification', async () => {
       const running = await aRunningJob(on);
-      const heard = new Heard(on.jobs.events);
+      const heard = new EventRecorder(on.jobs.events);
       const hints = hinted();
 
       await on.orm.em.fork().transactional(async outer => {

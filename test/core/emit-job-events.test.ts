@@ -6,7 +6,7 @@ import type { Submission } from '../../src/core/job/submission.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { Heard } from '../executor/support/heard.ts';
+import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { Log } from '../executor/support/log.ts';
 import { World } from '../executor/support/world.ts';
 import { drivers } from '../support/orm.ts';
@@ -19,14 +19,14 @@ describe.each(['memory', ...drivers] as const)('on %s', where => {
   let jobs: Pick<Jobs, 'scope' | 'admin' | 'deadLetters' | 'events' | 'store'> & {
     submit(given: Submission[]): unknown;
   };
-  let heard: Heard;
+  let heard: EventRecorder;
   let drain: (handler: (id: string) => unknown) => Promise<unknown>;
 
   beforeEach(async () => {
     world = where === 'memory' ? null : await World.open(where);
     const target = (world?.jobs ?? new MemoryJobs({ logger: new Log() })) as MemoryJobs;
     jobs = target as never;
-    heard = new Heard(target.events);
+    heard = new EventRecorder(target.events);
     const handler = (run: (id: string) => unknown) => target.handler(work, async ({ id }) => void (await run(id)));
     drain = run => testJobs(target).drain({ handlers: [handler(run) as RegisteredHandler<never>] });
   });

@@ -4,7 +4,7 @@ import type { EventStream } from '../../src/core/events/event-stream.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
-import { Heard } from './support/heard.ts';
+import { EventRecorder } from './support/event-recorder.ts';
 import { aborted, latch } from './support/latch.ts';
 import { ManualClock } from './support/manual-clock.ts';
 import { World } from './support/world.ts';
@@ -14,13 +14,13 @@ const ofA = { scope: '', id: 'a', name: 'work', version: '2', queue: 'slow', att
 
 forEachDriver(driver => {
   let world: World;
-  let heard: Heard;
+  let heard: EventRecorder;
   let clock: ManualClock;
 
   beforeEach(async () => {
     clock = new ManualClock();
     world = await World.open(driver, { clock });
-    heard = new Heard(world.events);
+    heard = new EventRecorder(world.events);
   });
   afterEach(() => world.close());
 
@@ -265,7 +265,7 @@ forEachDriver(driver => {
 
   test('a recurring job emits an event when it fires', async () => {
     const executor = world.jobs.executor({ handlers: [world.jobs.handler(work, () => {})], lease: false });
-    const told = new Heard(world.jobs.events);
+    const told = new EventRecorder(world.jobs.events);
     await world.jobs.recurring.upsert('nightly', { cron: '0 3 * * *', job: work.create({}) });
     clock.advance(24 * 3_600_000);
     await executor.start();

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { Heard } from './support/heard.ts';
+import { EventRecorder } from './support/event-recorder.ts';
 import { Note } from './support/note.entity.ts';
 import { PermanentError, type JobMiddleware, type RegisteredHandler } from '../../src/index.ts';
 import { World } from './support/world.ts';
@@ -103,7 +103,7 @@ forEachDriver(driver => {
   }
 
   async function finished(handler: RegisteredHandler<EntityManager>, middleware: JobMiddleware<EntityManager>[]) {
-    const heard = new Heard(world.jobs.events);
+    const heard = new EventRecorder(world.jobs.events);
     const executor = world.jobs.executor({ handlers: [handler], middleware, lease: false });
     await executor.start();
     await heard.until('attempt_settled');

@@ -6,7 +6,7 @@ import type { TraceContext } from '../../src/core/job/trace-context.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { Heard } from './support/heard.ts';
+import { EventRecorder } from './support/event-recorder.ts';
 import { Log } from './support/log.ts';
 import { ManualClock } from './support/manual-clock.ts';
 import { World } from './support/world.ts';
@@ -76,7 +76,7 @@ forEachDriver(driver => {
   });
 
   test('a handler does not inherit the context that woke its executor: jobs that it stages get its own', async () => {
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     const executor = jobs.executor({
       handlers: [jobs.handler(work, async job => {
         traces[job.id] = job.trace;
@@ -111,7 +111,7 @@ forEachDriver(driver => {
   /** Runs the given number of jobs and returns their traces, by id or by their `id` label. */
   async function tracesOf(count: number): Promise<Record<string, TraceContext | null>> {
     const traces: Record<string, TraceContext | null> = {};
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     const executor = jobs.executor({
       handlers: [jobs.handler(work, job => void (traces[job.metadata.id ?? job.id] = job.trace))],
       lease: false,
@@ -126,7 +126,7 @@ forEachDriver(driver => {
 
 test('in-memory jobs have traces and events too', async () => {
   const jobs = new MemoryJobs({ trace: () => active.getStore(), logger: new Log() });
-  const heard = new Heard(jobs.events);
+  const heard = new EventRecorder(jobs.events);
   const traces: Array<TraceContext | null> = [];
   const executor = jobs.executor({
     handlers: [jobs.handler(work, job => void traces.push(job.trace))],

@@ -9,7 +9,7 @@ import { defineJob, Jobs, jobEntities, type OutgoingMessage, type Relay } from '
 import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { sendWebhook } from '../../src/transports/webhook/index.ts';
-import { Heard } from '../executor/support/heard.ts';
+import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 import { placeOf, Recording } from './support/recording.ts';
@@ -145,7 +145,7 @@ forEachDriver(driver => {
       seen.push(activeBaggage());
       await stage(refund.create({}));
     }, { trace: { baggage: sent[0]!.baggage! } });
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     const handler = jobs.handler(refund, () => void seen.push(activeBaggage()));
     const executor = jobs.executor({ handlers: [handler], lease: false });
     await executor.start();
@@ -182,7 +182,7 @@ forEachDriver(driver => {
     await jobs.unitOfWork.execute(async ({ outbox }) => {
       ['a', 'b', 'refused'].forEach(id => outbox.add({ ...paid, id }, { destination: 'events' }));
     });
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     relay = jobs.relay({
       transport: { publish: async all => all.map(({ id }) => (id === 'refused' ? new RangeError('too large') : 'ok')) },
       maxFailures: 1,
@@ -212,7 +212,7 @@ forEachDriver(driver => {
   });
 
   async function relayed(count: number): Promise<void> {
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     await relay.start();
     while (sent.length < count) {
       await heard.until('messages_sent', heard.of('messages_sent').length + 1);

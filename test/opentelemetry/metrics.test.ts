@@ -4,7 +4,7 @@ import { metrics } from '@opentelemetry/api';
 import * as conventions from '@opentelemetry/semantic-conventions/incubating';
 import { defineJob, jobEntities, Jobs, PermanentError } from '../../src/index.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
-import { Heard } from '../executor/support/heard.ts';
+import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
@@ -27,7 +27,7 @@ forEachDriver(driver => {
   test('metrics count added jobs and their outcomes, and gauges show the backlog', async () => {
     // An SDK that is registered after `new Jobs()` is found, too.
     const recording = new Recording();
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     const held = latch();
     await jobs.submit([work.create({ fails: false }), work.create({ fails: true }), later.create({}), later.create({})]);
     const executor = jobs.executor({
@@ -74,7 +74,7 @@ forEachDriver(driver => {
   }); // prettier-ignore
 
   test('jobs run normally without an SDK, and with one that throws', async () => {
-    const heard = new Heard(jobs.events);
+    const heard = new EventRecorder(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(work, () => 'done')], lease: false });
     await executor.start();
     await jobs.submit(work.create({ fails: false }, { id: 'without' }));

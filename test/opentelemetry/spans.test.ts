@@ -12,7 +12,7 @@ import {
 } from '../../src/index.ts';
 import { errorSummary } from '../../src/opentelemetry/error-summary.ts';
 import { openTelemetry, type OpenTelemetryOptions } from '../../src/opentelemetry/index.ts';
-import { Heard } from '../executor/support/heard.ts';
+import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { Log } from '../executor/support/log.ts';
 import { World } from '../executor/support/world.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -26,7 +26,7 @@ const secret = { card: 'secret-4242' };
 forEachDriver(driver => {
   let world: World;
   let recording: Recording;
-  let heard: Heard;
+  let heard: EventRecorder;
   let jobs: Jobs<EntityManager>;
   const executors: Array<Executor<EntityManager>> = [];
 
@@ -219,7 +219,7 @@ forEachDriver(driver => {
 
   function use(options?: OpenTelemetryOptions): void {
     jobs = new Jobs({ orm: world.orm, logger: new Log(), notifications: false, telemetry: openTelemetry(options) });
-    heard = new Heard(jobs.events);
+    heard = new EventRecorder(jobs.events);
   }
 
   /** Starts an executor, and resolves when the given number of attempts have ended. */

@@ -7,7 +7,7 @@ export function patience(what: () => string, ms = patienceMs): () => void {
 
   return () => {
     if (performance.now() - began > ms) {
-      throw new Error(`waited ${ms / 1000} seconds in vain for ${what()}`);
+      throw new Error(`timed out after ${ms / 1000} s waiting for ${what()}`);
     }
   };
 }

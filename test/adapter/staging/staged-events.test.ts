@@ -1,17 +1,17 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Jobs } from '../../../src/jobs.ts';
-import { Heard } from '../../executor/support/heard.ts';
+import { EventRecorder } from '../../executor/support/event-recorder.ts';
 import { aSubmission, sendMail, someSubmissions } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { useHost } from './host.ts';
 
 forEachDriver(driver => {
   const host = useHost(driver, { jobsOptions: { notifications: false } });
-  let heard: Heard;
+  let heard: EventRecorder;
 
   beforeEach(() => {
     heard?.end();
-    heard = new Heard(host.jobs.events);
+    heard = new EventRecorder(host.jobs.events);
   });
 
   test('job_staged is emitted after the transaction commits, and not before', async () => {
@@ -102,7 +102,7 @@ forEachDriver(driver => {
 
   test("job_staged precedes a job's attempt events, even if other jobs of the call depend on it", async () => {
     const jobs = new Jobs({ orm: host.orm, notifications: false });
-    const told = new Heard(jobs.events);
+    const told = new EventRecorder(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(sendMail, () => {})] });
     await executor.start();
 

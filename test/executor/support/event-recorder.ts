@@ -1,7 +1,7 @@
 import type { EventName, JobsEvent, JobsEvents } from '../../../src/core/events/events.ts';
 
 /** Records the events of a stream from the moment it subscribes. */
-export class Heard {
+export class EventRecorder {
   readonly all: JobsEvent[] = [];
   readonly #end: () => void;
   #listeners: Array<() => void> = [];
