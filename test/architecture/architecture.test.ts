@@ -236,22 +236,22 @@ describe.each(cases)('$title', ({ rule, broken, said }) => {
   });
 });
 
-// npm resolves an optional peer with a range to its newest release, and fails the install if that requires a newer
-// MikroORM.
-test('an optional peer dependency has no version range', () => {
+// npm may resolve an optional peer with a range to its newest release. That of `@mikro-orm/migrations` requires the
+// newest MikroORM, which would fail the install beside an older one.
+test('every optional peer dependency but @mikro-orm/migrations has a lower bound, and no upper bound', () => {
   const optional = Object.keys(manifest.peerDependenciesMeta ?? {});
+  const lowerBound = expect.stringMatching(/^>=[\d.]+$/);
 
-  expect(optional).toEqual([
-    '@mikro-orm/migrations',
-    '@nats-io/jetstream',
-    '@nats-io/transport-node',
-    '@nestjs/common',
-    '@nestjs/core',
-    '@opentelemetry/api',
-    'amqplib',
-    'bullmq',
-  ]);
-  expect(optional.filter(name => name in (manifest.peerDependencies ?? {}))).toEqual([]);
+  expect(Object.fromEntries(optional.map(name => [name, manifest.peerDependencies?.[name]]))).toStrictEqual({
+    '@mikro-orm/migrations': undefined,
+    '@nats-io/jetstream': lowerBound,
+    '@nats-io/transport-node': lowerBound,
+    '@nestjs/common': lowerBound,
+    '@nestjs/core': lowerBound,
+    '@opentelemetry/api': lowerBound,
+    amqplib: lowerBound,
+    bullmq: lowerBound,
+  });
 });
 
 test('a layer imports only layers that are listed above it, so none import each other', () => {
