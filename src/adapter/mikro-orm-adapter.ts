@@ -38,7 +38,7 @@ import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/mikro-orm-job-store.ts';
 import { MikroOrmOutboxStore } from './store/outbox/mikro-orm-outbox-store.ts';
 import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts';
-import type { StoreParts } from './store/store-parts.ts';
+import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits/submitter.ts';
 import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
 
@@ -70,7 +70,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly environment: MikroOrmHandlerEnvironment<Em>;
   readonly testBench: MikroOrmTestBench;
   readonly #options: AdapterOptions<Em>;
-  readonly #parts: StoreParts & { readonly hints: NotificationChannel };
+  readonly #parts: StoreDeps & { readonly hints: NotificationChannel };
   readonly #callers: CallerDeps;
   readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
@@ -92,7 +92,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       hints: createHintChannel(em, session, dialect.hasNotifications && notifications, logger),
       logger,
       held: new HeldAttempts(),
-      tellResolved: resolvedEmitter(events),
+      emitResolved: resolvedEmitter(events),
     };
 
     this.#options = options;
@@ -210,7 +210,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       session: this.session,
       connectionTimeoutMs,
       storeOn: (session: Session) => new MikroOrmJobStore({ ...this.#parts, ...ofSubmits, session }),
-      isJoint: !hasSessionContext(em),
+      canBatch: !hasSessionContext(em),
     });
   }
 }

@@ -23,12 +23,12 @@ import { compareTexts } from '../core/basics/text.ts';
 import { groupBy } from './tables/group-by.ts';
 import { MemoryLaneQueries } from './memory-lane-queries.ts';
 import { isCancelledByParent } from '../core/transitions/operator-actions.ts';
-import { matcherOf } from './moves/matcher-of.ts';
+import { matcherOf } from './operations/matcher-of.ts';
 import { attemptKeyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
-import { familyOf } from './moves/family-of.ts';
-import { runningJobs } from './moves/running-jobs.ts';
-import { searchJobs } from './moves/search-jobs.ts';
+import { dependencyGraphOf } from './operations/dependency-graph-of.ts';
+import { runningJobs } from './operations/running-jobs.ts';
+import { searchJobs } from './operations/search-jobs.ts';
 import { attemptSnapshotOf, detailsOf, snapshotOf } from './tables/snapshots.ts';
 import { executorSnapshotOf } from './tables/stored-executor.ts';
 import type { StoredJob } from './tables/stored-job.ts';
@@ -85,7 +85,7 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
   }
 
   async family(key: JobKey, limit: number): Promise<JobFamily> {
-    return familyOf(this.#database.jobs, key, limit);
+    return dependencyGraphOf(this.#database.jobs, key, limit);
   }
 
   async cancelledChildren(key: JobKey): Promise<number> {

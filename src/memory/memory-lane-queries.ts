@@ -10,9 +10,9 @@ import type {
   LaneList,
   LaneQueries,
 } from '../core/contracts/queries/lane-queries.ts';
-import { byClaimOrder } from './moves/claim-due-jobs.ts';
-import { isActive } from './moves/executors.ts';
-import { matcherOf } from './moves/matcher-of.ts';
+import { byClaimOrder } from './operations/claim-due-jobs.ts';
+import { isActive } from './operations/executors.ts';
+import { matcherOf } from './operations/matcher-of.ts';
 import { groupBy } from './tables/group-by.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 

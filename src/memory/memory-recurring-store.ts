@@ -14,7 +14,7 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { activeStates } from '../core/job/states.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import { insertOrGet } from './moves/insert-or-get.ts';
+import { insertOrGet } from './operations/insert-or-get.ts';
 import { keyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';

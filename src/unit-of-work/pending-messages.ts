@@ -1,6 +1,6 @@
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
 import type { Session } from '../adapter/sql/session.ts';
-import { refuseDifferent, writeMessages, type PendingMessage } from '../adapter/store/outbox/write-messages.ts';
+import { assertSameMessage, writeMessages, type PendingMessage } from '../adapter/store/outbox/write-messages.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
@@ -26,7 +26,7 @@ export class PendingMessages {
     if (known === undefined) {
       this.#messages.set(frozen.id, { ...frozen, createdAt: this.#clock.next() });
     } else {
-      refuseDifferent(known, frozen);
+      assertSameMessage(known, frozen);
     }
   }
 

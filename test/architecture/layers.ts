@@ -87,8 +87,8 @@ export const layers: readonly Layer[] = [
 
   // Jobs without a database, assembled by memory-jobs.ts.
   room('memory/tables', ['core'], []),
-  room('memory/moves', ['core', 'memory/tables'], ['uuid']),
-  room('memory', ['core', 'memory/tables', 'memory/moves'], []),
+  room('memory/operations', ['core', 'memory/tables'], ['uuid']),
+  room('memory', ['core', 'memory/tables', 'memory/operations'], []),
   file('memory/memory-jobs.ts', ['core', 'control', 'executor', 'memory', 'memory/tables'], []),
   file('memory/index.ts', ['memory', 'memory/tables', 'memory/memory-jobs.ts'], []),
 

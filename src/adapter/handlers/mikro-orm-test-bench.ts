@@ -13,7 +13,7 @@ import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { hasOpenTransaction } from '../transactions/open-transaction.ts';
 import { stagedJobs } from '../sql/jobs/staged-jobs.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
-import type { StoreParts } from '../store/store-parts.ts';
+import type { StoreDeps } from '../store/store-deps.ts';
 import type { Tables } from '../sql/tables.ts';
 import { TransactionEnvironment } from './transaction-environment.ts';
 
@@ -23,8 +23,8 @@ interface TestBenchDeps {
   /** Additional ORMs that handlers may use. */
   readonly context: readonly EntityManager[];
   readonly environment: ExecutorEnvironment<unknown>;
-  readonly parts: StoreParts;
-  readonly partsIn: (transaction: EntityManager, tables?: Tables) => StoreParts;
+  readonly parts: StoreDeps;
+  readonly partsIn: (transaction: EntityManager, tables?: Tables) => StoreDeps;
   readonly hints: NotificationChannel;
   readonly clock: SettableClock;
   readonly logger: Logger;
@@ -95,7 +95,7 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
   }
 }
 
-function placeOf(parts: StoreParts, environment: ExecutorEnvironment<unknown>): TestStores {
+function placeOf(parts: StoreDeps, environment: ExecutorEnvironment<unknown>): TestStores {
   return {
     store: () => new MikroOrmJobStore(parts),
     recurring: new MikroOrmRecurringStore(parts),

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
-import type { StoreParts } from '../store/store-parts.ts';
+import type { StoreDeps } from '../store/store-deps.ts';
 import type { Tables } from '../sql/tables.ts';
 import type { CommitWatch } from './commit-watch.ts';
 
@@ -9,7 +9,7 @@ import type { CommitWatch } from './commit-watch.ts';
 export interface CallerDeps {
   /** The ORM's global EntityManager, used to detect an EntityManager of another ORM. */
   readonly em: EntityManager;
-  readonly parts: StoreParts;
+  readonly parts: StoreDeps;
   readonly commits: CommitWatch;
   readonly events: EventStream;
 }
@@ -21,7 +21,7 @@ export interface CallerDeps {
  * @param tables defaults to the tables in the EntityManager's schema
  */
 export function storeInTransaction(
-  parts: StoreParts,
+  parts: StoreDeps,
   commits: CommitWatch,
   transaction: EntityManager,
   tables?: Tables,
@@ -30,7 +30,7 @@ export function storeInTransaction(
 
   return new MikroOrmJobStore({
     ...inside,
-    keepUntilCommit: left => commits.addPostCommitWork(transaction, inside.session.tables, left),
+    deferUntilCommit: left => commits.addPostCommitWork(transaction, inside.session.tables, left),
   });
 }
 
@@ -39,18 +39,18 @@ export function storeInTransaction(
  * other connections can't see the changes before then.
  */
 export function transactionParts(
-  parts: StoreParts,
+  parts: StoreDeps,
   commits: CommitWatch,
   transaction: EntityManager,
   tables?: Tables,
-): StoreParts {
-  const { hints, tellResolved } = parts;
+): StoreDeps {
+  const { hints, emitResolved } = parts;
   const session = parts.session.inTransaction(transaction, tables);
 
   return {
     ...parts,
     session,
-    tellResolved: tellResolved && (jobs => commits.afterCommit(transaction, () => tellResolved(jobs))),
+    emitResolved: emitResolved && (jobs => commits.afterCommit(transaction, () => emitResolved(jobs))),
     hints: {
       reach: hints.reach,
       subscribe: listener => hints.subscribe(listener),

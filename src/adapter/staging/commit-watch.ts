@@ -11,11 +11,11 @@ import {
   watchRollbacks,
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
-import type { Staged } from '../store/staged.ts';
+import type { PostCommitWork } from '../store/post-commit-work.ts';
 import type { Tables } from '../sql/tables.ts';
 
 /** Receives the tables that the transaction wrote to, because a fork may use a different schema. */
-type OnCommit = (staged: Staged, tables: Tables) => Promise<void>;
+type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
 
 /**
  * Runs callbacks after the outermost commit of a transaction, and not after a flush, a savepoint release or a rollback.
@@ -26,7 +26,7 @@ type OnCommit = (staged: Staged, tables: Tables) => Promise<void>;
 export class CommitWatch implements EventSubscriber {
   readonly #onCommit: OnCommit;
   /** The post-commit work of each root transaction. */
-  readonly #work = new WeakMap<DriverTransaction, Map<Tables, Staged>>();
+  readonly #work = new WeakMap<DriverTransaction, Map<Tables, PostCommitWork>>();
   /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
   readonly #callbacks = new WeakMap<DriverTransaction, CommitCallback[]>();
   /** The transaction in which an EntityManager is opening a savepoint. */
@@ -44,11 +44,11 @@ export class CommitWatch implements EventSubscriber {
   }
 
   /** Records post-commit work for this EntityManager's transaction. `onCommit` receives all of it, merged. */
-  addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<Staged>): void {
+  addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<PostCommitWork>): void {
     const staged = { awaiting: [], ended: [], lanes: [], ...work };
     this.watch(em);
     const root = rootOf(em.getTransactionContext() as DriverTransaction);
-    const byTables = this.#work.get(root) ?? new Map<Tables, Staged>();
+    const byTables = this.#work.get(root) ?? new Map<Tables, PostCommitWork>();
     this.#work.set(root, byTables.set(tables, merge(byTables.get(tables), staged)));
   }
 
@@ -121,7 +121,7 @@ interface CommitCallback {
   readonly callback: () => void;
 }
 
-function merge(before: Staged | undefined, staged: Staged): Staged {
+function merge(before: PostCommitWork | undefined, staged: PostCommitWork): PostCommitWork {
   if (before === undefined) {
     return staged;
   }

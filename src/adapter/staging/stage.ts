@@ -6,7 +6,7 @@ import type { CallerDeps } from './caller-transaction.ts';
 import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { serialize } from '../transactions/serialize.ts';
 import { insertOrGet } from '../store/submits/insert-or-get.ts';
-import { stagedOf } from '../store/staged.ts';
+import { postCommitWorkOf } from '../store/post-commit-work.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
@@ -30,7 +30,7 @@ export async function stage(
     const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {
-      commits.addPostCommitWork(em, tables, stagedOf(created));
+      commits.addPostCommitWork(em, tables, postCommitWorkOf(created));
       commits.afterCommit(em, () => emitStaged(events, created));
     }
 

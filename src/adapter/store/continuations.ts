@@ -10,11 +10,11 @@ import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates, JobStateRow, SqlDialect, TransitionedRow } from '../sql/dialect.ts';
-import { stagedOf, type Staged } from './staged.ts';
-import type { MovingParts } from './store-parts.ts';
+import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
+import type { TransitionDeps } from './store-deps.ts';
 
 /** The parent states that resolve children. An interrupted parent keeps them waiting. */
-const endsForChildren: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
+const resolvingStates: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
 /** A job that has just changed state. If `is_parent` is missing, it may have children. */
 type EndedJobRow = JobStateRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
 
@@ -33,19 +33,19 @@ export class Continuations {
   readonly #clock: Clock;
   readonly #hints: Hints;
   readonly #logger: Logger;
-  readonly #emitStaged: MovingParts['emitStaged'];
-  readonly #tellResolved: MovingParts['tellResolved'];
-  readonly #keepUntilCommit: MovingParts['keepUntilCommit'];
+  readonly #emitStaged: TransitionDeps['emitStaged'];
+  readonly #emitResolved: TransitionDeps['emitResolved'];
+  readonly #deferUntilCommit: TransitionDeps['deferUntilCommit'];
 
-  constructor({ session, dialect, clock, hints, logger, emitStaged, tellResolved, keepUntilCommit }: MovingParts) {
+  constructor({ session, dialect, clock, hints, logger, emitStaged, emitResolved, deferUntilCommit }: TransitionDeps) {
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
     this.#hints = hints;
     this.#logger = logger;
     this.#emitStaged = emitStaged;
-    this.#tellResolved = tellResolved;
-    this.#keepUntilCommit = keepUntilCommit;
+    this.#emitResolved = emitResolved;
+    this.#deferUntilCommit = deferUntilCommit;
   }
 
   async resolve(keys: readonly JobKey[] | undefined, limit: number): Promise<ResolveAnswer> {
@@ -63,12 +63,12 @@ export class Continuations {
   }
 
   /** Resolves children. Must run after the statement that finished the parents, which can't see their new states. */
-  async afterEnding(ended: readonly EndedJobRow[]): Promise<void> {
+  async afterFinish(ended: readonly EndedJobRow[]): Promise<void> {
     const keys = ended.filter(isAwaited).map(row => [row.scope_hash, row.id] as const);
-    if (this.#keepUntilCommit === undefined) {
+    if (this.#deferUntilCommit === undefined) {
       await this.#resolveChildren(keys);
     } else if (keys.length > 0) {
-      this.#keepUntilCommit({ ended: keys });
+      this.#deferUntilCommit({ ended: keys });
     }
 
     this.#wake(ended.some(({ state }) => state === 'queued'));
@@ -77,7 +77,7 @@ export class Continuations {
   /** Call this after the commit. Emits the staged events first, because executors may start the jobs immediately. */
   async afterSubmit(created: readonly JobSnapshot[]): Promise<void> {
     this.#emitStaged?.(created);
-    await this.afterCommit(stagedOf(created));
+    await this.afterCommit(postCommitWorkOf(created));
   }
 
   /**
@@ -85,13 +85,13 @@ export class Continuations {
    * without an executor. Never rejects, because the commit has already succeeded. The caller's commit awaits it,
    * because the application may close the ORM next and no statement may be in flight then.
    */
-  async afterCommit({ awaiting, ended, lanes }: Staged): Promise<void> {
+  async afterCommit({ awaiting, ended, lanes }: PostCommitWork): Promise<void> {
     if (lanes === 'anywhere' || lanes.length > 0) {
       this.#hints.send(dueHint(lanes));
     }
 
     try {
-      await this.#resolveBesideParents(awaiting);
+      await this.#resolveNewChildren(awaiting);
       await this.#resolveChildren(ended);
     } catch (error) {
       this.#logger.warn(
@@ -103,17 +103,17 @@ export class Continuations {
 
   /** A deleted job counts as cancelled. It had no awaiting child, but one may have been submitted meanwhile. */
   async afterDeletion(deleted: readonly JobStateRow[]): Promise<void> {
-    await this.afterEnding(deleted.map(row => ({ ...row, state: 'cancelled' })));
+    await this.afterFinish(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
 
   /** Resolves jobs that a retry or resurrection has put back into `awaiting`. */
-  async afterReturn(keys: readonly JobKey[]): Promise<ResolveAnswer> {
-    this.#keepUntilCommit?.({ awaiting: keys.map(hashedKey) });
+  async afterRequeue(keys: readonly JobKey[]): Promise<ResolveAnswer> {
+    this.#deferUntilCommit?.({ awaiting: keys.map(hashedKey) });
     return this.resolve(keys, keys.length);
   }
 
   /** Covers the race in which a parent finishes while its children are being committed, so neither sees the other. */
-  async #resolveBesideParents(awaiting: readonly RowKey[]): Promise<void> {
+  async #resolveNewChildren(awaiting: readonly RowKey[]): Promise<void> {
     for (const keys of slicesOf(awaiting, maxKeys)) {
       await this.#dialect.touchParents(this.#session, keys);
       await this.#resolve({ of: 'keys', keys, limit: keys.length });
@@ -149,9 +149,9 @@ export class Continuations {
     const cancelled = moved.filter(({ state }) => state === 'cancelled');
     const queued = moved.length - cancelled.length;
 
-    this.#tellResolved?.(moved);
+    this.#emitResolved?.(moved);
     this.#wake(queued > 0);
-    return { queued, cancelled: cancelled.length + (await this.#cancelBelow(cancelled)) };
+    return { queued, cancelled: cancelled.length + (await this.#cancelDescendants(cancelled)) };
   }
 
   /**
@@ -159,7 +159,7 @@ export class Continuations {
    *
    * @returns the number of cancelled jobs
    */
-  async #cancelBelow(cancelled: readonly JobStateRow[]): Promise<number> {
+  async #cancelDescendants(cancelled: readonly JobStateRow[]): Promise<number> {
     const keys = cancelled.map(row => [row.scope_hash, row.id] as const);
     return (await this.#resolveChildren(keys)).cancelled;
   }
@@ -172,5 +172,5 @@ export class Continuations {
 }
 
 function isAwaited({ state, is_parent: isParent = true }: EndedJobRow): boolean {
-  return Boolean(isParent) && endsForChildren.has(state);
+  return Boolean(isParent) && resolvingStates.has(state);
 }

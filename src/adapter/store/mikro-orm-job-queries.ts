@@ -28,12 +28,12 @@ import { countCancelledChildren } from '../sql/dependencies/cancelled-children.t
 import { countJobs, countJobsByReason, readExecutors } from '../sql/jobs/list-jobs.ts';
 import { readAttempts, readJob } from '../sql/jobs/read-jobs.ts';
 import type { Statement } from '../sql/statement.ts';
-import { AuditTrail, type AuditParts } from './audit/audit-trail.ts';
-import { JobSearch } from './finding/job-search.ts';
-import { findJobs, readFamily, readJobDetails } from './finding/single-jobs.ts';
+import { AuditTrail, type AuditDeps } from './audit/audit-trail.ts';
+import { JobSearch } from './search/job-search.ts';
+import { findJobs, readDependencyGraph, readJobDetails } from './search/single-jobs.ts';
 import { StoredStatistics } from './statistics/stored-statistics.ts';
 import { MikroOrmLaneQueries } from './lanes/mikro-orm-lane-queries.ts';
-import type { StoreParts } from './store-parts.ts';
+import type { StoreDeps } from './store-deps.ts';
 
 /** Read queries: single-job lookups and the admin API. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
@@ -44,14 +44,14 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   readonly #statements: SearchStatements;
   readonly #matching: (filter: JobFilter) => Statement;
 
-  constructor(parts: AuditParts & Pick<StoreParts, 'clock' | 'searching'>) {
-    const { searching = parts.session } = parts;
-    super({ ...parts, session: searching });
+  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching'>) {
+    const { searching = deps.session } = deps;
+    super({ ...deps, session: searching });
     this.#searching = searching;
-    this.#audit = new AuditTrail(parts);
-    this.#statistics = new StoredStatistics({ ...parts, session: searching });
-    const { search } = parts.dialect;
-    this.#session = parts.session;
+    this.#audit = new AuditTrail(deps);
+    this.#statistics = new StoredStatistics({ ...deps, session: searching });
+    const { search } = deps.dialect;
+    this.#session = deps.session;
     this.#statements = search;
     this.#matching = filter => matching(filter, search.positionOf);
   }
@@ -92,7 +92,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   }
 
   async family(key: JobKey, limit: number): Promise<JobFamily> {
-    return readTogether(this.#searching, within => readFamily(within, this.#statements, key, limit));
+    return readTogether(this.#searching, within => readDependencyGraph(within, this.#statements, key, limit));
   }
 
   async counts(filter: JobFilter): Promise<JobCount[]> {

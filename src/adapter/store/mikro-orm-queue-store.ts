@@ -5,7 +5,7 @@ import { dateOf } from '../../core/basics/time.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { Row, Session } from '../sql/session.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
-import type { StoreParts } from './store-parts.ts';
+import type { StoreDeps } from './store-deps.ts';
 import { limitQueue, pauseQueue, readQueues } from '../sql/claims/queues.ts';
 
 /** Stores queue settings: the paused flag and the concurrency limit. */
@@ -15,9 +15,9 @@ export class MikroOrmQueueStore implements QueueStore {
   readonly #clock: Clock;
   readonly #hints: Hints;
 
-  constructor(parts: StoreParts) {
-    const { session, clock, hints } = parts;
-    this.#audit = new AuditTrail(parts);
+  constructor(deps: StoreDeps) {
+    const { session, clock, hints } = deps;
+    this.#audit = new AuditTrail(deps);
     this.#session = session;
     this.#clock = clock;
     this.#hints = hints;

@@ -18,12 +18,12 @@ import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import { AuditTrail, type AuditParts } from './audit/audit-trail.ts';
+import { AuditTrail, type AuditDeps } from './audit/audit-trail.ts';
 import { insertOrGet } from './submits/insert-or-get.ts';
 import type { JobKeyRow, RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
-import type { StoreParts } from './store-parts.ts';
-import { withSharedLocks } from './with-shared-locks.ts';
+import type { StoreDeps } from './store-deps.ts';
+import { withIdleTimeout } from './with-idle-timeout.ts';
 import { toRecurringJob } from '../sql/recurring/recurring-row.ts';
 import type { Run } from '../sql/session.ts';
 import {
@@ -43,30 +43,30 @@ import {
   upsertRecurring,
 } from '../sql/recurring/recurring-jobs.ts';
 
-type RecurringStoreParts = AuditParts & Pick<StoreParts, 'clock' | 'hints'>;
+type RecurringStoreDeps = AuditDeps & Pick<StoreDeps, 'clock' | 'hints'>;
 
 export class MikroOrmRecurringStore implements RecurringStore {
-  readonly #parts: RecurringStoreParts;
+  readonly #deps: RecurringStoreDeps;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;
   readonly #creationClock: CreationClock;
 
-  constructor(parts: RecurringStoreParts) {
-    this.#parts = parts;
-    this.#audit = new AuditTrail(parts);
-    this.#clock = parts.clock;
-    this.#creationClock = parts.creationClock;
+  constructor(deps: RecurringStoreDeps) {
+    this.#deps = deps;
+    this.#audit = new AuditTrail(deps);
+    this.#clock = deps.clock;
+    this.#creationClock = deps.creationClock;
   }
 
   async upsertRecurring(job: RecurringUpsert): Promise<void> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     await session.write(upsertRecurring(session.tables, job, this.#clock.now()));
     this.#changed();
   }
 
   async replaceRecurring(scope: string, jobs: readonly RecurringUpsert[]): Promise<string[]> {
-    const { dialect, session } = this.#parts;
-    const removed = await withSharedLocks(session, dialect, async run => {
+    const { dialect, session } = this.#deps;
+    const removed = await withIdleTimeout(session, dialect, async run => {
       for (const job of [...jobs].sort((a, b) => compareTexts(a.id, b.id))) {
         await run(upsertRecurring(session.tables, job, this.#clock.now()));
       }
@@ -85,33 +85,33 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async getRecurring(key: JobKey): Promise<RecurringJob | null> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     const [row] = await session.read(readRecurring(session.tables, ...hashedKey(key)));
 
     return row === undefined ? null : toRecurringJob(row);
   }
 
   async listRecurring(scope: string): Promise<RecurringJob[]> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     return (await session.read(listRecurring(session.tables, scopeHash(scope)))).map(toRecurringJob);
   }
 
   async pageOfRecurring(after: JobKey | null, limit: number): Promise<RecurringJob[]> {
-    const { session, searching = session } = this.#parts;
+    const { session, searching = session } = this.#deps;
     const place = after === null ? (['', ''] as const) : hashedKey(after);
 
     return (await searching.read(pageOfRecurring(session.tables, place, limit))).map(toRecurringJob);
   }
 
   async removeRecurring(key: JobKey, by: DoneBy = {}): Promise<boolean> {
-    const { tables } = this.#parts.session;
+    const { tables } = this.#deps.session;
     const write = this.#audit.write(by, () => noteOf('remove_recurring', key, 'done'));
 
     return (await write(removeRecurring(tables, ...hashedKey(key)))).length > 0;
   }
 
   async pauseRecurring(key: JobKey, by: DoneBy = {}): Promise<boolean> {
-    const { tables } = this.#parts.session;
+    const { tables } = this.#deps.session;
     const write = this.#audit.write(by, () => noteOf('pause_recurring', key, 'done'));
     const rows = await write(pauseRecurring(tables, ...hashedKey(key), this.#clock.now()));
 
@@ -120,7 +120,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async resumeRecurring(key: JobKey, resumption: Resumption, by: DoneBy = {}): Promise<boolean> {
-    const { tables } = this.#parts.session;
+    const { tables } = this.#deps.session;
     const write = this.#audit.write(by, () => noteOf('resume_recurring', key, 'done'));
     const rows = await write(resumeRecurring(tables, ...hashedKey(key), resumption, this.#clock.now()));
 
@@ -129,7 +129,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async dueRecurring(limit: number): Promise<{ readonly due: RecurringJob[]; readonly nextFireAt: Micros | null }> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     const now = this.#clock.now();
     const soonest = (await session.read(nextRecurring(session.tables, limit + 1))).map(toRecurringJob);
     const due = soonest.filter(job => job.nextFireAt! <= now);
@@ -142,9 +142,9 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async fireAll(firings: readonly Firing[]): Promise<FireAnswer[]> {
-    const { dialect, session } = this.#parts;
+    const { dialect, session } = this.#deps;
 
-    const answers = await withSharedLocks(session, dialect, async run => {
+    const answers = await withIdleTimeout(session, dialect, async run => {
       const rows = await dialect.advanceRecurring(run, session.tables, firings.map(moveOf));
       const won = new Map(rows.map(toRecurringJob).map(job => [keyText(job), job]));
       const made = await this.#make(
@@ -162,7 +162,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async farthest(): ReturnType<Required<RecurringStore>['farthest']> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     return (await session.read(farthestRecurring(session.tables))).map(row => ({
       cron: row.cron as string,
       timeZone: row.time_zone as string,
@@ -171,7 +171,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async putBack(schedule: PutBack): Promise<number> {
-    const { session } = this.#parts;
+    const { session } = this.#deps;
     const { length } = await session.write(rewindRecurring(session.tables, schedule, this.#clock.now()));
 
     this.#changed();
@@ -179,10 +179,10 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   async runRecurringNow(key: JobKey, by: DoneBy = {}): Promise<JobSnapshot | null> {
-    const { dialect, session } = this.#parts;
+    const { dialect, session } = this.#deps;
     const { tables } = session;
 
-    const { created, active } = await withSharedLocks(session, dialect, async run => {
+    const { created, active } = await withIdleTimeout(session, dialect, async run => {
       const [row] = await run(lockRecurring(tables, ...hashedKey(key)));
       const made = row === undefined ? undefined : await this.#make(run, [[toRecurringJob(row), [null]]]);
       const [created] = made?.get(keyText(key)) ?? [];
@@ -210,7 +210,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
     wanted: ReadonlyArray<readonly [job: RecurringJob, occurrences: ReadonlyArray<Micros | null>]>,
   ): Promise<Map<string, JobSnapshot[]>> {
     wanted.forEach(([job]) => refuseUnreadable(job));
-    const { dialect, session } = this.#parts;
+    const { dialect, session } = this.#deps;
     const { tables } = session;
     const skipping = wanted.filter(([{ overlap }]) => overlap === 'skip').map(([job]) => hashedKey(job));
     const busy = skipping.length === 0 ? [] : ((await run(busyRecurring(tables, skipping))) as JobKeyRow[]);
@@ -233,12 +233,12 @@ export class MikroOrmRecurringStore implements RecurringStore {
 
   #wake(isNeeded: boolean): void {
     if (isNeeded) {
-      this.#parts.hints.send({ kind: 'due' });
+      this.#deps.hints.send({ kind: 'due' });
     }
   }
 
   #changed(): void {
-    this.#parts.hints.send({ kind: 'recurring' });
+    this.#deps.hints.send({ kind: 'recurring' });
   }
 }
 

@@ -4,7 +4,7 @@ import { MikroOrmIdempotencyStore } from './mikro-orm-idempotency-store.ts';
 import { MikroOrmJobStore } from './mikro-orm-job-store.ts';
 import { MikroOrmQueueStore } from './mikro-orm-queue-store.ts';
 import { MikroOrmRecurringStore } from './mikro-orm-recurring-store.ts';
-import type { StoreParts } from './store-parts.ts';
+import type { StoreDeps } from './store-deps.ts';
 
 export interface MikroOrmStores {
   readonly jobs: MikroOrmJobStore;
@@ -16,13 +16,13 @@ export interface MikroOrmStores {
 }
 
 /** Creates all stores on one session. */
-export function mikroOrmStores(parts: StoreParts): MikroOrmStores {
+export function mikroOrmStores(deps: StoreDeps): MikroOrmStores {
   return Object.freeze({
-    jobs: new MikroOrmJobStore(parts),
-    queues: new MikroOrmQueueStore(parts),
-    recurring: new MikroOrmRecurringStore(parts),
-    idempotency: new MikroOrmIdempotencyStore(parts),
-    inbox: new MikroOrmInboxQueries(parts),
-    outbox: new MikroOrmOutboxQueries(parts),
+    jobs: new MikroOrmJobStore(deps),
+    queues: new MikroOrmQueueStore(deps),
+    recurring: new MikroOrmRecurringStore(deps),
+    idempotency: new MikroOrmIdempotencyStore(deps),
+    inbox: new MikroOrmInboxQueries(deps),
+    outbox: new MikroOrmOutboxQueries(deps),
   });
 }

@@ -29,12 +29,13 @@ export interface StoredQueue {
 export class MemoryDatabase {
   readonly #journal = new Journal();
   #isSomethingQueued = false;
-  #isRoomMade = false;
+  #isCapacityFreed = false;
   #resolved: ResolvedJob[] = [];
 
   readonly jobs = new JobTable(this.#journal, (before, after) => {
     this.#isSomethingQueued ||= after?.state === 'queued';
-    this.#isRoomMade ||= before?.state === 'running' && after?.state !== 'running' && this.#isCapped(before.queue);
+    this.#isCapacityFreed ||=
+      before?.state === 'running' && after?.state !== 'running' && this.#hasConcurrencyLimit(before.queue);
   });
   /** By `attemptKeyOf`. */
   readonly attempts = new Table<StoredAttempt>(this.#journal);
@@ -61,23 +62,23 @@ export class MemoryDatabase {
   /** Runs `work` atomically: either all its writes apply and executors are notified, or it throws and none applies. */
   atomically<T>(work: () => T): T {
     this.#isSomethingQueued = false;
-    this.#isRoomMade = false;
+    this.#isCapacityFreed = false;
     this.#resolved = [];
     const result = this.#journal.atomically(work);
 
     const resolved = this.#resolved;
-    const isRoomMade = this.#isRoomMade;
+    const isCapacityFreed = this.#isCapacityFreed;
     if (this.#isSomethingQueued) {
       this.hints.send({ kind: 'due' });
     }
-    if (isRoomMade) {
+    if (isCapacityFreed) {
       this.hints.send({ kind: 'room' });
     }
     this.onResolved(resolved);
     return result;
   }
 
-  #isCapped(queue: string): boolean {
+  #hasConcurrencyLimit(queue: string): boolean {
     return (this.queues.get(queue)?.maxRunning ?? null) !== null;
   }
 

@@ -3,26 +3,26 @@ import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/c
 import type { Micros } from '../../../core/basics/time.ts';
 import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
 import type { Row, Run } from '../../sql/session.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 
 /** Entries per insert, to stay within the limit on bound parameters. */
-const insertedAtOnce = 500;
+const insertBatchSize = 500;
 /** The loggers that have already warned about the missing table. */
 const warned = new WeakSet<object>();
 
-export type AuditParts = Pick<StoreParts, 'session' | 'searching' | 'dialect' | 'creationClock' | 'logger'>;
+export type AuditDeps = Pick<StoreDeps, 'session' | 'searching' | 'dialect' | 'creationClock' | 'logger'>;
 
 /** The audit log of operator actions. Entries are written in the same transaction as the change. */
 export class AuditTrail {
-  readonly #parts: AuditParts;
+  readonly #deps: AuditDeps;
 
-  constructor(parts: AuditParts) {
-    this.#parts = parts;
+  constructor(deps: AuditDeps) {
+    this.#deps = deps;
   }
 
   /** Returns a `Run` that executes a change and writes one audit entry per returned row, if there is an actor. */
   write<R extends Row>(by: DoneBy, noteOf: (row: R) => AuditNote): Run {
-    const { write, atomically } = this.#parts.session;
+    const { write, atomically } = this.#deps.session;
     if (!by.actor) {
       return write;
     }
@@ -43,7 +43,7 @@ export class AuditTrail {
    * @returns the id of the first entry, or null if none was written
    */
   async note(run: Run, { actor, callId }: DoneBy, notes: readonly AuditNote[]): Promise<string | null> {
-    const { session, creationClock } = this.#parts;
+    const { session, creationClock } = this.#deps;
     if (!actor || notes.length === 0 || !(await this.#hasTable(run))) {
       return null;
     }
@@ -53,22 +53,22 @@ export class AuditTrail {
       const at = first + index;
       return { entry: entryOf(actor, callId ?? null, note, at), at };
     });
-    for (let start = 0; start < entries.length; start += insertedAtOnce) {
-      await run(insertAudit(session.tables, entries.slice(start, start + insertedAtOnce)));
+    for (let start = 0; start < entries.length; start += insertBatchSize) {
+      await run(insertAudit(session.tables, entries.slice(start, start + insertBatchSize)));
     }
 
     return entries[0]!.entry.id;
   }
 
   noteCall(call: BulkCall): Promise<string | null> {
-    return this.#parts.session.atomically(run => this.note(run, { actor: call.actor }, [noteOfCall(call)]));
+    return this.#deps.session.atomically(run => this.note(run, { actor: call.actor }, [noteOfCall(call)]));
   }
 
   async read(
     filter: AuditFilter,
     { after, limit }: { readonly after: string | null; readonly limit: number },
   ): Promise<AuditAnswer> {
-    const { session, searching = session, dialect } = this.#parts;
+    const { session, searching = session, dialect } = this.#deps;
     const { read, tables } = searching;
     const [end] = isIndexed(filter) ? [] : await read(auditBound(tables, filter, after, dialect.search.examined));
     const to = end === undefined ? null : (end.id as string);
@@ -84,7 +84,7 @@ export class AuditTrail {
   }
 
   async prune(before: Micros, limit: number): Promise<number> {
-    const { tables, atomically } = this.#parts.session;
+    const { tables, atomically } = this.#deps.session;
     return atomically(async run => {
       return (await this.#hasTable(run)) ? (await run(pruneAudit(tables, before, limit))).length : 0;
     });
@@ -92,7 +92,7 @@ export class AuditTrail {
 
   /** Not cached: a new version may run before its migration, and an application may have one schema per tenant. */
   async #hasTable(run: Run): Promise<boolean> {
-    const { session, dialect, logger } = this.#parts;
+    const { session, dialect, logger } = this.#deps;
     const isAnyPriority = await dialect.hasTable(run, session.tables.audit);
     if (!isAnyPriority && !warned.has(logger)) {
       warned.add(logger);

@@ -4,27 +4,27 @@ import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
+import { isFresh, cacheAfter, cacheExpiry, laneCountFor, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
+import { freeCapacities } from './free-capacities.ts';
 import {
-  isFresh,
-  knownAfter,
-  knownUntil,
-  laneCountFor,
-  lanesOfNext,
-  maxLanes,
-  type KnownLanes,
-} from './known-lanes.ts';
-import { roomsBelowCaps } from './rooms-below-caps.ts';
-import { bareLane, byFirstJob, earliest, groupsByUrgency, hasRoom, toLane, type SeenLane } from './seen-lane.ts';
+  bareLane,
+  byFirstJob,
+  earliest,
+  groupsByUrgency,
+  hasCapacity,
+  toLane,
+  type PolledLane,
+} from './polled-lane.ts';
 import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
 import type { Lane, LanePosition, SqlDialect, Start } from '../../sql/dialect.ts';
 import { pollLanes } from '../../sql/claims/poll-lanes.ts';
 import { limitedQueueOf } from '../../sql/claims/queues.ts';
 import { prepared } from '../../sql/statement.ts';
 import { heldAttempt } from '../held-attempts.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
 import { unblockLanes } from './unblock-lanes.ts';
-import { withSharedLocks } from '../with-shared-locks.ts';
+import { withIdleTimeout } from '../with-idle-timeout.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
@@ -45,17 +45,17 @@ export class DueJobs {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
   readonly #clock: Clock;
-  readonly #held: StoreParts['held'];
-  readonly #unblock: (lanes: readonly SeenLane[], now: Micros) => Promise<boolean>;
-  readonly #known = new Map<string, KnownLanes>();
+  readonly #held: StoreDeps['held'];
+  readonly #unblock: (lanes: readonly PolledLane[], now: Micros) => Promise<boolean>;
+  readonly #laneCaches = new Map<string, LaneCache>();
 
-  constructor(parts: StoreParts, continuations: Continuations) {
-    const { session, dialect, clock, held } = parts;
+  constructor(deps: StoreDeps, continuations: Continuations) {
+    const { session, dialect, clock, held } = deps;
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
     this.#held = held;
-    this.#unblock = (lanes, now) => unblockLanes(parts, continuations, lanes, now);
+    this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
 
   async claim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
@@ -68,7 +68,7 @@ export class DueJobs {
 
   /** Drops the state of an executor that has stopped claiming and whose attempts have ended or are lost. */
   forget(executorId: string): void {
-    this.#known.delete(executorId);
+    this.#laneCaches.delete(executorId);
     this.#held.forget(executorId);
   }
 
@@ -84,14 +84,14 @@ export class DueJobs {
       return null;
     }
 
-    const started = await withSharedLocks(this.#session, this.#dialect, run => {
-      return this.#startBelowCap(sessionWithin(this.#session, run), job, capped.name as string);
+    const started = await withIdleTimeout(this.#session, this.#dialect, run => {
+      return this.#startWithinLimit(sessionWithin(this.#session, run), job, capped.name as string);
     });
     return started === undefined ? null : this.#hold(started, job, true);
   }
 
-  async #startBelowCap(session: Session, job: Omit<Start, 'lockedQueue'>, queue: string): Promise<Row | undefined> {
-    const room = (await roomsBelowCaps(session, this.#dialect, [queue])).get(queue) ?? Infinity;
+  async #startWithinLimit(session: Session, job: Omit<Start, 'lockedQueue'>, queue: string): Promise<Row | undefined> {
+    const room = (await freeCapacities(session, this.#dialect, [queue])).get(queue) ?? Infinity;
     return room > 0 ? this.#dialect.startJob(session, { ...job, lockedQueue: queue }) : undefined;
   }
 
@@ -104,54 +104,54 @@ export class DueJobs {
   async #claim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     if (request.lanes !== undefined && request.lanes.length <= maxLanes) {
-      return this.#claimTold(request, request.lanes, now);
+      return this.#claimNotified(request, request.lanes, now);
     }
 
-    const known = this.#known.get(executorId);
-    if (known === undefined || limit < 1 || !isFresh(known, now) || !known.lanes.every(isAskedBy(request))) {
-      return this.#lookAndClaim(request, now);
+    const cache = this.#laneCaches.get(executorId);
+    if (cache === undefined || limit < 1 || !isFresh(cache, now) || !cache.lanes.every(isRequestedBy(request))) {
+      return this.#pollAndClaim(request, now);
     }
 
-    const lanes = lanesOfNext(known, limit);
-    const { attempts, last } = lanes === null ? nothing : await this.#claimFrom(request, lanes, now, known.from);
+    const lanes = lanesOfNext(cache, limit);
+    const { attempts, last } = lanes === null ? nothing : await this.#claimFrom(request, lanes, now, cache.from);
     if (attempts.length === 0) {
-      return this.#lookAndClaim(request, now);
+      return this.#pollAndClaim(request, now);
     }
     if (attempts.length === limit) {
-      this.#known.set(executorId, knownAfter(known, lanes!.length, attempts, last));
+      this.#laneCaches.set(executorId, cacheAfter(cache, lanes!.length, attempts, last));
     } else {
-      this.#known.delete(executorId);
+      this.#laneCaches.delete(executorId);
     }
 
-    return { attempts, nextDueAt: now, isHeldBack: known.isHeldBack };
+    return { attempts, nextDueAt: now, isHeldBack: cache.isHeldBack };
   }
 
   /** Claims from notified lanes, skipping the poll query. Queues with a concurrency limit yield no jobs here. */
-  async #claimTold(request: ClaimRequest, told: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
-    const lanes = told.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
+  async #claimNotified(request: ClaimRequest, notified: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
+    const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
     const { attempts } = lanes.length > 0 && request.limit > 0 ? await this.#claimFrom(request, lanes, now) : nothing;
 
     return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false };
   }
 
-  async #lookAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
+  async #pollAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     const statement = pollLanes(this.#session.tables, request, now);
     // Prepare only while draining a backlog. An idle executor would pay an extra statement per poll to refresh the
     // plan.
-    const isBusy = this.#known.has(executorId);
-    this.#known.delete(executorId);
+    const isBusy = this.#laneCaches.has(executorId);
+    this.#laneCaches.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
       .filter(lane => !lane.isPaused);
     const blocked = seen.filter(lane => lane.isBlocked);
     if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
-      return this.#lookAndClaim(request, this.#clock.now());
+      return this.#pollAndClaim(request, this.#clock.now());
     }
 
-    const until = knownUntil(now, this.#clock.now());
-    const lanes = seen.filter(hasRoom);
-    const isHeldBack = seen.some(lane => !hasRoom(lane) && lane.first.nextRunAt <= now);
+    const until = cacheExpiry(now, this.#clock.now());
+    const lanes = seen.filter(hasCapacity);
+    const isHeldBack = seen.some(lane => !hasCapacity(lane) && lane.first.nextRunAt <= now);
     const due = lanes.filter(lane => lane.first.nextRunAt <= now).sort(byFirstJob);
     if (due.length === 0 || limit < 1) {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
@@ -159,8 +159,8 @@ export class DueJobs {
 
     const { attempts, last, begun } = await this.#claimInSteps(request, due, now);
     if (attempts.length === limit && !due.some(lane => lane.hasConcurrencyLimit)) {
-      const known = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
-      this.#known.set(executorId, knownAfter(known, begun, attempts, last));
+      const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
+      this.#laneCaches.set(executorId, cacheAfter(cache, begun, attempts, last));
     }
 
     // A lane that yielded jobs may have more than the poll query saw, so poll again immediately. A due job that wasn't
@@ -174,7 +174,7 @@ export class DueJobs {
    */
   async #claimInSteps(
     request: ClaimRequest,
-    due: readonly SeenLane[],
+    due: readonly PolledLane[],
     now: Micros,
   ): Promise<Claimed & { readonly begun: number }> {
     // If the lanes don't fit one statement, reduce the batch size. The next claim gets the rest.
@@ -208,8 +208,8 @@ export class DueJobs {
     const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
     const rows =
       capped.size > 0
-        ? await withSharedLocks(this.#session, this.#dialect, run =>
-            this.#claimBelowCaps(sessionWithin(this.#session, run), request, lanes, now),
+        ? await withIdleTimeout(this.#session, this.#dialect, run =>
+            this.#claimWithinLimits(sessionWithin(this.#session, run), request, lanes, now),
           )
         : await this.#claimLanes(request, lanes, now, { from });
 
@@ -222,9 +222,9 @@ export class DueJobs {
   }
 
   /** Claims within the concurrency limits. The queue rows stay locked from the count until the transaction ends. */
-  async #claimBelowCaps(session: Session, request: ClaimRequest, due: readonly Lane[], now: Micros): Promise<Row[]> {
+  async #claimWithinLimits(session: Session, request: ClaimRequest, due: readonly Lane[], now: Micros): Promise<Row[]> {
     const capped = [...new Set(due.filter(lane => lane.hasConcurrencyLimit).map(lane => lane.queue))].sort();
-    const roomOf = await roomsBelowCaps(session, this.#dialect, capped);
+    const roomOf = await freeCapacities(session, this.#dialect, capped);
 
     const claimed: Row[] = [];
     for (const { queue, lanes } of groupsByUrgency(due)) {
@@ -254,7 +254,7 @@ export class DueJobs {
 }
 
 /** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
-function isAskedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
+function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
   return ({ queue, name, version }) =>
     (queues === null || queues.includes(queue)) &&
     definitions.some(definition => definition.name === name && definition.version === version);

@@ -5,9 +5,9 @@ import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
 import { unstartableJobs } from '../../sql/claims/unstartable-jobs.ts';
 import type { Continuations } from '../continuations.ts';
-import type { MovingParts } from '../store-parts.ts';
+import type { TransitionDeps } from '../store-deps.ts';
 import { applyTransitions, isWritten, writtenRows } from '../transitions/apply-transitions.ts';
-import type { SeenLane } from './seen-lane.ts';
+import type { PolledLane } from './polled-lane.ts';
 
 const maxLoggedJobs = 10;
 
@@ -18,17 +18,17 @@ const maxLoggedJobs = 10;
  * @returns whether any job was changed
  */
 export async function unblockLanes(
-  parts: MovingParts,
+  deps: TransitionDeps,
   continuations: Continuations,
-  lanes: readonly SeenLane[],
+  lanes: readonly PolledLane[],
   now: Micros,
 ): Promise<boolean> {
-  const { session, logger } = parts;
+  const { session, logger } = deps;
   let isChanged = false;
 
   for (const lane of lanes) {
     const found = (await session.read(unstartableJobs(session.tables, lane, now))) as Array<JobKeyRow & JobKey>;
-    const { decisions } = await applyTransitions(parts, found, {
+    const { decisions } = await applyTransitions(deps, found, {
       decide: job => setAside(job, now),
       // In a row that was inserted by SQL, the stored hash may not be that of the scope.
       primaryKeyOf: row => [row.scope_hash, row.id],
@@ -44,7 +44,7 @@ export async function unblockLanes(
         { event: 'jobs_set_aside', queue, name, version, count: changed.length, jobs },
         'queued jobs had no attempts left or a cancel request, and are now failed or cancelled; use resurrect() instead of SQL to run them again',
       );
-      await continuations.afterEnding(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
+      await continuations.afterFinish(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
       // SQLite's statements don't yield to the event loop.
       await nextTurn();
       isChanged = true;

@@ -9,7 +9,7 @@ import type { Reads } from './find-lanes.ts';
 const maxEntries = 100_000;
 /** The first-pass limit. Most lanes have fewer jobs, which leaves budget to count the others further. */
 const firstCount = 20;
-const lanesAtOnce = 200;
+const laneBatchSize = 200;
 
 /** Builds the statement that counts the jobs of each lane up to a limit. */
 export interface LaneCount {
@@ -86,7 +86,7 @@ async function countUpTo(
 }
 
 function lanesInStatement({ entriesAtOnce }: LaneCount, limit: number): number {
-  return Math.max(1, Math.min(lanesAtOnce, Math.floor(entriesAtOnce / 2 / limit)));
+  return Math.max(1, Math.min(laneBatchSize, Math.floor(entriesAtOnce / 2 / limit)));
 }
 
 function sumOf(counted: readonly CountedLane[]): number {

@@ -6,7 +6,7 @@ import { toLaneKey } from './counted-lane.ts';
 /** Bounds the lanes (queue + name + version + priority) found. Only something like one queue per job reaches it. */
 export const maxLanes = 10_000;
 /** Lanes per statement. On SQLite a statement blocks the event loop. */
-const lanesAtOnce = 200;
+const laneBatchSize = 200;
 
 /** The read-only part of a session. */
 export type Reads = Pick<Session, 'read' | 'tables'>;
@@ -16,9 +16,9 @@ export async function findLanes({ read, tables }: Reads, dialect: SqlDialect): P
   const found: LaneKey[] = [];
 
   for (let isMore = true; isMore && found.length < maxLanes;) {
-    const page = await read(dialect.nextLanes(tables, found.at(-1) ?? beforeAllLanes, lanesAtOnce));
+    const page = await read(dialect.nextLanes(tables, found.at(-1) ?? beforeAllLanes, laneBatchSize));
     found.push(...page.map(toLaneKey));
-    isMore = page.length === lanesAtOnce;
+    isMore = page.length === laneBatchSize;
     await nextTurn();
   }
 

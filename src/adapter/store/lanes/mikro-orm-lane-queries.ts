@@ -19,8 +19,8 @@ import { countLanesBefore, positionOfJob } from '../../sql/claims/jobs-before.ts
 import { dueByQueue } from '../../sql/jobs/list-jobs.ts';
 import { awaitedParents } from '../../sql/dependencies/parents-of.ts';
 import { orphanedJobs } from '../../sql/attempts/running-jobs.ts';
-import { boundedCount, countOnWay } from '../finding/bounded-count.ts';
-import type { StoreParts } from '../store-parts.ts';
+import { boundedCount, countRange } from '../search/bounded-count.ts';
+import type { StoreDeps } from '../store-deps.ts';
 import { countTogether, sumTogether, type LaneCount } from './count-together.ts';
 import { backlogOf, lanesOf } from './counted-lane.ts';
 import { findLanes, maxLanes, type Reads } from './find-lanes.ts';
@@ -37,7 +37,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
   readonly #dialect: SqlDialect;
   readonly #clock: Clock;
 
-  constructor({ session, dialect, clock }: Pick<StoreParts, 'session' | 'clock' | 'dialect'>) {
+  constructor({ session, dialect, clock }: Pick<StoreDeps, 'session' | 'clock' | 'dialect'>) {
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
@@ -75,7 +75,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
     const { positionOf, examinedPerStatement: atOnce } = this.#dialect.search;
     const looks = { matching: matching(filter, positionOf), atOnce };
     const count = await boundedCount(filter, upTo, (range, left) => {
-      return range.hasLanes ? this.#countQueued(filter, left) : countOnWay(this.#session, range, looks, left);
+      return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#session, range, looks, left);
     });
     return Object.freeze(count);
   }

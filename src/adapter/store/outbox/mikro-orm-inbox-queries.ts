@@ -19,7 +19,7 @@ import type { Row, Session } from '../../sql/session.ts';
 import { stuckReceipts } from '../../sql/inbox/stuck-receipts.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 
 /** The admin API's reads and updates of received messages. */
 export class MikroOrmInboxQueries implements InboxQueries {
@@ -29,11 +29,11 @@ export class MikroOrmInboxQueries implements InboxQueries {
   readonly #clock: Clock;
   readonly #hints: Hints;
 
-  constructor(parts: StoreParts) {
-    const { session, clock, hints } = parts;
-    this.#audit = new AuditTrail(parts);
+  constructor(deps: StoreDeps) {
+    const { session, clock, hints } = deps;
+    this.#audit = new AuditTrail(deps);
     this.#session = session;
-    this.#dialect = parts.dialect;
+    this.#dialect = deps.dialect;
     this.#clock = clock;
     this.#hints = hints;
   }

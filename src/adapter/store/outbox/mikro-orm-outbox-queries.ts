@@ -25,7 +25,7 @@ import {
 } from '../../sql/outbox/outbox-lists.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 
 /** The admin API's reads and updates of outgoing messages. */
 export class MikroOrmOutboxQueries implements OutboxQueries {
@@ -34,9 +34,9 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
   readonly #clock: Clock;
   readonly #hints: Hints;
 
-  constructor(parts: StoreParts) {
-    const { session, clock, hints } = parts;
-    this.#audit = new AuditTrail(parts);
+  constructor(deps: StoreDeps) {
+    const { session, clock, hints } = deps;
+    this.#audit = new AuditTrail(deps);
     this.#session = session;
     this.#clock = clock;
     this.#hints = hints;

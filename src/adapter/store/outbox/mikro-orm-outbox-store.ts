@@ -23,7 +23,7 @@ import type { Row, Session } from '../../sql/session.ts';
 import { RefusedRows } from './refused-rows.ts';
 
 /** How long claims resume from the cursor before they scan from the beginning again. */
-const placeHoldsFor: Micros = 1_000_000;
+const cursorTtl: Micros = 1_000_000;
 
 /** The outbox store of one relay. It keeps a claim cursor, so each relay needs its own instance. */
 export class MikroOrmOutboxStore implements OutboxStore {
@@ -36,24 +36,24 @@ export class MikroOrmOutboxStore implements OutboxStore {
    * The claim cursor: messages due before this time have been claimed. While an old snapshot is open, the index keeps
    * the dead entries of sent messages, and a claim from the beginning would scan them all.
    */
-  #place: Micros = 0;
-  #placeSince: Micros = 0;
+  #cursor: Micros = 0;
+  #cursorSince: Micros = 0;
   /** The ordering key at which the last scan ended. */
   #lastKey = '';
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
-  constructor(parts: {
+  constructor(deps: {
     readonly session: Session;
     readonly dialect: SqlDialect;
     readonly schema: SchemaCheck;
     readonly clock: Clock;
     readonly hints: Hints;
   }) {
-    this.#session = parts.session;
-    this.#dialect = parts.dialect;
-    this.#schema = parts.schema;
-    this.#clock = parts.clock;
-    this.#hints = parts.hints;
+    this.#session = deps.session;
+    this.#dialect = deps.dialect;
+    this.#schema = deps.schema;
+    this.#clock = deps.clock;
+    this.#hints = deps.hints;
   }
 
   check(): Promise<void> {
@@ -86,8 +86,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const now = this.#clock.now();
     const rows = outcomes.map(outcome => outcomeRow(outcome, now));
     // Reset the cursor if a message becomes due again at or before it.
-    if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#place)) {
-      this.#place = 0;
+    if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#cursor)) {
+      this.#cursor = 0;
     }
 
     const write = (some: readonly MessageOutcomeRow[]) => this.#dialect.settleMessages(this.#session, token, some);
@@ -139,25 +139,25 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   async #claimDue(mark: Mark, limit: number): Promise<Row[]> {
-    if (mark.now - this.#placeSince > placeHoldsFor || mark.now < this.#placeSince) {
-      this.#place = 0;
-      this.#placeSince = mark.now;
+    if (mark.now - this.#cursorSince > cursorTtl || mark.now < this.#cursorSince) {
+      this.#cursor = 0;
+      this.#cursorSince = mark.now;
     }
 
-    const from = this.#place;
+    const from = this.#cursor;
     const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
     if (rows.length > 0) {
       // Only first sends advance the cursor: their due time is their creation time. The claim has overwritten the due
       // time of the others.
       const firsts = rows.filter(({ sendCount }) => Number(sendCount) === 1).map(row => Number(row.createdAt));
-      this.#place = Math.max(from, ...firsts.map(createdAt => Math.min(createdAt, mark.now)));
+      this.#cursor = Math.max(from, ...firsts.map(createdAt => Math.min(createdAt, mark.now)));
       return rows;
     }
     if (from === 0) {
       return [];
     }
 
-    this.#place = 0;
+    this.#cursor = 0;
     return this.#claimRows({ ...mark, of: 'unordered', from: 0, limit });
   }
 

@@ -30,7 +30,7 @@ const maxTries = 3;
  * @throws MessageContractError if the id is already stored with a different message
  */
 export async function writeMessages(session: Sending, messages: readonly PendingMessage[], now: Micros): Promise<void> {
-  const placed = await behindTheirKeys(session, messages, now);
+  const placed = await orderAfterStored(session, messages, now);
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
@@ -42,7 +42,7 @@ export async function writeMessages(session: Sending, messages: readonly Pending
 /**
  * @throws MessageContractError unless both are the same message
  */
-export function refuseDifferent(stored: StoredMessage, given: FrozenMessage): void {
+export function assertSameMessage(stored: StoredMessage, given: FrozenMessage): void {
   const differences = outboxDifferences(stored, given);
 
   if (differences.length > 0) {
@@ -54,7 +54,7 @@ export function refuseDifferent(stored: StoredMessage, given: FrozenMessage): vo
  * Moves each creation time past the stored messages with the same key, so that clock skew between processes can't
  * reorder them.
  */
-async function behindTheirKeys(
+async function orderAfterStored(
   session: Sending,
   messages: readonly PendingMessage[],
   now: Micros,
@@ -94,7 +94,7 @@ async function write({ tables, write }: Sending, messages: readonly NewMessage[]
     const ids = missing.map(({ id }) => id);
     const rows = (await write(readOutboxMessages(tables, ids))) as unknown as StoredMessage[];
     const stored = new Map(rows.map(row => [row.id, row]));
-    missing.forEach(message => stored.has(message.id) && refuseDifferent(stored.get(message.id)!, message));
+    missing.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
     // A message that conflicted but no longer exists was pruned in between, so insert it again.
     missing = missing.filter(({ id }) => !stored.has(id));
     if (missing.length === 0) {

@@ -7,32 +7,32 @@ import {
   toPeriodCounts,
   writeStatistics,
 } from '../../sql/statistics/statistics-rows.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 
-const readAtOnce = 500;
+const readBatchSize = 500;
 
 /** The attempt statistics that executors store. */
 export class StoredStatistics {
-  readonly #parts: Pick<StoreParts, 'session'>;
+  readonly #deps: Pick<StoreDeps, 'session'>;
 
-  constructor(parts: Pick<StoreParts, 'session'>) {
-    this.#parts = parts;
+  constructor(deps: Pick<StoreDeps, 'session'>) {
+    this.#deps = deps;
   }
 
   async write(counts: PeriodCounts): Promise<void> {
-    const { write, tables } = this.#parts.session;
+    const { write, tables } = this.#deps.session;
     await write(writeStatistics(tables, counts));
   }
 
   async read(from: Micros, before: Micros): Promise<PeriodCounts[]> {
-    const { read, tables } = this.#parts.session;
+    const { read, tables } = this.#deps.session;
     const found: PeriodCounts[] = [];
 
     for (let after = { since: from, executorId: '' }, isMore = true; isMore;) {
-      const rows = await read(readStatistics(tables, after, before, readAtOnce));
+      const rows = await read(readStatistics(tables, after, before, readBatchSize));
       found.push(...rows.map(toPeriodCounts));
       after = found.at(-1) ?? after;
-      isMore = rows.length === readAtOnce;
+      isMore = rows.length === readBatchSize;
       await nextTurn();
     }
 
@@ -40,7 +40,7 @@ export class StoredStatistics {
   }
 
   async prune(before: Micros, limit: number): Promise<number> {
-    const { write, tables } = this.#parts.session;
+    const { write, tables } = this.#deps.session;
     return (await write(pruneStatistics(tables, before, limit))).length;
   }
 }

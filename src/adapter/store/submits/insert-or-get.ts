@@ -43,7 +43,7 @@ export async function insertOrGet(
   submissions: readonly Submission[],
   clock: CreationClock,
 ): Promise<StageResult[]> {
-  const items = foldEqual(submissions, clock, to.recurringIdOf ?? (() => null));
+  const items = deduplicate(submissions, clock, to.recurringIdOf ?? (() => null));
   refuseCircle(submissions);
 
   try {
@@ -52,7 +52,7 @@ export async function insertOrGet(
     }
     await waitForParents(to, [...items.values()], clock);
   } catch (error) {
-    await takeBack(to, [...items.values()]);
+    await undoInserts(to, [...items.values()]);
     throw error;
   }
 
@@ -66,7 +66,7 @@ type Target = Parameters<typeof insertOrGet>[0];
  *
  * @throws JobIdentityConflictError if the batch has two different requests with the same scope and id
  */
-function foldEqual(
+function deduplicate(
   submissions: readonly Submission[],
   clock: CreationClock,
   recurringIdOf: (submission: Submission) => string | null,
@@ -219,7 +219,7 @@ async function readAgain(
   }
 }
 
-async function takeBack({ run, tables }: Target, items: readonly Item[]): Promise<void> {
+async function undoInserts({ run, tables }: Target, items: readonly Item[]): Promise<void> {
   const created = items.filter(({ result }) => result?.created === true);
 
   try {
@@ -238,7 +238,7 @@ function resultsByPosition(submissions: readonly Submission[], items: ReadonlyMa
 
   return submissions.map(submission => {
     const item = items.get(keyText(submission))!;
-    const result = answered.has(item) && item.result!.created ? foldedResult(item.result!) : item.result!;
+    const result = answered.has(item) && item.result!.created ? duplicateResult(item.result!) : item.result!;
     answered.add(item);
 
     return Object.freeze(result);
@@ -246,7 +246,7 @@ function resultsByPosition(submissions: readonly Submission[], items: ReadonlyMa
 }
 
 /** A duplicate within the batch is reported as matching the job that the first item created. */
-function foldedResult({ job }: StageResult): StageResult {
+function duplicateResult({ job }: StageResult): StageResult {
   return { job, created: false, matched: 'identity' };
 }
 

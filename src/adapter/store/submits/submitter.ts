@@ -1,14 +1,14 @@
 import type { StageResult } from '../../../core/job/snapshot.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
-import { JointSubmits, type JointSubmitsParts } from './joint-submits.ts';
+import { SubmitBatcher, type SubmitBatcherDeps } from './submit-batcher.ts';
 import type { OwnSession } from '../../connection/own-session.ts';
 
-interface SubmittingParts extends Omit<JointSubmitsParts, 'session' | 'alone'> {
+interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
   readonly session: OwnSession;
   readonly connectionTimeoutMs: number;
   /** Whether concurrent submits may share a statement. */
-  readonly isJoint: boolean;
+  readonly canBatch: boolean;
   readonly storeOn: (session: OwnSession) => JobStore;
 }
 
@@ -17,13 +17,13 @@ interface SubmittingParts extends Omit<JointSubmitsParts, 'session' | 'alone'> {
  * `begin()`, which only its own fork can see, holds the only connection.
  */
 export class Submitter {
-  readonly #parts: SubmittingParts;
-  readonly #joint: JointSubmits;
+  readonly #deps: SubmittingParts;
+  readonly #batcher: SubmitBatcher;
 
-  constructor(parts: SubmittingParts) {
-    this.#parts = parts;
-    this.#joint = new JointSubmits({
-      ...parts,
+  constructor(deps: SubmittingParts) {
+    this.#deps = deps;
+    this.#batcher = new SubmitBatcher({
+      ...deps,
       session: () => this.#session(),
       alone: submission => this.#alone(submission),
     });
@@ -34,7 +34,7 @@ export class Submitter {
   }
 
   async #one(submission: Submission): Promise<StageResult> {
-    return this.#parts.isJoint && neverWaits(submission) ? this.#joint.submit(submission) : this.#alone(submission);
+    return this.#deps.canBatch && neverWaits(submission) ? this.#batcher.submit(submission) : this.#alone(submission);
   }
 
   async #alone(submission: Submission): Promise<StageResult> {
@@ -42,11 +42,11 @@ export class Submitter {
   }
 
   #together(submissions: readonly Submission[]): Promise<StageResult[]> {
-    return this.#parts.storeOn(this.#session()).submit(submissions);
+    return this.#deps.storeOn(this.#session()).submit(submissions);
   }
 
   #session(): OwnSession {
-    return this.#parts.session.withAcquireTimeout({ ms: this.#parts.connectionTimeoutMs, operation: 'submit()' });
+    return this.#deps.session.withAcquireTimeout({ ms: this.#deps.connectionTimeoutMs, operation: 'submit()' });
   }
 }
 

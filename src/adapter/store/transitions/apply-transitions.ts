@@ -10,10 +10,10 @@ import type { Run } from '../../sql/session.ts';
 import { conditionOf } from '../../sql/jobs/only-if.ts';
 import { parentsState } from '../../sql/dependencies/parents-of.ts';
 import { sql } from '../../sql/statement.ts';
-import type { MovingParts } from '../store-parts.ts';
-import { withSharedLocks } from '../with-shared-locks.ts';
+import type { TransitionDeps } from '../store-deps.ts';
+import { withIdleTimeout } from '../with-idle-timeout.ts';
 
-type Deps = Pick<MovingParts, 'session' | 'dialect' | 'clock'>;
+type Deps = Pick<TransitionDeps, 'session' | 'dialect' | 'clock'>;
 
 export interface TransitionRequest<Item, Result> extends Conditional {
   /** Must be pure: it is called again if the job changes before the write. At most one item may change each job. */
@@ -110,7 +110,7 @@ function lockedPass<Item extends JobKey, Result>(
   request: TransitionRequest<Item, Result>,
   lock: JobsRead['lock'],
 ): Promise<Applied<Item, Result>> {
-  return withSharedLocks(deps.session, deps.dialect, async run => {
+  return withIdleTimeout(deps.session, deps.dialect, async run => {
     const applied = await write(deps, run, await readAndDecide(deps, run, items, request, lock), request);
     const [refused] = applied.skipped;
     if (refused !== undefined) {

@@ -3,18 +3,18 @@ import type { OperatorAction } from '../../../core/transitions/operator-actions.
 import { rowKeyOf } from '../../sql/job-row.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows, type Applied, type TransitionRequest } from './apply-transitions.ts';
 
 /** Applies any operator action, with its audit entries, and then resolves children and notifies executors. */
 export class JobActions {
-  readonly #parts: StoreParts;
+  readonly #deps: StoreDeps;
   readonly #audit: AuditTrail;
   readonly #continuations: Continuations;
 
-  constructor(parts: StoreParts, continuations: Continuations) {
-    this.#parts = parts;
-    this.#audit = new AuditTrail(parts);
+  constructor(deps: StoreDeps, continuations: Continuations) {
+    this.#deps = deps;
+    this.#audit = new AuditTrail(deps);
     this.#continuations = continuations;
   }
 
@@ -56,18 +56,18 @@ export class JobActions {
         options,
         written.map(({ item, result }) => action.auditNote(item, result)),
       );
-    const applied = await applyTransitions(this.#parts, keys, {
+    const applied = await applyTransitions(this.#deps, keys, {
       ...requestFor(action),
       onConflict,
       audit: options.actor ? audit : undefined,
     });
 
     // `is_parent` is reliable only for jobs that were running, because `touchParents` updates no others.
-    await this.#continuations.afterEnding(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
+    await this.#continuations.afterFinish(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
     for (const { item, written } of applied.decisions) {
       // The notification makes the job's executor check for a cancel request.
       if (written?.state === 'running') {
-        this.#parts.hints.send({ kind: 'cancel', key: { scope: item.scope, id: item.id } });
+        this.#deps.hints.send({ kind: 'cancel', key: { scope: item.scope, id: item.id } });
       }
     }
 

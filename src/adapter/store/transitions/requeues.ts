@@ -14,7 +14,7 @@ import { sessionWithin } from '../../sql/session.ts';
 import { cancelledChildren } from '../../sql/dependencies/cancelled-children.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
-import type { StoreParts } from '../store-parts.ts';
+import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, isWritten } from './apply-transitions.ts';
 import { requestFor, type JobActions } from './job-actions.ts';
 
@@ -28,14 +28,14 @@ const maxKeys = 1000;
  * finished while it still looked finished to them.
  */
 export class Requeues {
-  readonly #parts: StoreParts;
+  readonly #deps: StoreDeps;
   readonly #audit: AuditTrail;
   readonly #actions: JobActions;
   readonly #continuations: Continuations;
 
-  constructor(parts: StoreParts, actions: JobActions, continuations: Continuations) {
-    this.#parts = parts;
-    this.#audit = new AuditTrail(parts);
+  constructor(deps: StoreDeps, actions: JobActions, continuations: Continuations) {
+    this.#deps = deps;
+    this.#audit = new AuditTrail(deps);
     this.#actions = actions;
     this.#continuations = continuations;
   }
@@ -56,7 +56,7 @@ export class Requeues {
       const blocked = decisions.filter(({ result }) => result === 'parents_not_succeeded').map(({ item }) => item);
       left = decisions.some(isWritten) ? blocked : [];
     }
-    await this.#continuations.afterReturn(keys.filter(key => results.get(rowKeyOf(key)) === 'awaiting'));
+    await this.#continuations.afterRequeue(keys.filter(key => results.get(rowKeyOf(key)) === 'awaiting'));
 
     for (const key of locked) {
       results.set(rowKeyOf(key), await this.one(key, options));
@@ -69,11 +69,11 @@ export class Requeues {
 
   /** Requeues a job and the descendants that were cancelled because of it, in one transaction. */
   async withDescendants(key: JobKey, options: RequeueOptions): Promise<FamilyAnswer> {
-    const { session, hints } = this.#parts;
+    const { session, hints } = this.#deps;
     const action = requeue({ ...options, children: true });
 
     const { answer, children } = await session.atomically(async run => {
-      const within = { ...this.#parts, session: sessionWithin(session, run) };
+      const within = { ...this.#deps, session: sessionWithin(session, run) };
       const [root] = (await applyTransitions(within, [key], requestFor(action))).decisions;
       const answer = root?.result ?? 'not_found';
       const children =
@@ -96,7 +96,7 @@ export class Requeues {
       children.filter(({ state }) => state === 'awaiting'),
       maxKeys,
     )) {
-      await this.#continuations.afterReturn(awaiting);
+      await this.#continuations.afterRequeue(awaiting);
     }
 
     return { answer: rechecked, children };
@@ -107,14 +107,14 @@ export class Requeues {
       return result;
     }
 
-    const { queued, cancelled } = await this.#continuations.afterReturn([key]);
+    const { queued, cancelled } = await this.#continuations.afterRequeue([key]);
     return queued > 0 ? 'queued' : cancelled > 0 ? 'parents_not_succeeded' : 'awaiting';
   }
 }
 
 /** Works level by level. A child with another dead parent is checked again when that parent is requeued. */
-async function requeueDescendants(parts: StoreParts, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
-  const { read, tables } = parts.session;
+async function requeueDescendants(deps: StoreDeps, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
+  const { read, tables } = deps.session;
   const request = requestFor(requeueDescendant(options));
   const parents = [root];
   const requeued: Requeued[] = [];
@@ -124,7 +124,7 @@ async function requeueDescendants(parts: StoreParts, root: JobKey, options: Requ
     const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
 
     for (const keys of slicesOf(children, maxKeys)) {
-      for (const { item, result } of (await applyTransitions(parts, keys, request)).decisions) {
+      for (const { item, result } of (await applyTransitions(deps, keys, request)).decisions) {
         if (isRequeued(result)) {
           requeued.push({ ...item, state: result });
           parents.push(item);

@@ -12,7 +12,7 @@ import type { Session } from '../../sql/session.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
 import { insertNewJobs } from '../../sql/jobs/insert-new-jobs.ts';
 
-export interface JointSubmitsParts {
+export interface SubmitBatcherDeps {
   /** Creates the session for one batch. */
   readonly session: () => Session;
   readonly creationClock: CreationClock;
@@ -42,17 +42,17 @@ const patienceMs = 20;
  * submissions with a newly generated id, so that none waits for a lock because of another. Each succeeds or fails
  * independently: those that the statement didn't insert are resubmitted individually.
  */
-export class JointSubmits {
-  readonly #parts: JointSubmitsParts;
+export class SubmitBatcher {
+  readonly #deps: SubmitBatcherDeps;
   #due: Entry[] = [];
   #sending: Promise<void> | null = null;
 
-  constructor(parts: JointSubmitsParts) {
-    this.#parts = parts;
+  constructor(deps: SubmitBatcherDeps) {
+    this.#deps = deps;
   }
 
   submit(submission: Submission): Promise<StageResult> {
-    const { creationClock } = this.#parts;
+    const { creationClock } = this.#deps;
     // Assign creation times in call order, regardless of batching.
     const times = { now: creationClock.now(), createdAt: creationClock.next() };
     const entry = { submission, row: newJobRow(submission, times, null), answer: withResolvers() };
@@ -83,8 +83,8 @@ export class JointSubmits {
       const inserted = await this.#insert(group);
       if (inserted.size > 0) {
         const created = [...inserted.values()];
-        this.#parts.emitStaged(created);
-        this.#parts.hints.send(dueHint(dueLanesOf(created)));
+        this.#deps.emitStaged(created);
+        this.#deps.hints.send(dueHint(dueLanesOf(created)));
       }
       group.forEach(entry => this.#answer(entry, inserted));
     } catch (error) {
@@ -95,7 +95,7 @@ export class JointSubmits {
   async #insert(group: readonly Entry[]): Promise<Map<NewJobRow, JobSnapshot>> {
     // If a batch contains the same submission twice, the first is inserted and the second finds the existing job.
     const rows = new Map([...group].reverse().map(({ row }) => [rowKey(row), row]));
-    const { tables, write } = this.#parts.session();
+    const { tables, write } = this.#deps.session();
     const inserted = (await write(insertNewJobs(tables, [...rows.values()]))) as JobKeyRow[];
 
     return new Map(inserted.map(key => rows.get(rowKey(key))!).map(row => [row, snapshotOfNew(row)]));
@@ -104,13 +104,13 @@ export class JointSubmits {
   #answer({ submission, row, answer }: Entry, inserted: ReadonlyMap<NewJobRow, JobSnapshot>): void {
     const job = inserted.get(row);
     answer.resolve(
-      job === undefined ? this.#parts.alone(submission) : Object.freeze({ job, created: true, matched: 'none' }),
+      job === undefined ? this.#deps.alone(submission) : Object.freeze({ job, created: true, matched: 'none' }),
     );
   }
 
   #refuse({ submission, answer }: Entry, groupSize: number, error: unknown): void {
     if (groupSize > 1 && isRejectedByDatabase(error)) {
-      answer.resolve(this.#parts.alone(submission));
+      answer.resolve(this.#deps.alone(submission));
     } else {
       answer.reject(error);
     }

@@ -6,10 +6,10 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { Session } from '../sql/session.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { HeldAttempts } from './held-attempts.ts';
-import type { Staged } from './staged.ts';
+import type { PostCommitWork } from './post-commit-work.ts';
 
 /** Dependencies of job state transitions, on the library's own connections or inside a transaction. */
-export interface MovingParts {
+export interface TransitionDeps {
   readonly session: Session;
   readonly dialect: SqlDialect;
   readonly clock: Clock;
@@ -18,17 +18,17 @@ export interface MovingParts {
   /** Called with new jobs after their commit, before any executor of this process is notified. */
   readonly emitStaged?: ((jobs: readonly JobSnapshot[]) => void) | undefined;
   /** Called with jobs that no longer wait for their parents, after the commit. */
-  readonly tellResolved?: ((jobs: readonly ResolvedJob[]) => void) | undefined;
+  readonly emitResolved?: ((jobs: readonly ResolvedJob[]) => void) | undefined;
   /**
    * Set in a transaction that the caller commits. Records finished jobs that may have children, and jobs that are
    * awaiting their parents again, so that both are resolved after the commit. Resolving earlier would miss a child
    * committed meanwhile, and two parents that finish concurrently would each see the other as running.
    */
-  readonly keepUntilCommit?: (left: Partial<Staged>) => void;
+  readonly deferUntilCommit?: (left: Partial<PostCommitWork>) => void;
 }
 
 /** Dependencies of a store. */
-export interface StoreParts extends MovingParts {
+export interface StoreDeps extends TransitionDeps {
   /** The session for searches and other long admin reads. @default `session` */
   readonly searching?: Session;
   readonly creationClock: CreationClock;

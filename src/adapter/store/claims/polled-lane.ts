@@ -3,7 +3,7 @@ import type { Row } from '../../sql/session.ts';
 import type { Lane, LanePosition } from '../../sql/dialect.ts';
 
 /** A poll query result: a lane (queue + name + version + priority) with queued jobs, and its queue's settings. */
-export interface SeenLane extends Lane {
+export interface PolledLane extends Lane {
   /** The position of the lane's first job. */
   readonly first: LanePosition;
   /** Whether the first job is due but can't be started. */
@@ -14,7 +14,7 @@ export interface SeenLane extends Lane {
   readonly running: number;
 }
 
-export function toLane(row: Row): SeenLane {
+export function toLane(row: Row): PolledLane {
   const [nextRunAt, createdAt, blocked] = (row.first_position as string).split(' ');
 
   return {
@@ -35,16 +35,16 @@ export function bareLane({ queue, name, version, priority, hasConcurrencyLimit }
   return { queue, name, version, priority, hasConcurrencyLimit };
 }
 
-export function hasRoom({ maxRunning, running }: SeenLane): boolean {
+export function hasCapacity({ maxRunning, running }: PolledLane): boolean {
   return maxRunning === null || running < maxRunning;
 }
 
 /** Orders lanes by their first jobs: highest priority, then earliest due time, then oldest. */
-export function byFirstJob(a: SeenLane, b: SeenLane): number {
+export function byFirstJob(a: PolledLane, b: PolledLane): number {
   return b.priority - a.priority || a.first.nextRunAt - b.first.nextRunAt || a.first.createdAt - b.first.createdAt;
 }
 
-export function earliest(lanes: readonly SeenLane[]): Micros | null {
+export function earliest(lanes: readonly PolledLane[]): Micros | null {
   return lanes.reduce<Micros | null>(
     (soonest, { first }) => (soonest === null || first.nextRunAt < soonest ? first.nextRunAt : soonest),
     null,

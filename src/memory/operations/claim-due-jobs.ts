@@ -4,26 +4,26 @@ import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import { QueueRooms } from './queue-rooms.ts';
+import { QueueCapacities } from './queue-capacities.ts';
 import { startJob } from './start-job.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /** Claims due jobs in claim order, within the queues' concurrency limits. An inactive executor gets none. */
 export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): ClaimAnswer {
-  const rooms = new QueueRooms(database);
+  const capacities = new QueueCapacities(database);
   const matching = database.jobs
     .inState('queued')
     .filter(matcherOf(request))
-    .filter(job => !rooms.isPaused(job.queue));
+    .filter(job => !capacities.isPaused(job.queue));
   const due = matching.filter(job => job.nextRunAt <= now).sort(byClaimOrder);
   const left: StoredJob[] = [];
   const attempts: Attempt[] = [];
 
   const limit = isActive(database, request.executorId) ? request.limit : 0;
   for (const job of due.filter(isWithinSuspicion(request))) {
-    if (attempts.length < limit && rooms.hasRoom(job.queue)) {
+    if (attempts.length < limit && capacities.hasCapacity(job.queue)) {
       attempts.push(startJob(database, job, request.executorId, now));
-      rooms.take(job.queue);
+      capacities.take(job.queue);
     } else {
       left.push(job);
     }
@@ -31,8 +31,8 @@ export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, no
 
   return {
     attempts,
-    nextDueAt: attempts.length > 0 ? now : earliest(matching.filter(job => rooms.hasRoom(job.queue))),
-    isHeldBack: left.some(job => !rooms.hasRoom(job.queue)),
+    nextDueAt: attempts.length > 0 ? now : earliest(matching.filter(job => capacities.hasCapacity(job.queue))),
+    isHeldBack: left.some(job => !capacities.hasCapacity(job.queue)),
   };
 }
 

@@ -1,23 +1,23 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 
 /**
- * Calls `judge` with batches that contain each attempt only once, and returns the results in input order. Duplicates go
+ * Calls `run` with batches that contain each attempt only once, and returns the results in input order. Duplicates go
  * into a later call, because a statement that saw an attempt twice might write one outcome to the job row and the other
  * to the attempt row.
  */
-export async function eachOnce<A extends AttemptRef, R>(
-  asked: readonly A[],
-  judge: (once: readonly A[]) => Promise<readonly R[]>,
+export async function inDistinctBatches<A extends AttemptRef, R>(
+  attempts: readonly A[],
+  run: (once: readonly A[]) => Promise<readonly R[]>,
 ): Promise<R[]> {
-  if (asked.length === 0) {
+  if (attempts.length === 0) {
     return [];
   }
 
-  const isRepeated = repetitions(asked);
-  const once = [...(await judge(asked.filter((_, index) => !isRepeated[index])))];
-  const again = await eachOnce(
-    asked.filter((_, index) => isRepeated[index]),
-    judge,
+  const isRepeated = repetitions(attempts);
+  const once = [...(await run(attempts.filter((_, index) => !isRepeated[index])))];
+  const again = await inDistinctBatches(
+    attempts.filter((_, index) => isRepeated[index]),
+    run,
   );
 
   return isRepeated.map(isRepeated => (isRepeated ? again : once).shift()!);

@@ -10,7 +10,7 @@ import type { JobPatch, Transition } from '../../core/transitions/transition.ts'
 import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
-import { attemptOf, fateOf } from './fate-of.ts';
+import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
 
@@ -66,7 +66,7 @@ export function endAttempt<Result>(
   decide: (job: StoredJob) => Transition<Result>,
   now: Micros,
 ): Result | NotEnded {
-  return applyFenced(database, ref, decide, now) ?? whyNotEnded(ref, fateOf(database, ref));
+  return applyFenced(database, ref, decide, now) ?? whyNotEnded(ref, attemptStatusOf(database, ref));
 }
 
 /** Stores an outcome, and deletes a job with `keep: 'nothing'`. @returns null if the attempt doesn't own its job */

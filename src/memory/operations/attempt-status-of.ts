@@ -4,7 +4,7 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
 import type { StoredAttempt } from '../tables/stored-attempt.ts';
 
-export function fateOf(database: MemoryDatabase, ref: AttemptRef): AttemptFate {
+export function attemptStatusOf(database: MemoryDatabase, ref: AttemptRef): AttemptFate {
   const job = database.jobs.get(ref);
 
   return {

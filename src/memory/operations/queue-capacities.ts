@@ -1,9 +1,9 @@
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 
 /** Tracks each queue's free capacity under its concurrency limit during one claim. */
-export class QueueRooms {
+export class QueueCapacities {
   readonly #database: MemoryDatabase;
-  readonly #rooms = new Map<string, number>();
+  readonly #capacities = new Map<string, number>();
 
   constructor(database: MemoryDatabase) {
     this.#database = database;
@@ -13,19 +13,19 @@ export class QueueRooms {
     return this.#database.queues.get(queue)?.isPaused === true;
   }
 
-  hasRoom(queue: string): boolean {
-    return this.#roomOf(queue) > 0;
+  hasCapacity(queue: string): boolean {
+    return this.#capacityOf(queue) > 0;
   }
 
   take(queue: string): void {
-    this.#rooms.set(queue, this.#roomOf(queue) - 1);
+    this.#capacities.set(queue, this.#capacityOf(queue) - 1);
   }
 
-  #roomOf(queue: string): number {
-    const room = this.#rooms.get(queue) ?? this.#count(queue);
-    this.#rooms.set(queue, room);
+  #capacityOf(queue: string): number {
+    const capacity = this.#capacities.get(queue) ?? this.#count(queue);
+    this.#capacities.set(queue, capacity);
 
-    return room;
+    return capacity;
   }
 
   #count(queue: string): number {

@@ -8,7 +8,7 @@ import type { AttemptRow } from '../sql/dialect.ts';
 const unknown: AttemptFate = { attempt: null, job: null };
 
 /** Builds a lookup of each attempt's status and its job's status from the rows of `attemptStatuses`. */
-export function fatesByAttempt(rows: readonly Row[]): (attempt: AttemptRef) => AttemptFate {
+export function statusByAttempt(rows: readonly Row[]): (attempt: AttemptRef) => AttemptFate {
   const fates = new Map(rows.map(row => [attemptRowKey(row as AttemptRow), toAttemptFate(row)]));
   return attempt => fates.get(attemptRefKey(attempt)) ?? unknown;
 }

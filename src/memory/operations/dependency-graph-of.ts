@@ -5,7 +5,7 @@ import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /** Returns a job's dependency graph in breadth-first order, up to `limit` jobs. */
-export function familyOf(jobs: JobTable, key: JobKey, limit: number): JobFamily {
+export function dependencyGraphOf(jobs: JobTable, key: JobKey, limit: number): JobFamily {
   const first = jobs.get(key);
   const members = new Set<StoredJob>(first === undefined ? [] : [first]);
   for (const member of members) {

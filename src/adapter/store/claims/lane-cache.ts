@@ -1,15 +1,15 @@
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { SeenLane } from './seen-lane.ts';
+import type { PolledLane } from './polled-lane.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 
 /**
  * Cached lanes (queue + name + version + priority) that filled the last claim, and the period in which they can be
  * claimed from without another poll query.
  */
-export interface KnownLanes {
+export interface LaneCache {
   /** Ordered by their first jobs at the time of the poll query. */
-  readonly lanes: readonly SeenLane[];
+  readonly lanes: readonly PolledLane[];
   /** The number of leading lanes already claimed from. The position of their next jobs is unknown. */
   readonly begun: number;
   /** The position of the last claimed job, if there is a single lane. */
@@ -22,19 +22,19 @@ export interface KnownLanes {
 /** Lanes per claim. SQLite reads each lane in a separate term of a compound select, which allows at most 500. */
 export const maxLanes = 200;
 
-const knownForMicros: Micros = 50_000;
-const knownForAtMostMicros: Micros = 10_000_000;
+const minCacheTtl: Micros = 50_000;
+const maxCacheTtl: Micros = 10_000_000;
 
 /**
  * When cached lanes expire. The poll query slows down as lanes are added, so they last at least as long as it took,
  * which limits polling to half of the time. The upper bound covers a clock that jumped forward or a suspended machine.
  */
-export function knownUntil(askedAt: Micros, answeredAt: Micros): Micros {
-  return answeredAt + Math.min(Math.max(knownForMicros, answeredAt - askedAt), knownForAtMostMicros);
+export function cacheExpiry(askedAt: Micros, answeredAt: Micros): Micros {
+  return answeredAt + Math.min(Math.max(minCacheTtl, answeredAt - askedAt), maxCacheTtl);
 }
 
 /** Also false after the clock was set back. Otherwise uncached lanes would starve until it caught up. */
-export function isFresh({ since, until }: KnownLanes, now: Micros): boolean {
+export function isFresh({ since, until }: LaneCache, now: Micros): boolean {
   return now >= since && now < until;
 }
 
@@ -47,20 +47,20 @@ export function laneCountFor(count: number): number {
  * The lanes that are certain to contain the next `limit` jobs. Null if they exceed `maxLanes`, which calls for a new
  * poll query.
  */
-export function lanesOfNext({ lanes, begun }: KnownLanes, limit: number): readonly SeenLane[] | null {
+export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonly PolledLane[] | null {
   const count = Math.min(lanes.length, begun + limit);
   return count > maxLanes ? null : lanes.slice(0, laneCountFor(count));
 }
 
 /** Updates the cache after a full claim. Lanes with a higher priority than its last job are drained and dropped. */
-export function knownAfter(
-  known: KnownLanes,
+export function cacheAfter(
+  cache: LaneCache,
   claimedFrom: number,
   attempts: readonly Attempt[],
   from: LanePosition | null,
-): KnownLanes {
+): LaneCache {
   const lowest = Math.min(...attempts.map(({ priority }) => priority));
-  const emptied = known.lanes.findIndex(({ priority }) => priority <= lowest);
+  const emptied = cache.lanes.findIndex(({ priority }) => priority <= lowest);
 
-  return { ...known, lanes: known.lanes.slice(emptied), begun: claimedFrom - emptied, from };
+  return { ...cache, lanes: cache.lanes.slice(emptied), begun: claimedFrom - emptied, from };
 }

@@ -4,7 +4,7 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 
 /** The work that remains after a transaction commits. */
-export interface Staged {
+export interface PostCommitWork {
   /** Jobs that wait for parents. */
   readonly awaiting: readonly RowKey[];
   /** Jobs that have ended and may have children. */
@@ -17,7 +17,7 @@ export interface Staged {
  * The post-commit work for new jobs. Awaiting jobs are rechecked after the commit, because a parent may finish in a
  * concurrent transaction, and neither transaction sees the other.
  */
-export function stagedOf(created: readonly JobSnapshot[]): Staged {
+export function postCommitWorkOf(created: readonly JobSnapshot[]): PostCommitWork {
   return {
     awaiting: created.filter(({ state }) => state === 'awaiting').map(hashedKey),
     ended: [],

@@ -7,7 +7,7 @@ import { countRunning } from '../../sql/claims/queues.ts';
  * transaction ends. The count is a separate statement, because the locking statement's snapshot would miss commits made
  * during the lock wait.
  */
-export async function roomsBelowCaps(
+export async function freeCapacities(
   { tables, write }: Session,
   dialect: SqlDialect,
   queues: readonly string[],
@@ -16,10 +16,10 @@ export async function roomsBelowCaps(
   const counts = await write(countRunning(tables, queues));
   const running = new Map(counts.map(row => [row.name as string, Number(row.running)]));
 
-  return new Map(settings.map(row => [row.name as string, roomFor(row, running.get(row.name as string) ?? 0)]));
+  return new Map(settings.map(row => [row.name as string, freeCapacityOf(row, running.get(row.name as string) ?? 0)]));
 }
 
-function roomFor(settings: Row, running: number): number {
+function freeCapacityOf(settings: Row, running: number): number {
   if (settings.paused) {
     return 0;
   }

@@ -10,17 +10,17 @@ import type { SearchStatements } from '../../sql/search/search-statements.ts';
 import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
 
-const scopesAtOnce = 500;
+const scopeBatchSize = 500;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
 export async function findJobs({ read, tables }: Session, id: string): Promise<JobSnapshot[]> {
   const rows: Row[] = [];
 
   for (let last = '', isMore = true; isMore;) {
-    const hashes = (await read(scopeHashes(tables, last, scopesAtOnce))).map(({ hash }) => hash as string);
+    const hashes = (await read(scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash as string);
     rows.push(...(hashes.length === 0 ? [] : await read(jobsWithId(tables, hashes, [id]))));
     last = hashes.at(-1) ?? last;
-    isMore = hashes.length === scopesAtOnce;
+    isMore = hashes.length === scopeBatchSize;
     await nextTurn();
   }
 
@@ -32,7 +32,7 @@ export async function readJobDetails({ read, tables }: Session, key: JobKey): Pr
   return row === undefined ? null : toDetails(row);
 }
 
-export async function readFamily(
+export async function readDependencyGraph(
   { read, tables }: Session,
   statements: SearchStatements,
   key: JobKey,

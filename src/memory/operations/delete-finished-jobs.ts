@@ -12,16 +12,16 @@ export function deleteFinishedJobs(
   jobs: readonly StoredJob[],
   limit: number,
 ): readonly StoredJob[] {
-  const doomed = jobs
+  const deletable = jobs
     .filter(job => database.jobs.childrenOf(job).every(child => child.state !== 'awaiting'))
     .slice(0, limit);
 
-  for (const job of doomed) {
+  for (const job of deletable) {
     if (job.state === 'succeeded') {
       database.jobs.release(job);
     }
     database.deleteJob(job);
   }
 
-  return doomed;
+  return deletable;
 }

@@ -7,7 +7,7 @@ import type { Session } from '../../sql/session.ts';
 import { sql, type Statement } from '../../sql/statement.ts';
 
 /** The maximum number of jobs scanned in an index range (`IndexRange`) that also contains non-matching jobs. */
-const maxLooks = 10_000;
+const maxScanned = 10_000;
 
 /** Counts matching jobs up to `upTo`, scanning a bounded number of non-matching ones. */
 export async function boundedCount(
@@ -34,7 +34,7 @@ export async function boundedCount(
  * @param matching conditions that each begin with `and`
  * @param atOnce the number of jobs that one statement scans
  */
-export async function countOnWay(
+export async function countRange(
   { read, tables }: Session,
   range: IndexRange,
   { matching, atOnce }: { readonly matching: Statement; readonly atOnce: number },
@@ -44,7 +44,7 @@ export async function countOnWay(
   const conditions = range.isExact ? sql`` : matching;
   let count = 0;
 
-  for (let offset = 0; offset < maxLooks; offset += limit) {
+  for (let offset = 0; offset < maxScanned; offset += limit) {
     const [part] = await read(countInRange(tables, range, conditions, { offset, limit }));
     await nextTurn();
     count += Number(part!.matches);

@@ -24,17 +24,17 @@ export function insertOrGet(
   clock: CreationClock,
   recurringId: string | null,
 ): StageResult[] {
-  refuseDifferentRequests(submissions);
+  assertSameRequests(submissions);
   refuseCircle(submissions);
 
-  const met = submissions.map(submission => insertOrMeet(database, submission, clock, recurringId));
+  const met = submissions.map(submission => insertOrMatch(database, submission, clock, recurringId));
   for (const [child, parents] of parentsByKey(
     met.map(({ key, matched }, index) => ({ submission: submissions[index]!, job: key, matched })),
   )) {
     database.jobs.waitFor(database.jobs.get(child)!, parents);
   }
   const created = met.filter(({ matched }) => matched === 'none').map(({ key }) => key);
-  created.forEach(key => refuseMissingParents(database, key));
+  created.forEach(key => assertParentsExist(database, key));
   // Emit no resolution events: the caller only ever sees the new jobs in their resolved state.
   resolveJobs(database, created, Infinity, clock.now(), () => {});
 
@@ -43,22 +43,22 @@ export function insertOrGet(
   );
 }
 
-interface Met {
+interface Match {
   readonly key: JobKey;
   readonly matched: Matched;
 }
 
 /** Inserts a job or returns the existing match. The identity is checked before the unique key. */
-function insertOrMeet(
+function insertOrMatch(
   database: MemoryDatabase,
   submission: Submission,
   clock: CreationClock,
   recurringId: string | null,
-): Met {
+): Match {
   const { scope, id, uniqueKey } = submission;
   const stored = database.jobs.get(submission);
   if (stored !== undefined) {
-    refuseDifferent(requestOf(stored), submission);
+    assertSameRequest(requestOf(stored), submission);
     return { key: stored, matched: 'identity' };
   }
 
@@ -74,17 +74,17 @@ function insertOrMeet(
 /**
  * Rejects conflicting submissions within one call, even if neither is stored because the first matches a unique key.
  */
-function refuseDifferentRequests(submissions: readonly Submission[]): void {
+function assertSameRequests(submissions: readonly Submission[]): void {
   const firsts = new Map<string, Submission>();
 
   for (const submission of submissions) {
     const first = firsts.get(keyOf(submission)) ?? submission;
     firsts.set(keyOf(submission), first);
-    refuseDifferent(first, submission);
+    assertSameRequest(first, submission);
   }
 }
 
-function refuseDifferent(stored: RequestFields, submitted: Submission): void {
+function assertSameRequest(stored: RequestFields, submitted: Submission): void {
   const differences = differencesBetween(stored, submitted);
   if (differences.length > 0) {
     throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
@@ -99,7 +99,7 @@ function requestOf(job: StoredJob): RequestFields {
   };
 }
 
-function refuseMissingParents(database: MemoryDatabase, { scope, id }: JobKey): void {
+function assertParentsExist(database: MemoryDatabase, { scope, id }: JobKey): void {
   const { after } = database.jobs.get({ scope, id })!;
   const leaving = after.find(parent => database.jobs.get({ scope, id: parent })?.keep === 'nothing');
   if (leaving !== undefined) {

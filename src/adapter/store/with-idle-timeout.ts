@@ -6,7 +6,7 @@ import type { Run, Session } from '../sql/session.ts';
  * under an idle timeout. Otherwise, if the process froze or its machine vanished, PostgreSQL would hold the locks until
  * TCP times out and block all other executors.
  */
-export function withSharedLocks<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
+export function withIdleTimeout<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
   return session.atomically(async run => {
     // Don't change the timeouts of the application's transaction.
     if (dialect.timeouts.idle !== null && !session.isTransaction) {
