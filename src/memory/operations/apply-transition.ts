@@ -14,7 +14,24 @@ import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
 
-/** Applies an operator action to one job, if it exists and matches `onlyIf`. */
+/** Applies an operator action atomically, and notifies executors. */
+export function runAction<Result>(
+  database: MemoryDatabase,
+  key: JobKey,
+  action: OperatorAction<Result>,
+  now: Micros,
+): Result | 'not_found' {
+  const before = database.jobs.get(key);
+  const result = database.atomically(() => applyAction(database, key, action, now));
+
+  // The notification makes the job's executor check for a cancel request.
+  if (before?.state === 'running' && database.jobs.get(key) !== before) {
+    database.hints.send({ kind: 'cancel', key: { scope: key.scope, id: key.id } });
+  }
+  return result;
+}
+
+/** Applies an operator action to one job, if it exists and matches `onlyIf`. Call it inside `atomically()`. */
 export function applyAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
