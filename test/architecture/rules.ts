@@ -156,7 +156,7 @@ function packageOf(specifier: string): string {
 function nodesIn(tree: SourceTree, isLookedAt: (file: string) => boolean): [string, ts.Node][] {
   return [...tree]
     .filter(([file]) => isLookedAt(file))
-    .flatMap(([file, text]) => [...nodesOf(parse(file, text))].map((node): [string, ts.Node] => [file, node]));
+    .flatMap(([file, text]) => nodesOf(parse(file, text)).map((node): [string, ts.Node] => [file, node]));
 }
 
 function readsTheTime(node: ts.Node): boolean {

@@ -32,21 +32,28 @@ export function parse(file: string, text: string): ts.SourceFile {
   return known;
 }
 
-/** Every node of a file, excluding comments. */
-export function* nodesOf(node: ts.Node): Generator<ts.Node> {
-  const children: ts.Node[] = [];
-  ts.forEachChild(node, child => void children.push(child));
+const walked = new Map<ts.SourceFile, readonly ts.Node[]>();
 
-  yield node;
-  for (const child of children) {
-    yield* nodesOf(child);
-  }
+/** Every node of a file, excluding comments. */
+export function nodesOf(file: ts.SourceFile): readonly ts.Node[] {
+  const known = walked.get(file);
+  if (known !== undefined) return known;
+
+  const nodes: ts.Node[] = [];
+  const visit = (node: ts.Node): void => {
+    nodes.push(node);
+    ts.forEachChild(node, visit);
+  };
+  visit(file);
+  walked.set(file, nodes);
+
+  return nodes;
 }
 
 /** Import and export declarations, `import()`, `import x = require()`, and `import()` types. */
 export function importsIn(tree: SourceTree): Import[] {
   return [...tree].flatMap(([file, text]) =>
-    [...nodesOf(parse(file, text))].flatMap(node => {
+    nodesOf(parse(file, text)).flatMap(node => {
       const specifier = specifierOf(node);
       return specifier === null ? [] : [{ file, specifier, target: targetOf(file, specifier), isTypeOnly: isTypeOnly(node) }];
     }),

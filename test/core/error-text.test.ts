@@ -177,7 +177,7 @@ describe('the text is storable in every database, at most 8,192 bytes, and built
     ['lone surrogates', () => new Error('a\ud83d b\udfed', { cause: '\ud800' })],
     ['NUL', () => new Error('a\u0000b')],
   ])('%s', (_, make) => {
-    const thrown = make();
+    const thrown = withShortStacks(make);
     const start = performance.now();
     const text = errorText(thrown);
 
@@ -227,6 +227,17 @@ function selfCaused(): Error {
   const error = new Error('x');
   error.cause = error;
   return error;
+}
+
+/** Capturing all frames for each of 100,000 errors takes seconds. */
+function withShortStacks(make: () => unknown): unknown {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 1;
+  try {
+    return make();
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }
 
 function nested(depth: number, suffix = ''): Error {
