@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { settlesWithin } from '../core/loops/sleep.ts';
 import type { Jobs } from '../jobs.ts';
 import type { RunningConsumer } from '../transports/consumer.ts';
-import type { HandleMessage } from '../transports/reply-of.ts';
+import type { HandleMessage } from '../transports/message-handler.ts';
 import type { DiscoveredMethod } from './discover-methods.ts';
 import type { ConsumerMethodMetadata } from './method-metadata.ts';
 import type { Startable } from './retrying-start.ts';

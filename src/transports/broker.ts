@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { outageOnly } from '../core/messages/outage-only.ts';
 import type { Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
-import type { HandleMessage, HandlesMessages } from './reply-of.ts';
+import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 
 /** A message broker: a transport for the relay, and a source of messages for the inbox. */
 export interface Broker<ConsumerOptions> extends Required<Transport> {

@@ -11,7 +11,7 @@ import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
 import { ConsumerStatus } from './held/consumer-status.ts';
 import { HeldMessages, type Received } from './held/held-messages.ts';
-import type { HandleMessage, HandlesMessages } from './reply-of.ts';
+import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 import type { Deliveries, DeliveryHandle, Source } from './source.ts';
 
 export interface ConsumerOptions<Delivery> {

@@ -1,6 +1,6 @@
 import type { Logger } from '../core/basics/logger.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
-import type { Connection } from './lasting-connection.ts';
+import type { Connection } from './lazy-connection.ts';
 
 /** The broker-specific half of a consumer. */
 export interface Source<Delivery> {

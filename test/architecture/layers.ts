@@ -11,10 +11,10 @@ export interface Layer {
 
 /** The imports that all broker transports share. */
 const ofBrokers = [
-  'transports/reply-of.ts',
+  'transports/message-handler.ts',
   'transports/read-document.ts',
   'transports/missing-package-error.ts',
-  'transports/lasting-connection.ts',
+  'transports/lazy-connection.ts',
   'transports/source.ts',
   'transports/consumer.ts',
   'transports/broker.ts',
@@ -97,18 +97,22 @@ export const layers: readonly Layer[] = [
   room('testing', ['core', 'executor/attempts', 'executor/maintenance', 'executor'], ['node:crypto', 'node:os']),
 
   // Transports: each is its own subpath, which nothing imports.
-  file('transports/reply-of.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
+  file('transports/message-handler.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
   file('transports/read-document.ts', ['core'], []),
   file('transports/missing-package-error.ts', ['core'], []),
-  file('transports/lasting-connection.ts', [], []),
-  file('transports/source.ts', ['core', 'transports/lasting-connection.ts'], []),
+  file('transports/lazy-connection.ts', [], []),
+  file('transports/source.ts', ['core', 'transports/lazy-connection.ts'], []),
   room('transports/held', ['core', 'unit-of-work', 'transports/source.ts'], []),
   file(
     'transports/consumer.ts',
-    ['core', 'unit-of-work', 'transports/reply-of.ts', 'transports/source.ts', 'transports/held'],
+    ['core', 'unit-of-work', 'transports/message-handler.ts', 'transports/source.ts', 'transports/held'],
     ['type @mikro-orm/core', 'node:events'],
   ),
-  file('transports/broker.ts', ['core', 'transports/reply-of.ts', 'transports/consumer.ts'], ['type @mikro-orm/core']),
+  file(
+    'transports/broker.ts',
+    ['core', 'transports/message-handler.ts', 'transports/consumer.ts'],
+    ['type @mikro-orm/core'],
+  ),
   room('transports/rabbitmq', ['core', ...ofBrokers], ['type @mikro-orm/core', 'amqplib']),
   room(
     'transports/nats',
@@ -156,7 +160,7 @@ export const layers: readonly Layer[] = [
       'core',
       'control',
       'unit-of-work',
-      'transports/reply-of.ts',
+      'transports/message-handler.ts',
       'transports/consumer.ts',
       'jobs-options.ts',
       'jobs.ts',

@@ -5,7 +5,7 @@ import vm from 'node:vm';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { connect, type Channel, type ChannelModel } from 'amqplib';
 import { PermanentError, type OutgoingMessage } from '../../src/index.ts';
-import { LastingConnection } from '../../src/transports/lasting-connection.ts';
+import { LazyConnection } from '../../src/transports/lazy-connection.ts';
 import { rabbitmq, type Rabbitmq, type RabbitmqOptions } from '../../src/transports/rabbitmq/index.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { ids, World } from '../relay/world.ts';
@@ -248,13 +248,13 @@ test('a connection that stays open does not retain the result of a finished call
   v8.setFlagsFromString('--expose-gc');
   const gc = vm.runInNewContext('gc') as () => void;
   const connection = { closed: new Promise<undefined>(() => {}), close: async () => {} };
-  const lasting = new LastingConnection(async () => connection);
-  const call = async () => new WeakRef(await lasting.use(async () => ({}), never));
+  const lazy = new LazyConnection(async () => connection);
+  const call = async () => new WeakRef(await lazy.use(async () => ({}), never));
   const result = await call();
   await call();
 
   await eventually(() => (gc(), result.deref() === undefined));
-  expect(await lasting.use(async open => open, never)).toBe(connection);
+  expect(await lazy.use(async open => open, never)).toBe(connection);
 });
 
 function outgoing(id: string, fields: Partial<OutgoingMessage> = {}): OutgoingMessage {

@@ -5,7 +5,7 @@ import { checkedText } from '../../core/job/option-checks.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
 import { keyHeader, readDocument } from '../read-document.ts';
-import type { HandleMessage, HandlesMessages } from '../reply-of.ts';
+import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { traceIn, type Deliveries, type Intake } from '../source.ts';
 import { openJetStream } from './connection.ts';
 import { JetStreamDeliveries } from './deliveries.ts';

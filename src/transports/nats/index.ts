@@ -1,6 +1,6 @@
 import { brokerOf, type Broker } from '../broker.ts';
 import type { RunningConsumer } from '../consumer.ts';
-import type { HandleMessage, HandlesMessages } from '../reply-of.ts';
+import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { natsConsumer, type NatsConsumerOptions } from './consumer.ts';
 import { resolveNatsOptions, type NatsOptions } from './options.ts';
 import { Publisher } from './publisher.ts';

@@ -2,7 +2,7 @@ import type { MsgHdrs } from '@nats-io/transport-node';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
-import { LastingConnection } from '../lasting-connection.ts';
+import { LazyConnection } from '../lazy-connection.ts';
 import { keyHeader } from '../read-document.ts';
 import { openJetStream, type OpenJetStream } from './connection.ts';
 import type { ResolvedNatsOptions } from './options.ts';
@@ -26,10 +26,10 @@ class StreamUnavailableError extends Error {}
 
 /** Publishes to streams, which confirm each message. */
 export class Publisher implements Transport {
-  readonly #connection: LastingConnection<Publishing>;
+  readonly #connection: LazyConnection<Publishing>;
 
   constructor(options: ResolvedNatsOptions) {
-    this.#connection = new LastingConnection(async () => {
+    this.#connection = new LazyConnection(async () => {
       const open = await openJetStream(options);
       return { ...open, requests: new PublishRequests(open) };
     });

@@ -1,5 +1,5 @@
 import type { ChannelModel, ConfirmChannel, Message, Options } from 'amqplib';
-import type { Connection } from '../lasting-connection.ts';
+import type { Connection } from '../lazy-connection.ts';
 
 export interface Publication {
   readonly routingKey: string;

@@ -2,7 +2,7 @@ import type { Channel, ChannelModel, SocketOptions } from 'amqplib';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 import { clientOf } from '../missing-package-error.ts';
-import type { Connection } from '../lasting-connection.ts';
+import type { Connection } from '../lazy-connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 
 /** A channel on a connection of its own. */

@@ -6,7 +6,7 @@ import { settlesWithin } from '../../core/loops/sleep.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
 import { keyHeader, readDocument } from '../read-document.ts';
-import type { HandleMessage, HandlesMessages } from '../reply-of.ts';
+import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { traceIn, type Deliveries, type Intake } from '../source.ts';
 import { openConsuming } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';

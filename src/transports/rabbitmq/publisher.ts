@@ -2,7 +2,7 @@ import type { Options } from 'amqplib';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
-import { LastingConnection } from '../lasting-connection.ts';
+import { LazyConnection } from '../lazy-connection.ts';
 import { ConfirmChannels, type Publication } from './confirm-channels.ts';
 import { openConnection } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
@@ -14,11 +14,11 @@ const maxBytes = 255;
 /** Publishes with confirms. */
 export class Publisher implements Transport {
   readonly #exchange: string;
-  readonly #connection: LastingConnection<ConfirmChannels>;
+  readonly #connection: LazyConnection<ConfirmChannels>;
 
   constructor(options: ResolvedRabbitmqOptions) {
     this.#exchange = options.exchange;
-    this.#connection = new LastingConnection(signal =>
+    this.#connection = new LazyConnection(signal =>
       openConnection(options, signal, async (client, connection) => new ConfirmChannels(client, connection)),
     );
   }

@@ -16,7 +16,7 @@ interface Session<C> {
 }
 
 /** Connects on first use, and again on the first use after the connection was lost. */
-export class LastingConnection<C extends Connection> {
+export class LazyConnection<C extends Connection> {
   readonly #connect: (signal: AbortSignal) => Promise<C>;
   #session: Session<C> | null = null;
 
