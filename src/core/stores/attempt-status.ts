@@ -19,6 +19,8 @@ export interface AttemptFate {
     readonly attemptCount: number;
     readonly failureReason: string | null;
     readonly isCancelRequested: boolean;
+    /** Whether it has no attempts left. No function of this package reads it. */
+    readonly isSpent?: boolean;
   } | null;
 }
 
