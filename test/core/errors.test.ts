@@ -14,7 +14,7 @@ import {
 import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
-import * as refuseRemoval from '../../src/entities/read-only-entity.ts';
+import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
 import * as wait from '../../src/control/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
 import * as drainLimit from '../../src/testing/drain-limit-error.ts';
@@ -29,7 +29,7 @@ const modules = {
   ...handlerErrors,
   ...message,
   ...middleware,
-  ...refuseRemoval,
+  ...readOnlyEntity,
   ...unitErrors,
   ...wait,
   ...drainLimit,
@@ -73,7 +73,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new message.InvalidMessageError('id', 'be text'), 'INVALID_MESSAGE', /`id` must be text/],
   [new message.MessageContractError('m-1', 'inbox', [{ field: 'content' }]), 'MESSAGE_CONTRACT', /The inbox has another message with the id "m-1": its content differs/],
   [new middleware.MiddlewareError('`next()` was called twice'), 'MIDDLEWARE', /`next\(\)` was called twice/],
-  [new refuseRemoval.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is read-only/],
+  [new readOnlyEntity.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is read-only/],
   [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /requires the package amqplib.* npm install amqplib/],
   [new drainLimit.DrainLimitError(10), 'DRAIN_LIMIT', /ran 10 attempts .* raise `limit`/],
