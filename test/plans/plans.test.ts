@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { Jobs } from '../../src/jobs.ts';
-import { succeeded } from '../adapter/store/given.ts';
+import { ended, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, sendMail } from '../support/builders.ts';
 import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
@@ -107,6 +107,27 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
 
         expect(attempts).toHaveLength(100);
         expect(rejectedPairs).toBeLessThan(100);
+      } finally {
+        await dropOrm(orm);
+      }
+    });
+
+    test.each([200, 4000])('a transition does not compare each patch with each job, of %i', async count => {
+      const orm = await database.create();
+      try {
+        await addJobs(orm, 'due', count, {});
+        await database.analyze(orm);
+        let rejectedPairs = 0;
+        await database.measure(orm, reading => void (rejectedPairs += reading.rejectedPairs!));
+        const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
+        await store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
+        const { attempts } = await store.claim(aClaim({ limit: 200 }));
+
+        await store.settle(attempts.slice(0, 100).map(attempt => ended(attempt, 'failed')));
+        await store.release(attempts.slice(100));
+
+        expect(attempts).toHaveLength(200);
+        expect(rejectedPairs).toBeLessThan(200);
       } finally {
         await dropOrm(orm);
       }
