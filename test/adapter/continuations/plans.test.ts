@@ -54,15 +54,19 @@ forEachDriver(driver => {
       });
 
       expect(returned).toHaveLength(2 * count);
-      const update = statements.find(statement => statement.includes('locked'))!;
+      // The first level: finding the children, reading them with their parents' states, and writing them.
+      const level = statements.slice(statements.findIndex(statement => statement.includes('with candidates')));
+      const steps = ['with candidates', 'as is_match', 'o.mask'].map(part => level.find(text => text.includes(part))!);
       await on.orm.em.fork().execute(
         `update durable_job set state = 'cancelled', finished_at = 1, failure_reason = 'cancelled_by_parent'
          where state = 'awaiting'`,
       );
-      if (driver === 'sqlite') {
-        expect(await searchesNotByKey(update)).toEqual([]);
-      } else {
-        expect(await rowsRead(update)).toBeLessThan(50 * 4 * count);
+      for (const step of steps) {
+        if (driver === 'sqlite') {
+          expect(await searchesNotByKey(step)).toEqual([]);
+        } else {
+          expect(await rowsRead(step)).toBeLessThan(50 * 4 * count);
+        }
       }
     },
   );
