@@ -94,6 +94,23 @@ describe('secrets', () => {
     );
     expect(withoutSecrets(error, { redact: 'none' }, hidden)).toBe(error);
   });
+
+  test.each([
+    ['Invalid credentials: password: hunter2, status: 401', 'Invalid credentials: ‹hidden› ‹hidden›, status: 401'],
+    ['Invalid credentials: password="hunter2"', 'Invalid credentials: ‹hidden›‹hidden›'],
+    ['Invalid token: "apiKey": "hunter2"', 'Invalid token: ‹hidden›: ‹hidden›'],
+    ['password="my token=1", status: 401', 'password=‹hidden›, status: 401'],
+  ])('are hidden after a key that is itself hidden: %s', (error, expected) => {
+    expect(withoutSecrets(error, { redact: 'secrets' })).toBe(expected);
+  });
+
+  test.each(['hunter2', 'two words', 'a"b', 1234])('are hidden in JSON that is quoted as a string: %p', password => {
+    const error = JSON.stringify({ body: JSON.stringify({ password, user: 'ann' }) });
+
+    expect(withoutSecrets(error, { redact: 'secrets' })).toBe(
+      String.raw`{"body":"{\"password\":‹hidden›,\"user\":\"ann\"}"}`,
+    );
+  });
 });
 
 describe('with random input', () => {

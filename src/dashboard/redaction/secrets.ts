@@ -103,14 +103,14 @@ export function createRedactor(
   return text => maskAssignments(values.reduce((rest, value) => rest.replaceAll(value, mask), text));
 }
 
-/** Skips only the values that it masks, because another value may contain a secret: `Error: password=abc`. */
+/** Examines every key, because a value, masked or not, may itself be the key of a secret: `credentials: password: abc`. */
 function maskAssignments(text: string): string {
   const parts: string[] = [];
   let offset = 0;
 
   for (const { 0: found, 1: key, index } of text.matchAll(assignedKey)) {
     const start = index + found.length;
-    const value = index >= offset && precedesSecret(key!) ? assignedValue.exec(text.slice(start)) : null;
+    const value = start >= offset && precedesSecret(key!) ? assignedValue.exec(text.slice(start)) : null;
     if (value !== null) {
       parts.push(text.slice(offset, start), mask);
       offset = start + value[0].length;
@@ -135,8 +135,10 @@ function precedesSecret(key: string): boolean {
 
 const mask = '‹hidden›';
 /** The part before the value in `token=abc`, `"apiKey": "abc"` and `Authorization: Bearer abc`. */
-const assignedKey = /([\w-]{3,64})["']?\s*[:=]\s*/g;
-const assignedValue = /^(?:bearer\s+|basic\s+)?(?:"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
+const assignedKey = /([\w-]{3,64})(?:\\?["'])?\s*[:=]\s*/g;
+/** A quoted or bare value. The quotes are escaped in JSON that is itself quoted as a string: `{\"token\":\"abc\"}`. */
+const assignedValue =
+  /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
 
 /** Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders. */
 const maxExamined = 20_000_000;
