@@ -18,7 +18,7 @@ const rest = [
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',
-  'test/wrong-uses.test.ts',
+  'test/invalid-arguments.test.ts',
   'test/conformance/sqlite-file.test.ts',
   'test/executor/signals.test.ts',
   'test/executor/stop-budgets.test.ts',
@@ -49,7 +49,7 @@ const ofMikroOrm = [
   'test/adapter/',
   'test/cli/configuration.test.ts',
   'test/cli/doctor.test.ts',
-  'test/cli/looking.test.ts',
+  'test/cli/read-commands.test.ts',
   'test/conformance/mikro-orm.test.ts',
   'test/control/',
   'test/entities/',

@@ -132,7 +132,7 @@ test('Ctrl+C stops a change between two batches, and the reported count is corre
   expect(cancelled).toBeLessThan(10_000);
 });
 
-const program = 'test/cli/processes/programs/write-while-looking.ts';
+const program = 'test/cli/processes/programs/write-while-read-only.ts';
 
 test('a read-only command uses a connection that cannot write', async () => {
   expect(await host.runs(program)).toMatchObject({ out: 'refused\n' });

@@ -29,7 +29,9 @@ if (drivers.includes('postgresql')) {
     });
 
     test('a read-only command cannot write either', async () => {
-      expect(await host.runs('test/cli/processes/programs/write-while-looking.ts')).toMatchObject({ out: 'refused\n' });
+      expect(await host.runs('test/cli/processes/programs/write-while-read-only.ts')).toMatchObject({
+        out: 'refused\n',
+      });
     });
   });
 }
