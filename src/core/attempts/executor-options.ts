@@ -61,8 +61,8 @@ export interface ExecutorOptions {
    * within `lease` + `renewEvery` + `clockSkew` + 3 s: 83 s by default. 90% of the lease must exceed `renewEvery` plus
    * `clockSkew`, and on SQLite it must be longer than your longest transaction.
    *
-   * `false` disables it. Only one process at a time may then run executors on the database. After a crash, the next
-   * start recovers its jobs immediately.
+   * `false` disables the lease. Only one process at a time may then run executors on the database. After a crash, the
+   * next start recovers its jobs immediately.
    * @default '60s'
    */
   readonly lease?: Duration | false;

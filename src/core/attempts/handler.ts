@@ -36,12 +36,12 @@ export interface RunningJob<P, Em> extends JobKey {
   progress(percent: number, message?: string): void;
   /**
    * Runs `work` in a transaction that also completes the job, so the writes through its EntityManager take effect
-   * exactly once, or not at all. The return value of `work` is the result reference. Call it once per attempt, as the
-   * handler's last step. The isolation level is READ COMMITTED.
+   * exactly once, or not at all. The return value of `work` is the result reference, a string stored as the job's
+   * `resultRef`. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.
    *
-   * If the job is cancelled, times out or is lost meanwhile, everything is rolled back. On PostgreSQL with MikroORM 7
-   * the running statement is cancelled; elsewhere `work` runs to completion first. When the executor stops, `work` may
-   * still finish within `abortGrace`.
+   * If the job is cancelled, times out or is lost (this attempt no longer owns it) meanwhile, everything is rolled
+   * back. On PostgreSQL with MikroORM 7 the running statement is cancelled; elsewhere `work` runs to completion first.
+   * When the executor stops, `work` may still finish within `abortGrace`.
    *
    * @throws the signal's reason if the job was cancelled, timed out or lost; the writes of `work` are rolled back
    * @throws AttemptSettledError if it was called before, whatever the result, or after the handler has ended

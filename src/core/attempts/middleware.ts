@@ -6,8 +6,8 @@ export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'tran
 
 /**
  * Wraps the handlers of an executor, for example to set a context, measure or log. Call `next()` once to run the
- * handler, and return its result; returning another string replaces the result reference. An error that middleware
- * throws counts as the handler's.
+ * handler, and return its result; returning another string replaces the job's stored result (`resultRef`). An error
+ * that middleware throws counts as the handler's.
  *
  * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
  * awaited, the executor still waits for the handler, and its errors count.

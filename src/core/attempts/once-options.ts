@@ -35,8 +35,8 @@ export type FromJson<T> = 0 extends 1 & T
           : T;
 
 /**
- * The delay before a job checks a held key again: 2 s after the first attempt, doubling up to a minute. It grows
- * because each check takes another attempt.
+ * The delay before a job rechecks a `job.once()` key that another attempt holds: 2 s after the first attempt, doubling
+ * up to a minute. It grows because each check takes another attempt.
  */
 export function waitForKeyMs(attempt: number): number {
   return Math.min(60_000, 1000 * 2 ** attempt);

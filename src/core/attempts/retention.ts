@@ -12,7 +12,7 @@ export interface Retention {
   readonly succeeded?: Duration | false;
   /** @default '30d' */
   readonly cancelled?: Duration | false;
-  /** Dead letters. @default false */
+  /** Permanently failed jobs (dead letters). @default false */
   readonly failed?: Duration | false;
   /** Interrupted jobs, whose last attempt may have done part of its work. @default false */
   readonly interrupted?: Duration | false;
@@ -25,7 +25,10 @@ export type ResolvedRetention = Readonly<Record<FinishedState | 'audit', number 
 
 const defaults = { succeeded: '30d', cancelled: '30d', failed: false, interrupted: false, audit: '365d' } as const;
 const kinds = [...finishedStates, 'audit'] as const;
-/** An executor retries a settlement whose response was lost, and the job must still exist then. */
+/**
+ * The shortest retention. If the database's response is lost, an executor repeats the write of an attempt's outcome,
+ * and the job must still exist then.
+ */
 const shortestMs = 60_000;
 
 /** @param retention `false`: everything is kept forever */

@@ -19,7 +19,10 @@ export interface SettlementContext {
   readonly random: number;
 }
 
-/** Decides what to write for an attempt's outcome. This function is pure; the store only applies its result. */
+/**
+ * Returns the settlement of an attempt: what to write to the database for its outcome. This function is pure; the store
+ * only applies its result.
+ */
 export function settlementFor(attempt: Attempt, outcome: Outcome, context: SettlementContext): Settlement {
   switch (outcome.kind) {
     case 'returned':

@@ -28,14 +28,15 @@ export function baggageOf(header: unknown, maxLength = maxBaggageLength): string
   return kept.length === 0 ? null : kept.join(',');
 }
 
-/** The part of the baggage that can be stored beside this `tracestate`. */
+/** The part of the baggage that fits into a `trace_state` column, which it shares with this `tracestate`. */
 export function storableBaggage(header: unknown, traceState: string | null): string | null {
   return baggageOf(header, maxStateLength - statePrefix.length - (traceState === null ? 0 : traceState.length + 1));
 }
 
 /**
- * The value of a `trace_state` column. Baggage is its last list member, which earlier releases pass on like any other
- * vendor's. A member can't contain `,` or `=`, so they become two characters that baggage can't contain.
+ * The value of a `trace_state` column. The baggage is appended to the W3C `tracestate` list as one member, which
+ * earlier releases of this library pass on like any tracing vendor's. A member's value can't contain `,` or `=`, so
+ * they become `\` and `"`, which baggage can't contain.
  */
 export function packTraceState(traceState: string | null, header: unknown): string | null {
   const own = typeof header === 'string' ? unpackTraceState(traceState).traceState : traceState;

@@ -205,7 +205,7 @@ export class EntitiesNotRegisteredError extends JobsError {
   }
 }
 
-/** The database lacks the library's tables or columns, or privileges that an executor or relay needs. */
+/** The database lacks the library's tables or columns, or privileges that an executor or outbox relay needs. */
 export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 

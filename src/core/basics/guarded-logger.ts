@@ -1,6 +1,9 @@
 import type { LogFields, Logger } from './logger.ts';
 
-/** Wraps the application's logger and swallows its errors, so that a failing log transport can't end a loop. */
+/**
+ * Wraps the application's logger and swallows its errors, so that a failing log transport can't end a background loop,
+ * such as an executor's polling.
+ */
 export function guardedLogger(logger: Logger): Logger {
   const guarded = (write: (fields: LogFields, message: string) => void) => (fields: LogFields, message: string) => {
     try {

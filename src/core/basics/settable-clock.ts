@@ -1,7 +1,7 @@
 import type { Clock } from './clock.ts';
 import type { Micros } from './time.ts';
 
-/** Wraps a clock so that the testing kit can freeze it at a chosen time. */
+/** Wraps a clock so that the testing kit (`mikro-orm-jobs/testing`) can freeze it at a chosen time. */
 export class SettableClock implements Clock {
   readonly #clock: Clock;
   #stoppedAt: Micros | null = null;

@@ -36,8 +36,9 @@ export interface Attempt extends AttemptRef {
   readonly trace: TraceContext | null;
   readonly startedAt: Micros;
   /**
-   * True if the job was queued by a recovery with the reason `lease_lapsed` or `instance_restart`, else absent. A store
-   * that sets this also obeys `maxSuspicion` of a claim; without it, jobs that crashed together aren't kept apart.
+   * True if the job was requeued because its executor died (the reason `lease_lapsed` or `instance_restart`), else
+   * absent. Executors use it to isolate jobs that crashed together, since one of them may be the cause. A store that
+   * sets it must also obey `ClaimRequest.maxSuspicion`.
    */
   readonly isAfterCrash?: boolean;
   /** The name of a field that a manual edit made unreadable. The attempt then fails without calling its handler. */
@@ -55,14 +56,17 @@ export interface RunningAttempt extends AttemptRef {
   readonly startedAt?: Micros;
 }
 
-/** The last progress of an attempt, stored with its settlement. */
+/** The last progress of an attempt, stored with its outcome. */
 export interface Progress {
   /** 0 to 100. */
   readonly value: number;
   readonly message: string | null;
 }
 
-/** The outcome of an attempt. The store checks only the fencing token and the cancel request. */
+/**
+ * The outcome of an attempt, for the store to write. The store checks only that the fencing token is current, and
+ * whether a cancellation was requested.
+ */
 export type Settlement = AttemptRef & { readonly progress: Progress | null } & (
     | { readonly outcome: 'succeeded'; readonly resultRef: string | null }
     | {

@@ -16,16 +16,19 @@ export interface Conditional {
  * returned in the order of the keys, and each job is changed independently.
  */
 export interface BulkChanges {
-  /** Like `cancel`. */
+  /** Like `JobStore.cancel`, for each job. */
   cancelAll?(
     keys: readonly JobKey[],
     how: { readonly reason?: string } & DoneBy & Conditional,
   ): Promise<CancelAnswer[]>;
 
-  /** Like `retry`, due now. The order of the keys doesn't matter: a job may be requeued because its parent is. */
+  /**
+   * Like `JobStore.retry`, due now. A job whose parent is requeued by the same call can be requeued too, whatever the
+   * order of the keys.
+   */
   retryAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
-  /** Like `resurrect`, in the same way. */
+  /** Like `retryAll`, but grants new attempts, as `JobStore.resurrect` does. */
   resurrectAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /**
@@ -37,7 +40,10 @@ export interface BulkChanges {
   returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }
 
-/** `rest`: like `retry`. `fresh`: like `resurrect`, whose other options apply only to the job itself. */
+/**
+ * How to requeue a job and its descendants. `rest`: with their remaining attempts, like `retry`. `fresh`: with new
+ * attempts, like `resurrect`, whose other options apply only to the job itself.
+ */
 export type FamilyReturn =
   ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy) | ({ readonly budget: 'fresh' } & Resurrection);
 

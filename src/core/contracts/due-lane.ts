@@ -1,4 +1,4 @@
-/** New due jobs with the same queue, definition and priority. */
+/** The new due jobs of one lane, which is a combination of queue, definition (name and version) and priority. */
 export interface DueLane {
   readonly queue: string;
   readonly name: string;

@@ -1,11 +1,14 @@
 import type { JobStore } from './job-store.ts';
 
-/** A lazily forked EntityManager: a fork costs more than many handlers do. */
+/** A handler's EntityManager, forked only if it is used: `em.fork()` costs more than many handlers do. */
 export interface LazyEm<Em> {
   /** Forked on first access. */
   readonly em: Em;
   readonly isMade: boolean;
-  /** Called when the handler has ended, which for an abandoned one is after `work` has rejected. */
+  /**
+   * Called when the handler has ended, even if the executor stopped waiting for it (see `abandoned` of `run`) and
+   * `work` has already rejected.
+   */
   handlerEnded?(): void;
 }
 
@@ -16,7 +19,8 @@ export interface ExecutorEnvironment<Em> {
   /**
    * Checks that an executor may start.
    *
-   * @throws AmbientTransactionError inside a transaction, whose context the loops would inherit after it has ended
+   * @throws AmbientTransactionError inside a transaction, because the executor's background loops would keep using that
+   *   transaction's context after it has ended
    * @throws SchemaMissingError if the tables are missing
    * @returns the size of the application's connection pool; null if unknown
    */

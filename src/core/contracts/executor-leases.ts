@@ -17,7 +17,10 @@ export interface RecoverLapsedAnswer {
   readonly lapsed: readonly string[];
   /** The attempts that it recovered, each with its job's new state. */
   readonly recovered: readonly Recovered[];
-  /** When the next lease expires, if that is no later than `horizon`. The executor calls again at that time. */
+  /**
+   * When the next lease expires, if that is no later than the `horizon` passed to `JobStore.recoverLapsed()`. The
+   * executor calls that method again at this time.
+   */
   readonly nextLapseAt?: Micros;
 }
 

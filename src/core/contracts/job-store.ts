@@ -100,9 +100,9 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Writes the outcomes of attempts. Job and attempt change together, and only if the token is current. If a
-   * cancellation was committed first, the job is cancelled without a result. Repeating a settlement returns `settled`,
-   * so the call can be retried after a lost response. Settlements are independent; if an attempt is listed twice, the
-   * first counts.
+   * cancellation was committed first, the job is cancelled without a result. Repeating a settlement (one attempt's
+   * outcome) returns `settled`, so the call can be retried after a lost response. Settlements are independent; if an
+   * attempt is listed twice, the first counts.
    */
   settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]>;
 
@@ -124,7 +124,7 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Cancels a job: immediately if it isn't running, otherwise by storing a cancel request that its executor sees and
-   * its settlement respects. Cancelling again changes nothing and returns the same result.
+   * that `settle` respects. Cancelling again changes nothing and returns the same result.
    */
   cancel(key: JobKey, options: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer>;
 
@@ -215,11 +215,15 @@ export interface ClaimRequest {
   readonly queues: readonly string[] | null;
   readonly limit: number;
   /**
-   * The lanes with due jobs, according to a notification. The store may ignore this, or claim only from these lanes, in
-   * which case `nextDueAt` and `isHeldBack` of the result aren't used.
+   * The lanes (queue, name, version and priority) with due jobs, according to a notification. The store may ignore
+   * this, or claim only from these lanes, in which case `nextDueAt` and `isHeldBack` of the result aren't used.
    */
   readonly lanes?: readonly DueLane[];
-  /** Jobs under a higher suspicion are skipped. They still count for `nextDueAt`. @default no job is skipped */
+  /**
+   * Skips jobs above this `Suspicion` level, which ranks a job by the process crashes during its earlier attempts. They
+   * still count for `nextDueAt`.
+   * @default no job is skipped
+   */
   readonly maxSuspicion?: Suspicion | undefined;
 }
 

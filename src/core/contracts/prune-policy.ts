@@ -6,8 +6,8 @@ export interface PrunePolicy {
   /** For each state, deletes jobs that finished before this time; null deletes none. */
   readonly finishedBefore: Readonly<Record<FinishedState, Micros | null>>;
   /**
-   * Deletes stopped and lapsed executors whose lease expired before this time or, without a lease, that started before
-   * it.
+   * Deletes stopped executors, and those declared dead, whose lease expired before this time or, without a lease, that
+   * started before it.
    */
   readonly executorsBefore: Micros;
   readonly limit: number;

@@ -115,7 +115,10 @@ export interface RecurringStore {
    * this and `putBack`, occurrences that a fast clock advanced too far aren't corrected.
    */
   farthest?(): Promise<Array<Pick<RecurringJob, 'cron' | 'timeZone'> & { readonly nextFireAt: Micros }>>;
-  /** Corrects unpaused recurring jobs whose creation time isn't in the future. Returns how many it changed. */
+  /**
+   * Rewinds the next occurrence of the schedule's unpaused recurring jobs. Skips those whose creation time is in the
+   * future, because then it is the caller's clock that is behind. Returns how many it changed.
+   */
   putBack?(schedule: PutBack): Promise<number>;
   /**
    * Creates one job now, or with overlap `skip` returns the active one. Keeps the schedule. Null if the key is unknown.

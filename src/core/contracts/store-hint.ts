@@ -2,9 +2,9 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { DueLane } from './due-lane.ts';
 
 /**
- * A notification from a store. `due`: jobs may be due; with `lanes`, only these new ones. `recurring`: recurring jobs
- * were changed. `cancel`: a running job was cancelled. `room`: a job of a queue with a concurrency limit has ended.
- * `missed`: notifications may have been lost.
+ * A notification from a store to executors. `due`: jobs may be due; `lanes`, if present, counts the new jobs by queue,
+ * definition and priority. `recurring`: recurring jobs were changed. `cancel`: a running job was cancelled. `room`: a
+ * job of a queue with a concurrency limit has ended, so another may start. `missed`: notifications may have been lost.
  */
 export type StoreHint =
   | { readonly kind: 'due'; readonly lanes?: readonly DueLane[] }

@@ -8,8 +8,8 @@ import type { JobStore } from './job-store.ts';
 import type { StoreHint } from './store-hint.ts';
 
 /**
- * The key under which `Jobs` exposes its internals to the testing kit. It is a registered symbol, so that the ESM and
- * CommonJS copies of this package share it.
+ * The key under which `Jobs` exposes its internals to the testing kit (`mikro-orm-jobs/testing`). It is a registered
+ * symbol, so that the ESM and CommonJS copies of this package share it.
  */
 export const testBench: unique symbol = Symbol.for('mikro-orm-jobs.testing') as never;
 

@@ -3,7 +3,8 @@ import type { Logger } from '../basics/logger.ts';
 
 /**
  * Logs the events that an operator should see. Per-job events are logged only if the job ended in a state that needs an
- * operator, or for its first handler error: the retries may take long, and the job would seem idle meanwhile.
+ * operator, or if its handler threw in the first attempt: the retries may take long, and the log would show nothing
+ * about the job meanwhile.
  */
 export function logEvent(logger: Logger, event: JobsEvent): void {
   switch (event.event) {

@@ -101,7 +101,7 @@ export interface EventFields {
   };
   /** An operator deleted `purged` finished jobs of a scope. */
   readonly jobs_purged: { readonly scope: string; readonly actor: string | null; readonly purged: number };
-  /** An operator deleted `purged` dead letters. */
+  /** An operator deleted `purged` dead letters (permanently failed jobs). */
   readonly dead_letters_purged: { readonly actor: string | null; readonly purged: number };
   /** Outgoing messages were sent; one event for each batch and destination. */
   readonly messages_sent: {
@@ -162,7 +162,10 @@ export interface EventFields {
   readonly loop_recovered: { readonly loop: ExecutorLoop };
 }
 
-/** The name of a background loop. Also `'unserved'`, `'prune_history'`, `'statistics'`, and a relay's `'relay'`. */
+/**
+ * The name of a background loop. Besides those listed, an executor has `'unserved'`, `'prune_history'`, `'statistics'`
+ * and `'problems'`, and the outbox relay has `'relay'`.
+ */
 export type ExecutorLoop =
   | 'claim'
   | 'renew'

@@ -8,7 +8,8 @@ import { errorKind, type Problems } from './problems.ts';
 const persistentAfterMs = 1000;
 
 /**
- * Emits one event when a loop starts to fail and one when it recovers, and reports a persistent failure as a problem.
+ * Emits one event when a background loop starts to fail and one when it recovers. A persistent failure is also reported
+ * as a problem, which `jobs.health()` shows.
  */
 export class LoopHealth {
   readonly #loop: ExecutorLoop;

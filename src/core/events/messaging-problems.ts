@@ -1,7 +1,10 @@
 import type { ExecutorProblem } from '../contracts/executor-problem.ts';
 import { Problems } from './problems.ts';
 
-/** The problems of one consumer or relay. Their codes begin with `consumer_` or `relay_`. */
+/**
+ * Reports the problems of one message consumer or outbox relay (`jobs.relay()`), for `jobs.health()`. Their codes begin
+ * with `consumer_` or `relay_`.
+ */
 export interface ProblemReporter extends Pick<Problems, 'report' | 'clear'> {
   /** Clears everything and ignores later reports, because a stopped consumer or relay has no problems. */
   close(): void;
@@ -44,7 +47,7 @@ export class MessagingProblems {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Lets `messagingProblemsOf()` find this registry. */
+  /** Stores this registry on `jobs.unitOfWork`, where consumers find it with `messagingProblemsOf()`. */
   attachTo(unitOfWork: object): void {
     Object.defineProperty(unitOfWork, key, { value: this });
   }
@@ -62,7 +65,10 @@ export function isMessagingProblem({ code }: ExecutorProblem): boolean {
 /** A registered symbol, because a transport and `Jobs` may come from different builds of this package. */
 const key = Symbol.for('mikro-orm-jobs.messagingProblems');
 
-/** The registry of the `Jobs` that owns `unitOfWork`. A user's own implementation gets one that nothing reads. */
+/**
+ * The registry of the `Jobs` that owns `unitOfWork`. If `unitOfWork` is a user's own object, it returns a new registry
+ * that nothing reads.
+ */
 export function messagingProblemsOf({ unitOfWork }: { readonly unitOfWork: object }): MessagingProblems {
   return (unitOfWork as { readonly [key]?: MessagingProblems })[key] ?? new MessagingProblems();
 }

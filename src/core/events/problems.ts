@@ -1,6 +1,6 @@
 import type { ExecutorProblem } from '../contracts/executor-problem.ts';
 
-/** The current problems of a started executor, one for each code. */
+/** The current problems of a started executor, message consumer or outbox relay, one for each code. */
 export class Problems {
   readonly #messages = new Map<string, string>();
   readonly #onChange: () => void;
@@ -14,7 +14,8 @@ export class Problems {
   }
 
   /**
-   * Every new message is written to the database and shown by `health()`, so it contains no timings and no job data.
+   * Sets the problem with this code. `message` must contain no timings, because each change causes a database write,
+   * and no job data, because `jobs.health()` shows it.
    */
   report(code: string, message: string): void {
     if (this.#messages.get(code) !== message) {

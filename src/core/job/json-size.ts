@@ -26,7 +26,8 @@ export class JsonSize {
 }
 
 /**
- * `Buffer#toJSON` builds an array of all bytes before the replacer is called, so a Buffer is measured from its holder.
+ * `Buffer#toJSON` builds an array of all bytes before the replacer is called, so a Buffer is measured earlier, when the
+ * replacer visits the object or array that holds it.
  */
 export function bufferBytes(value: unknown): number {
   const isBuffer = typeof value === 'object' && types.isUint8Array(value);

@@ -24,7 +24,10 @@ export function keepOf(chosen: Keep | undefined, byDefault: Keep, id: string | u
   return byDefault === 'nothing' && id !== undefined ? 'job' : byDefault;
 }
 
-/** A job with `keep: 'nothing'` can't be a parent: once deleted, it would count as cancelled. */
+/**
+ * A job with `keep: 'nothing'` can't be a parent: it is deleted when it succeeds, and the children of a deleted parent
+ * are cancelled.
+ */
 export function parentWontRemain(parentId: string): InvalidSubmissionError {
   return new InvalidSubmissionError('after', `name jobs that are kept; "${parentId}" has \`keep: 'nothing'\``);
 }

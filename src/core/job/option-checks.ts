@@ -43,7 +43,10 @@ export function checkedReason(reason: string | undefined): string | undefined {
   return reason;
 }
 
-/** Validates a result reference like a handler's return value; null means none. @throws InvalidOptionError */
+/**
+ * Validates a job's result string by the rules for a handler's return value; null means none.
+ * @throws InvalidOptionError
+ */
 export function checkedResultRef(resultRef: string | null | undefined): string | null {
   if (resultRef !== undefined && resultRef !== null && !isResultRef(resultRef)) {
     throw new InvalidOptionError('resultRef', `be ${resultRefRule}`, resultRef);

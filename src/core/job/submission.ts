@@ -47,7 +47,10 @@ export interface SubmissionOptions {
    * submission returns that job. The key is released when the job finishes. Up to 255 characters.
    */
   readonly uniqueKey?: string;
-  /** Strings for operators and the handler, at most 64 KiB as JSON. Not part of the identity. */
+  /**
+   * Strings for operators and the handler, at most 64 KiB as JSON. Not part of the identity (the fields that must be
+   * equal when the same id is submitted again).
+   */
   readonly metadata?: Readonly<Record<string, string>>;
   /**
    * The job's dependencies: at most 100 jobs of the same scope, from the same call or already stored. The job starts
@@ -64,7 +67,8 @@ export interface SubmissionOptions {
 }
 
 /**
- * The id and start time of a job. `id` excludes `delay`, which would make a repeated request differ: use `notBefore`.
+ * The id and start time of a job. `id` can't be combined with `delay`: a repeated request would get a later start time,
+ * and so conflict with the stored job. Use `notBefore` instead.
  */
 export type Identity =
   | {

@@ -9,7 +9,7 @@ export interface CloseWatchParts {
   readonly stop: () => Promise<void>;
 }
 
-/** Stops an executor or relay if the application closes its ORM while it is still running. */
+/** Stops an executor or outbox relay if the application closes its ORM while it is still running. */
 export class CloseWatch {
   readonly #parts: CloseWatchParts;
   #unwatch: (() => void) | undefined;

@@ -2,7 +2,10 @@ import type { Logger } from '../basics/logger.ts';
 import { AsyncVariable } from './async-variable.ts';
 import { Permits } from './permits.ts';
 
-/** Left for short statements: lease renewals, claims, outcomes, the relay and health checks. */
+/**
+ * The pool connections left for short statements: lease renewals, job claims, writes of job outcomes, the outbox relay
+ * and health checks.
+ */
 export const reservedConnections = 2;
 
 /** The pool that a budget divides. */
@@ -16,9 +19,9 @@ export interface BudgetedPool {
 /** A started executor, as the budget sees it. */
 export interface BudgetedExecutor {
   readonly concurrency: number;
-  /** An explicit `concurrency` isn't capped by the pool: its handlers may need no connection at all. */
+  /** Whether the user set `concurrency`. If so, the pool size doesn't cap it: the handlers may need no connection. */
   readonly isExplicit: boolean;
-  /** Its running handlers, plus the slots of claims in flight. */
+  /** Its running handlers, plus the jobs that its claim queries in flight have asked for. */
   readonly inUse: () => number;
   /** Whether its last claim filled every slot that it asked for, so more jobs may be due. */
   readonly hasBacklog: () => boolean;
@@ -42,19 +45,22 @@ export interface PermitRequest {
   /** Ends the wait for a permit. It has no effect on a callback that has started. */
   readonly signal: AbortSignal;
   readonly logger: Logger;
-  /** Wraps the wait, for example in a timeout. `begun` throws if the callback must no longer start. */
+  /**
+   * Wraps the wait, for example in a timeout. `begun` is called just before the callback, and throws if that must no
+   * longer start.
+   */
   readonly limitWait?: (<T>(wait: (begun: () => void) => Promise<T>) => Promise<T>) | undefined;
 }
 
 /**
- * Divides a connection pool between job handlers and message callbacks, so that two connections stay free for lease
- * renewals. Each handler and callback counts as one connection, as it may open a transaction at any time. Explicit
- * executor concurrency is set aside first. Of the rest, handlers and callbacks leave each other a quarter of the
- * budget. Callbacks borrow the idle slots of an explicit executor without a backlog, and it gets them back as those
- * callbacks end.
+ * Divides a connection pool between job handlers and message callbacks (those of `jobs.unitOfWork.consume()`), so that
+ * two connections stay free for lease renewals. Each handler and callback counts as one connection, as it may open a
+ * transaction at any time. The slots of explicit executors (those whose `concurrency` the user set) are set aside
+ * first. Of the rest, handlers and callbacks leave each other a quarter of the budget. Callbacks borrow the idle slots
+ * of an explicit executor without a backlog, and it gets them back as those callbacks end.
  *
- * Callbacks, and each executor, can always run one, so nobody waits forever for another's long work. Executors aren't
- * limited until the first message is consumed.
+ * One callback, and one handler of each executor, can always run, so that long work on one side can't starve the other.
+ * Executors aren't limited until the first message is consumed.
  */
 export class ConnectionBudget {
   readonly #pool: BudgetedPool;
@@ -92,7 +98,7 @@ export class ConnectionBudget {
 
   /**
    * Runs a message's callback once it has a permit. Inside a handler or another callback it runs at once, on its
-   * caller's connection: the caller may hold the last permit.
+   * caller's connection: the caller may hold the last permit, so waiting could deadlock.
    *
    * @throws the signal's reason if it is aborted before `callback` starts
    */
@@ -175,7 +181,7 @@ export class ConnectionBudget {
       return this.#connections === 'single' ? 1 : Infinity;
     }
 
-    // An executor needs a free slot to find out that jobs are due.
+    // An explicit executor without a backlog keeps one free slot, without which it couldn't poll for due jobs.
     const wanted = this.#sum(({ isExplicit, concurrency, hasBacklog, inUse }) => {
       return isExplicit ? Math.min(hasBacklog() ? Infinity : inUse() + 1, concurrency) : 0;
     });
@@ -192,7 +198,8 @@ export class ConnectionBudget {
   /** The connections available to one side (handlers or callbacks) while the other side holds `taken`. */
   #leftBeside(taken: number, size: number): number {
     const explicit = this.#explicitHandlers;
-    // If explicit concurrency alone exceeds the budget, holding the others back to one can't protect the renewals.
+    // If explicit concurrency alone exceeds the budget, limiting this side to one connection wouldn't keep any free for
+    // lease renewals, so it gets a quarter.
     return Math.max(size - explicit - taken, explicit > size ? quarterOf(size) : 1);
   }
 
@@ -219,7 +226,10 @@ export class ConnectionBudget {
     return this.#sum(executor => (executor.isExplicit ? executor.concurrency : 0));
   }
 
-  /** An idle executor counts as one handler, which it may start at any time. */
+  /**
+   * The handlers of the executors without an explicit `concurrency`. An idle executor counts as one handler, which it
+   * may start at any time.
+   */
   get #defaultHandlers(): number {
     return this.#sum(executor => (executor.isExplicit ? 0 : Math.max(executor.inUse(), 1)));
   }

@@ -3,7 +3,7 @@ import { uptime } from '../basics/clock.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { msBetween, type Micros } from '../basics/time.ts';
 
-/** An executor or relay that a process signal stops. */
+/** An executor or outbox relay that a process signal stops. */
 interface Stoppable {
   stop(): Promise<void>;
 }
@@ -20,11 +20,14 @@ interface Shutdown {
 /** All executors and relays of the process share one listener per signal, so the exit is decided only once. */
 const stoppables = new Map<NodeJS.Signals, Set<Stoppable>>();
 let shutdown: Shutdown | null = null;
-/** A terminal and a wrapper such as npm both deliver the same Ctrl-C. A deliberate second one comes later. */
+/**
+ * A second SIGINT within this time doesn't force an exit: a terminal and a wrapper such as npm both deliver the same
+ * Ctrl-C. A deliberate second one comes later.
+ */
 const duplicateWithinMs = 1000;
 /** Signals that a process can't handle. */
 const uncatchableSignals: readonly NodeJS.Signals[] = ['SIGKILL', 'SIGSTOP'];
-/** The signals used for a shutdown that `signal-exit` listens for. */
+/** The signals used for a shutdown that the npm package `signal-exit` listens for. */
 const signalExitSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
 
 /** Stops the executor or relay on any of these signals. @returns a function that undoes the registration */
@@ -57,8 +60,8 @@ function remove(signal: NodeJS.Signals, entry: Stoppable): void {
 }
 
 /**
- * Supervisors signal a whole process group and wrappers forward the signal too, so a repeated one doesn't end the
- * drain.
+ * Supervisors signal a whole process group and wrappers forward the signal too, so a repeated signal doesn't cut the
+ * graceful shutdown short. Only a deliberate second Ctrl-C does.
  */
 function onSignal(signal: NodeJS.Signals): void {
   const current = (shutdown ??= { beganAt: uptime.now(), signals: new Set(), pending: 0, fatal: null });

@@ -19,7 +19,7 @@ export interface Message {
 
 /** The destination, ordering key and other options of an outgoing message. */
 export interface OutboxOptions {
-  /** Up to 255 characters. @default null: the relay decides */
+  /** Up to 255 characters. @default null: the transport of the outbox relay (`jobs.relay()`) decides */
   readonly destination?: string | null;
   /**
    * The ordering key: messages with the same key are sent one at a time, in the order in which they were added. Choose
@@ -178,7 +178,10 @@ export function outboxDifferences(
     : differences;
 }
 
-/** Returns the differences between a delivery and the inbox receipt with its id; empty for a redelivery. */
+/**
+ * Returns the differences between a delivery and the inbox row that recorded the same message id; empty for a
+ * redelivery.
+ */
 export function inboxDifferences(
   stored: Pick<Delivery, 'name' | 'version' | 'contentHash'>,
   given: Pick<Delivery, 'name' | 'version' | 'contentHash'>,

@@ -1,9 +1,12 @@
 import type { Transport } from './transport.ts';
 
-/** A registered symbol, because a transport and the relay may come from different builds of this package. */
+/** A registered symbol, because a transport and the outbox relay may come from different builds of this package. */
 const key = Symbol.for('mikro-orm-jobs.rejectsOnlyInOutage');
 
-/** Spread into a transport that returns every refusal as that message's result, so that a rejection means an outage. */
+/**
+ * A marker to spread into a transport whose `publish()` returns an error result for each message that the receiver
+ * refuses. The relay then knows that a rejected `publish()` promise means an outage, not a bad message.
+ */
 export const outageOnly: object = { [key]: true };
 
 export function rejectsOnlyInOutage(transport: Transport): boolean {

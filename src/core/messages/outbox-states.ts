@@ -8,7 +8,7 @@ export type OutboxState = (typeof outboxStates)[number];
  * - `refused`: the receiver rejected it permanently;
  * - `failures_exhausted`: it reached the maximum number of failures;
  * - `too_late`: its `sendBefore` had passed;
- * - `damaged`: its document no longer matches the stored checksum;
+ * - `damaged`: its stored JSON text no longer matches the stored checksum;
  * - `discarded`: an operator discarded it, so it is finished.
  */
 export const stopCodes = ['refused', 'failures_exhausted', 'too_late', 'damaged', 'discarded'] as const;

@@ -18,7 +18,8 @@ export interface OutgoingMessage extends Message {
 }
 
 /**
- * The result for one message: `undefined` if accepted, a string if accepted with that receipt, an error if rejected.
+ * The result for one message: `undefined` if accepted, a string if accepted (a receipt, which is stored with the
+ * message), an error if rejected.
  */
 export type PublishAnswer = string | undefined | Error;
 
@@ -35,6 +36,6 @@ export interface Transport {
    * @param signal aborted when this call times out
    */
   publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[] | void>;
-  /** Called when the relay has stopped. */
+  /** Called when the outbox relay (`jobs.relay()`) that uses this transport has stopped. */
   close?(): Promise<void>;
 }

@@ -34,7 +34,7 @@ export function serves(
   );
 }
 
-/** @param isAsked lanes for which it returns false needn't be counted */
+/** @param isAsked lanes (combinations of queue and definition) for which it returns false needn't be counted */
 async function queuedJobs(
   store: Store,
   isAsked: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,

@@ -25,7 +25,8 @@ export class Schedule {
 
   /** Returns the first occurrence after this time, or null if there is none. */
   next(after: Micros): Micros | null {
-    // croner strips milliseconds, so an instant inside a second would count its own second as passed.
+    // The cron library, croner, strips milliseconds, so an instant inside a second would count its own second as
+    // passed.
     const run = this.#cron.nextRun(new Date(Math.floor(after / 1000)));
 
     return run === null ? null : microsOf(run);
@@ -41,8 +42,8 @@ export class Schedule {
    * occurrence. The latest one is skipped only if it was missed and `missed` is `'none'`.
    * @param since when the caller began to check for due recurring jobs. An occurrence after that, or less than a minute
    *   before, isn't missed, however long the other due recurring jobs take
-   * @param last the latest occurrence that was fired. It is in the future if a fast clock fired it, and doesn't fire
-   *   again when its time comes
+   * @param last the latest occurrence that was fired. It is in the future if an executor whose clock was ahead fired
+   *   it, and doesn't fire again when its time comes
    */
   plan(
     nextFireAt: Micros,
@@ -135,8 +136,9 @@ const inBothHalves = /^\*(\/[1-5]?\d)?$/;
 
 /**
  * Returns a sparser expression that has an occurrence if and only if the original does, because clocks change by
- * multiples of 30 minutes. It rejects an expression for every second of an always skipped hour about 1,000 times
- * faster. A step stays a step, because that distinguishes an interval from a fixed time.
+ * multiples of 30 minutes. With it, an expression that matches every second of an hour that daylight saving time always
+ * skips is rejected about 1,000 times faster. A step stays a step, because that distinguishes an interval from a fixed
+ * time.
  */
 function sparseCron(cron: string): string {
   const fields = cron.trim().split(/\s+/);

@@ -24,7 +24,7 @@ export interface AttemptFate {
   } | null;
 }
 
-/** Computes the attempt status that `status` and `progress` return. */
+/** Computes the attempt status that `JobStore.status()` and `JobStore.progress()` return. */
 export function attemptStatus(ref: AttemptRef, fate: AttemptFate): AttemptStatus {
   if (!isOwner(ref, fate) || fate.attempt?.state !== 'running') {
     return 'ended';
@@ -46,8 +46,8 @@ export function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded {
 }
 
 /**
- * Returns the job state that an identical earlier settlement produced; null if the attempt ended differently or not at
- * all.
+ * Returns the job state that an earlier write of the same outcome (`settlement`) produced; null if the attempt ended
+ * differently or not at all.
  */
 export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null {
   if (fate.attempt === null || isOwner(settlement, fate)) {

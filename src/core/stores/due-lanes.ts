@@ -1,7 +1,10 @@
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DueLane, DueLanes } from '../contracts/due-lane.ts';
 
-/** Groups new jobs by lane. Returns `'anywhere'` if any has a `notBefore`: only a poll can tell when it is due. */
+/**
+ * Groups new queued jobs by lane (queue, name, version and priority). Returns `'anywhere'` if any has a `notBefore`:
+ * only a poll can tell when it is due.
+ */
 export function dueLanesOf(
   jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'notBefore'>>,
 ): DueLanes {

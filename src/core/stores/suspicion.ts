@@ -27,8 +27,8 @@ export function suspicionOf(job: CrashHistory): Suspicion {
 }
 
 /**
- * Counts interrupted attempts: those that neither failed nor were refunded. A snooze and a resurrection refund attempts
- * by raising `attemptLimit`.
+ * Counts interrupted attempts: those that neither failed nor were refunded. A snooze (`SnoozeError`) and an operator's
+ * `resurrect()` refund attempts by raising `attemptLimit`.
  */
 export function interruptionsOf({ attemptCount, attemptLimit, maxAttempts, failureCount }: CrashHistory): number {
   return attemptCount - (attemptLimit - maxAttempts) - failureCount;

@@ -5,8 +5,8 @@ import type { JobsTelemetry } from './telemetry.ts';
 type Store<T> = (submissions: readonly Submission[]) => Promise<T>;
 
 /**
- * Wraps `store` in the `send` telemetry hook. Without telemetry it returns `store` itself, which adds no allocation or
- * await per job.
+ * Wraps `store`, the function that inserts submitted jobs, in the `send` telemetry hook. Without telemetry it returns
+ * `store` itself, which adds no allocation or await per job.
  */
 export function measured<T>(
   telemetry: JobsTelemetry | undefined,

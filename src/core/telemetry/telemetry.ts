@@ -14,7 +14,7 @@ export type Telemetry = (jobs: MeasuredJobs) => JobsTelemetry;
 
 /** The values of a `Jobs` that metrics can read. Each asynchronous read queries the database, and may reject. */
 export interface MeasuredJobs {
-  /** Whether a relay of this process is started. */
+  /** Whether an outbox relay (`jobs.relay()`) of this process is started. */
   isRelaying(): boolean;
   /** Due jobs, by queue. */
   backlog(): Promise<readonly Backlog[]>;
@@ -28,7 +28,7 @@ export interface MeasuredJobs {
   onMessaging?(listener: (isActive: boolean) => void): void;
 }
 
-/** A message that a unit of work is about to handle. */
+/** A message that `jobs.unitOfWork.consume()` is about to handle. */
 export interface ReceivedMessage {
   readonly message: Message;
   /** The consumer name under which the inbox records the message. */
@@ -51,7 +51,7 @@ export interface JobsTelemetry {
   readonly handle: JobMiddleware<unknown>;
   /** Wraps each call of a relay's transport. `next` resolves with one `PublishAnswer` for each message. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
-  /** Wraps each message that a unit of work consumes. The result's `outcome` says how it was handled. */
+  /** Wraps each message that `jobs.unitOfWork.consume()` handles. The result's `outcome` says how it was handled. */
   receive<T extends { readonly outcome: string }>(received: ReceivedMessage, next: () => Promise<T>): Promise<T>;
   /** Called with every event, like a listener of `jobs.events`. */
   listen(event: JobsEvent): void;

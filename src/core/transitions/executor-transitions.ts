@@ -6,7 +6,10 @@ import type { Recovery } from '../contracts/job-store.ts';
 import type { JobState } from '../job/states.ts';
 import { enter, noProgress, type AttemptPatch, type JobPatch, type JobRecord, type Transition } from './transition.ts';
 
-/** The fencing check. A store applies `progress`, `settle`, `recover` and `release` only if it passes. */
+/**
+ * The fencing check: whether this attempt is the job's running one. A store applies `progress`, `settle`, `recover` and
+ * `release` only if it passes.
+ */
 export function isOwner(job: JobRecord, { token, attempt }: AttemptRef): boolean {
   return job.state === 'running' && job.token === token && job.attemptCount === attempt;
 }
@@ -69,7 +72,10 @@ export function release(job: JobRecord, now: Micros): Transition<'released' | 'c
   );
 }
 
-/** Finishes a queued job that no claim can start. Only a manual SQL edit produces such a job. */
+/**
+ * Finishes a queued job that no executor can claim, because it has no attempts left or has a cancel request. Only a
+ * manual SQL edit produces such a job.
+ */
 export function setAside(job: JobRecord, now: Micros): Transition<'failed' | 'cancelled' | null> {
   if (job.state !== 'queued' || (hasAttemptsLeft(job) && job.cancelRequestedAt === null)) {
     return { result: null };

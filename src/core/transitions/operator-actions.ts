@@ -18,8 +18,9 @@ import {
 } from './transition.ts';
 
 /**
- * A transition that an operator asks for, with the options of the call. A store checks `onlyIf`, applies the decision
- * and, if the job changes, writes the audit entry, resolves the job's children and notifies executors.
+ * A change to a job that an operator asks for, with the options of the call. A store checks `onlyIf`, applies the
+ * decision and, if the job changes, writes the audit entry, queues or cancels the children that wait for the job, and
+ * notifies executors.
  */
 export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional;
@@ -144,7 +145,7 @@ export function isCancelledByParent({ state, failureReason }: JobRecord): boolea
   return state === 'cancelled' && failureReason === 'cancelled_by_parent';
 }
 
-/** With a repair or a condition, the descendants of a job are requeued only if the job itself is. */
+/** Whether a job's descendants are requeued only if the job itself is: true with a repaired payload or `onlyIf`. */
 export function needsRootRequeued(options: RequeueOptions): boolean {
   return 'repair' in options || options.onlyIf !== undefined;
 }
@@ -187,7 +188,10 @@ const noOutcome: JobPatch = {
   finishedAt: null,
 };
 
-/** Keeps the original queue in `initialQueue`, because a repeated submission is compared with it. */
+/**
+ * Keeps the original queue in `initialQueue`, because a repeated submission of the same id must match the queue that
+ * was submitted.
+ */
 function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch {
   return {
     ...(repair !== undefined && { payloadOverride: repair.payload }),

@@ -3,7 +3,10 @@ import type { Micros } from '../basics/time.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import { isFinished, type AttemptState, type JobState, type OnInterrupt } from '../job/states.ts';
 
-/** The decision of a pure transition function. A store writes both patches atomically, and increments the revision. */
+/**
+ * A change to a job, as decided by a pure function such as `settle` or `cancel`. A store writes both patches
+ * atomically, and increments the job's `revision`.
+ */
 export interface Transition<Result> {
   /** The value for the caller. */
   readonly result: Result;
@@ -67,7 +70,7 @@ export type ParentsState = 'ready' | 'waiting' | 'dead';
 
 export interface TransitionContext {
   readonly now: Micros;
-  /** Present if the transition asked for it, because reading it takes further lookups. */
+  /** Present only if the action sets `needsParents`, because reading it takes further lookups. */
   readonly parents?: ParentsState | undefined;
 }
 

@@ -19,12 +19,16 @@ export interface InboxFilter {
 }
 
 /**
- * The result of a replay. `resent`: the message is also in this database's outbox, and the relay sends it again.
- * `waits_for_delivery`: redeliver it from your broker. `not_dead_lettered`: nothing was changed.
+ * The result of a replay. `resent`: the message is also in this database's outbox, and the outbox relay
+ * (`jobs.relay()`) sends it again. `waits_for_delivery`: redeliver it from your broker. `not_dead_lettered`: nothing
+ * was changed.
  */
 export type ReplayAnswer = 'resent' | 'waits_for_delivery' | 'not_dead_lettered' | 'not_found';
 
-/** When an unfinished receipt counts as stuck. A receipt is due when its lease expires or its retry may start. */
+/**
+ * When an unfinished receipt (the inbox row of a received message) counts as stuck. A receipt is due when its lease
+ * expires or its retry may start.
+ */
 export interface StuckCriteria {
   /** A receipt is stuck if it has failed at least this often. */
   readonly failures: number;

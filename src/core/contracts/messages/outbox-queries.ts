@@ -8,7 +8,7 @@ export interface OutboxMessageSnapshot extends Omit<Message, 'content'> {
   readonly destination: string | null;
   readonly key: string | null;
   readonly state: OutboxState;
-  /** Why it is in `review`; otherwise null. */
+  /** Why it is in the state `review` (waiting for an operator, or discarded by one); otherwise null. */
   readonly stopCode: StopCode | null;
   /** Whether the receiver may have the message although it isn't `sent`, because a send had an unknown outcome. */
   readonly mayHaveArrived: boolean;
@@ -18,7 +18,7 @@ export interface OutboxMessageSnapshot extends Omit<Message, 'content'> {
   /** When it is next sent; null if it won't be. */
   readonly nextSendAt: Date | null;
   readonly sendBefore: Date | null;
-  /** The receipt that the transport returned. */
+  /** The string that the transport returned when the receiver accepted the message. */
   readonly receipt: string | null;
   readonly correlationId: string | null;
   /** Who resent or discarded it last. */
@@ -85,7 +85,10 @@ export interface OutboxQueries {
   lagMs(): Promise<number>;
   /** @param upTo the maximum number of messages to read for each state */
   backlog(upTo: number): Promise<OutboxBacklog>;
-  /** Counts the matching messages, and those of them that allow the change. Without `ids`, only the latter match. */
+  /**
+   * Counts the matching messages, and those of them that allow the change. If the filter has no `ids`, both counts
+   * include only messages that allow it.
+   */
   changeable(
     filter: OutboxFilter,
     to: OutboxChange['to'],

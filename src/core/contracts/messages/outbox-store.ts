@@ -3,7 +3,10 @@ import type { FrozenMessage } from '../../messages/message.ts';
 import type { StopCode } from '../../messages/outbox-states.ts';
 import type { HintListener } from '../store-hint.ts';
 
-/** The storage contract of a relay. Like a `JobStore`, it makes no decisions and takes all times from its `Clock`. */
+/**
+ * The storage contract of the outbox relay, which sends stored outgoing messages. Like a `JobStore`, it makes no
+ * decisions and takes all times from its `Clock`.
+ */
 export interface OutboxStore {
   /** @throws SchemaMissingError if the table or one of its columns is missing */
   check(): Promise<void>;
@@ -11,8 +14,8 @@ export interface OutboxStore {
   isAnyDue(): Promise<boolean>;
   /**
    * Claims at most `limit` due messages under a new fencing token: either messages without a key, longest due first, or
-   * the first unfinished message of each key, round-robin over the keys. A message that isn't settled becomes due again
-   * some time after `leaseUntil`.
+   * the first unfinished message of each key, round-robin over the keys. A message whose outcome isn't written with
+   * `settle` becomes due again some time after `leaseUntil`.
    */
   claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages>;
   /** Writes the outcomes of messages, except those that another relay has claimed since. Returns the written ids. */

@@ -33,7 +33,10 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
    * Returns, for up to a few hundred jobs, whether each has children. It saves a `cancelledChildren` call for each job.
    */
   areParents?(keys: readonly JobKey[]): Promise<boolean[]>;
-  /** Lists executors, most recently started first. Includes stopped and lapsed ones unless `onlyActive` is true. */
+  /**
+   * Lists executors, most recently started first. Includes stopped and `lapsed` ones (declared dead after their lease
+   * expired) unless `onlyActive` is true.
+   */
   executors(options: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]>;
 }
 

@@ -8,14 +8,14 @@ import type { JobFilter } from './job-filter.ts';
  */
 export interface LaneQueries {
   /**
-   * Lists the lanes that have queued jobs, by queue, name and version.
+   * Lists the lanes (combinations of queue, name and version) that have queued jobs, in the order of those fields.
    *
    * @param isAsked lanes for which it returns false may be omitted, and needn't be counted.
    * @default all
-   * @param late as for `backlog`
+   * @param late aborted when the caller has stopped waiting, as for `JobQueries.backlog`
    */
   lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
-  /** Counts, up to a number, the running jobs whose executor has lapsed, stopped or been deleted. */
+  /** Counts, up to a number, the running jobs whose executor was declared dead, has stopped or was deleted. */
   countOrphans?(upTo: number): Promise<number>;
   /** Counts matching jobs up to `upTo`. Scans a bounded number of jobs for any filter. */
   countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;

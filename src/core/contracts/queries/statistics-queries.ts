@@ -51,7 +51,7 @@ export interface PeriodCounts {
   readonly definitions: readonly DefinitionCounts[];
 }
 
-/** The counters of one definition in one queue; with nulls, the sum of the definitions beyond the limit. */
+/** The counters of one definition in one queue; with nulls, the sum of the definitions beyond the first 100. */
 export type DefinitionCounts = AttemptCounts & Pick<DefinitionNumbers, 'queue' | 'name' | 'version'>;
 
 /** Storage for executor statistics. All methods are optional: a store without them keeps no statistics. */
