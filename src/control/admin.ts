@@ -44,9 +44,9 @@ export interface Admin {
    */
   count(filter?: JobFilter, options?: { readonly upTo?: number }): Promise<BoundedCount>;
   /**
-   * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane with thousands of
-   * jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It returns at most 10,000 lanes;
-   * each priority of a definition counts as one.
+   * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane (one queue and
+   * definition) with thousands of jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It
+   * returns at most 10,000 lanes; each priority of a definition counts as one.
    */
   lanes(): Promise<Lane[]>;
   /** Returns the queues with due jobs, longest lag first. A queue with thousands of jobs is counted only in part. */
@@ -67,7 +67,7 @@ export interface Admin {
   statistics(options?: StatisticsOptions): Promise<Statistics>;
   /**
    * Lists the active executors.
-   * @param options.all also list stopped and lapsed executors.
+   * @param options.all also list stopped executors, and lapsed ones (declared dead after their lease expired).
    * @default false
    */
   executors(options?: { readonly all?: boolean }): Promise<ExecutorSnapshot[]>;

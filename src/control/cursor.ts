@@ -60,7 +60,10 @@ export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFil
   throw refused(cursor);
 }
 
-/** Hashes the order and filter, except Dates: "since yesterday" changes with each page, but skips no jobs. */
+/**
+ * Hashes the order and filter, except Dates: a relative bound such as "since yesterday" is a different Date for each
+ * page, and changing it skips no jobs.
+ */
 function searchHash(order: JobOrder, filter: JobFilter): string {
   const conditions = Object.entries(filter)
     .filter(([, value]) => value !== undefined && !(value instanceof Date))

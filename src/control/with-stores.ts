@@ -22,7 +22,8 @@ export interface ControlStores {
 }
 
 /**
- * Runs an admin call with its stores, or throws if it isn't allowed in this context. Errors name the operation.
+ * Runs an admin call with its stores, or throws if it is called inside a transaction. `operation` is the call's name in
+ * errors.
  * @throws AmbientTransactionError before any SQL
  */
 export type WithStores<S extends Partial<ControlStores> = ControlStores> = <T>(

@@ -8,7 +8,10 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { dateOf } from '../../core/basics/time.ts';
 import type { JobLister } from '../../core/contracts/store.ts';
 
-/** Dead letters with the same definition and failure reason, whose errors differ only in numbers and ids. */
+/**
+ * Dead letters (permanently failed jobs) with the same definition and failure reason, whose errors differ only in
+ * numbers and ids.
+ */
 export interface DeadLetterGroup {
   /**
    * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They run a new query,
@@ -42,7 +45,7 @@ export type DeadState = (typeof deadStates)[number];
 
 const maxExamples = 5;
 const scanBatchSize = 250;
-/** Equals the default `newest` of `groups()`, so that the first page covers the jobs that were counted. */
+/** Equals the default `newest` of `groups()`, so that a group's first page scans all the jobs that it counted. */
 const pageScanLimit = 1000;
 
 /** What the jobs of a group have in common. */
@@ -163,7 +166,8 @@ async function pageOfMembers(
 
   const far = near.next === null ? near : await search(pageScanLimit);
   const tooMany = far.jobs.filter(isMember)[limit];
-  // Only the store can produce the next position, so search again up to the first surplus member.
+  // Only the store can produce the next position, so search again, stopping before the first job of the group that
+  // doesn't fit on the page.
   const { jobs, next, searchedTo } = tooMany === undefined ? far : await search(far.jobs.indexOf(tooMany));
   const members = jobs.filter(isMember);
 

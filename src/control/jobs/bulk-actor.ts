@@ -2,7 +2,10 @@ import type { BulkOptions } from './bulk-options.ts';
 import type { AuditAction, DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { Store } from '../../core/contracts/store.ts';
 
-/** Returns the actor and call id of a bulk call. Called before each batch; the first call writes the audit entry. */
+/**
+ * Returns who makes a bulk call (`actor`) and the id of the call's audit entry. It is called before each batch, and
+ * writes that entry the first time.
+ */
 export type BulkActor = () => Promise<DoneBy>;
 
 /**

@@ -17,7 +17,7 @@ export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'pre
 /**
  * Changes matching jobs in batches, newest first, until `limit` are changed or none is left. Each write checks the
  * filter again, so a job that stopped matching after its page was read stays unchanged.
- * @param isOpen whether a job, as it was read, can be changed; other jobs are skipped
+ * @param isChangeable whether a job, as it was read, can be changed; other jobs are skipped
  */
 export async function bulk(
   store: JobLister,

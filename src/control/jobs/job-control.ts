@@ -99,7 +99,10 @@ export interface JobControl extends SingleJobs {
   readonly scope: string;
 }
 
-/** For the calls that have no bulk form, so that a loop over a list can't change a job that has left the list. */
+/**
+ * A condition for the calls that have no bulk form. Code that loops over a job list passes the list's filter, so that
+ * it can't change a job that has stopped matching since the list was read.
+ */
 interface OnlyIfOption {
   /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
   readonly onlyIf?: JobFilter;

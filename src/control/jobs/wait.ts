@@ -39,7 +39,8 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
   for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
     let job: JobSnapshot | null;
     if (seen === null) {
-      // Only the details have `keep`. Read them instead of the snapshot: the job may be deleted between two reads.
+      // Only `details()` returns the job's `keep` option. Call it instead of `get()`, not after it: the job may be
+      // deleted between two reads.
       const details = await jobs.details(key);
       job = details && snapshotOf(details);
       keep = details?.keep;
@@ -72,7 +73,7 @@ function snapshotOf(details: JobDetails): JobSnapshot {
   return Object.freeze(Object.fromEntries(fields)) as JobSnapshot;
 }
 
-/** A record, so that the compiler reports a missing field. */
+/** The fields that `JobDetails` adds to a snapshot. It is a record so that the compiler reports a missing one. */
 const detailFields: Readonly<Record<Exclude<keyof JobDetails, keyof JobSnapshot>, true>> = {
   payload: true,
   repairedPayload: true,

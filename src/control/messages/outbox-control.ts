@@ -37,11 +37,14 @@ export interface OutboxControl {
   get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
   /** Counts the unsent messages. */
   counts(): Promise<OutboxCounts>;
-  /** Resends messages in `review`, with the same id and content. Messages with a key keep their position. */
+  /**
+   * Resends messages in the state `review` (they wait for an operator), with the same id and content. Messages with a
+   * key keep their position.
+   */
   resend(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
   /**
    * Permanently discards messages that are `pending` or in `review`, which unblocks later messages with the same key.
-   * Discarded messages are deleted after the relay's `retention`.
+   * Discarded messages are deleted after the `retention` of the outbox relay (`jobs.relay()`).
    */
   discard(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
 }
@@ -118,7 +121,8 @@ async function inBatches(
     const changed = await change(batchSize);
     soFar += changed;
     onProgress(soFar);
-    // A batch is also short when one of its messages left the filter during the statement.
+    // A short batch alone doesn't mean that none is left: one of its messages may have stopped matching the filter
+    // during the statement.
     if (changed === 0 || (changed < batchSize && soFar >= expected)) {
       break;
     }

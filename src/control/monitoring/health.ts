@@ -28,19 +28,21 @@ export interface Health {
     /** Whether the database responded within `timeout`. */
     readonly storage: HealthCheck;
     /**
-     * Whether all tables and columns exist, and whether the executors and relays of this process have their privileges.
+     * Whether all tables and columns exist, and whether the database role has the privileges that the executors and
+     * outbox relays of this process need.
      */
     readonly schema: HealthCheck;
     /**
-     * `degraded` for an expired lease, a problem that an executor reports, orphaned jobs or an overdue recurring job.
+     * `degraded` for an expired lease, a problem that an executor reports, orphaned jobs (running under an executor
+     * that is no longer active) or an overdue recurring job.
      */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
     /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
     /**
-     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a consumer or relay
-     * reports. `lagMs` is how long the first due outgoing message has waited, even if a message in `review` with the
-     * same key blocks it.
+     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a message consumer or
+     * outbox relay reports. `lagMs` is how long the first due outgoing message has waited, even if a message with the
+     * same ordering key that waits for an operator (`review`) blocks it.
      */
     readonly messages: HealthCheck & { readonly lagMs: number };
   };
@@ -81,7 +83,7 @@ export async function healthOf(stores: ControlStores, clock: Clock, options: Hea
   checkKnown(options, ['maxLag', 'maxMessageLag', 'timeout'] satisfies Array<keyof HealthOptions>);
   const { timeout = '5s', ...others } = options;
   const timeoutMs = timerMs(timeout, 'timeout');
-  // A probe only needs to know whether any job has failed.
+  // A health check reports only whether any job has failed, so it reads just one.
   const limits = { ...limitsOf(others, clock), failedJobs: 1 };
   const now = clock.now();
 

@@ -8,7 +8,7 @@ import { countOf, type Problem } from './problems.ts';
 
 export interface MessageFacts {
   readonly executors: readonly ExecutorSnapshot[];
-  /** What the consumers and relays of this process report. */
+  /** The problems that the message consumers and outbox relays of this process report. */
   readonly reported: readonly ExecutorProblem[];
   readonly outbox: OutboxBacklog;
   /** The consumer of each stuck message. */
@@ -22,8 +22,8 @@ export interface MessageLimits {
 }
 
 /**
- * A receipt whose message is never redelivered stays unfinished. As for a dead letter, `failedSince` limits how long it
- * is reported.
+ * Returns when a received message counts as stuck. If the broker never redelivers a message, its inbox row stays
+ * unfinished forever, so `failedSince` limits how long it is reported, as it does for dead-lettered messages.
  */
 export function stuckCriteria({ maxMessageLagMs, failedSince }: MessageLimits, nowMs: number): StuckCriteria {
   return {

@@ -58,14 +58,17 @@ export interface Limits extends MessageLimits {
 interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts {
   readonly nowMs: number;
   readonly orphans: number;
-  /** The jobs that finished last. Read only if a lane looks stalled without them. */
+  /**
+   * The jobs that finished last. They show that an executor isn't idle, and are read only if a lane (the queued jobs of
+   * one queue and definition) would otherwise count as stalled.
+   */
   readonly justFinished: readonly JobSnapshot[];
   readonly firstDueRecurring: RecurringJob | undefined;
   readonly failed: DeadLetterGroups;
 }
 
 const dayMs = 86_400_000;
-/** Long enough for a restart of the only executor. */
+/** How late a recurring job may be before it is reported: long enough for a restart of the only executor. */
 const recurringGraceMs = 60_000;
 const stalledAfterMs = 300_000;
 /**
@@ -123,9 +126,10 @@ export async function assess(
 }
 
 /**
- * One statement at a time, so that a probe takes one connection.
+ * Runs one statement at a time, so that a health check takes only one connection.
  *
- * @param unreadable an application that uses no recurring jobs or messages may grant nothing on their tables
+ * @param unreadable the tables that the database role may not read, which are skipped. An application that uses no
+ *   recurring jobs or messages may grant nothing on their tables
  */
 async function readFacts(
   { jobs, queues, recurring, outbox, inbox, messagingProblems }: ControlStores,
@@ -213,7 +217,10 @@ function orphanedJobs({ orphans }: Facts): Problem[] {
   return orphans > 0 ? [{ code: 'jobs_orphaned', ...countOf(orphans), affectsHealth: true }] : [];
 }
 
-/** If a queue has a `maxLag`, only that limit affects the health status, not its unserved jobs. */
+/**
+ * Reports queued jobs that no active executor handles. In a queue with a `maxLag` they don't affect the health status;
+ * only exceeding that limit does.
+ */
 function unservedJobs({ lanes, executors, lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
   const unserved = lanes.filter(lane => !executors.some(executor => serves(executor, lane)));
   const unpaused = new Set(lag.filter(({ isPaused }) => !isPaused).map(({ queue }) => queue));
@@ -238,11 +245,14 @@ function lateQueues({ lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
     .map(({ queue, lagMs }) => ({ code: 'queue_late', queue, lagMs, affectsHealth: true }));
 }
 
-/** Finds executors that can't report their own failure: a killed one without a lease, or one of an earlier release. */
+/**
+ * Reports queues whose jobs are long overdue although their executors are idle. This reveals executors that can't
+ * report their own failure: a killed one without a lease, or one that runs an earlier release of this library.
+ */
 function stalledQueues(facts: Facts, { maxLagMsOf }: Limits): Problem[] {
   const { lag, lanes, executors, justFinished } = facts;
   const queues = new Set(lanes.filter(lane => isStalled(lane, facts)).map(({ queue }) => queue));
-  // Any executor's jobs may be what fills a concurrency limit.
+  // A queue at its concurrency limit isn't stalled, and the jobs that fill the limit may run on any executor.
   const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !areIdle(executors, justFinished);
 
   return lag
@@ -263,7 +273,10 @@ function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly 
   return executors.every(executor => executor.running === 0 && !justFinished.some(job => serves(executor, job)));
 }
 
-/** Some job fails on most days, so these would keep `health()` degraded and hide the problems that hold up work. */
+/**
+ * Failed jobs don't affect the health status: some job fails on most days, so they would keep `health()` degraded and
+ * hide the problems that hold up work.
+ */
 function failedJobs({ failed: { groups, searchedTo } }: Facts): Problem[] {
   return groups.length > 0 ? [{ code: 'jobs_failed', groups, isMore: searchedTo !== null, affectsHealth: false }] : [];
 }

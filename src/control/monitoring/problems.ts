@@ -6,7 +6,8 @@ import type { DeadLetterGroup } from '../dead-letters/dead-letter-groups.ts';
 /** Something that needs an operator's attention. Later versions may add codes. */
 export type Problem = ProblemDetails & {
   /**
-   * Whether `health()` reports it in its `status`. False for failed jobs, and for unserved jobs that aren't overdue.
+   * Whether `health()` reports it in its `status`. False for `jobs_failed`. For `jobs_unserved` it is true only if some
+   * of the jobs are due, in a queue that isn't paused and has no `maxLag`.
    */
   readonly affectsHealth: boolean;
 };
@@ -18,7 +19,7 @@ type ProblemDetails =
   | { readonly code: 'lease_expired'; readonly executor: ExecutorSnapshot; readonly expiredMs: number }
   /** An executor reports `problems` of its own, such as hung handlers or a failing loop. */
   | { readonly code: 'executor_unhealthy'; readonly executor: ExecutorSnapshot }
-  /** Jobs are `running` under an executor that has lapsed, stopped or been deleted. */
+  /** Jobs are `running` under an executor that was declared dead, has stopped or was deleted. */
   | ({ readonly code: 'jobs_orphaned' } & Count)
   /** No active executor has a handler for these queued jobs, or takes jobs from their queue. */
   | { readonly code: 'jobs_unserved'; readonly lanes: readonly Lane[] }
@@ -33,7 +34,7 @@ type ProblemDetails =
   | { readonly code: 'queue_stalled'; readonly queue: string; readonly lagMs: number }
   /** Jobs have failed or were interrupted since `failedSince`. `isMore`: there are more than were grouped. */
   | { readonly code: 'jobs_failed'; readonly groups: readonly DeadLetterGroup[]; readonly isMore: boolean }
-  /** A consumer or relay reports `problem`, in this process or in the processes of `executors`. */
+  /** A message consumer or outbox relay reports `problem`, in this process or in the processes of `executors`. */
   | {
       readonly code: 'messaging_unhealthy';
       readonly problem: ExecutorProblem;
@@ -41,14 +42,14 @@ type ProblemDetails =
     }
   /** An outgoing message has been unsent for longer than `maxMessageLag`. */
   | { readonly code: 'messages_late'; readonly ageMs: number }
-  /** Outgoing messages are in `review`. */
+  /** Outgoing messages are in the state `review`: they aren't sent until an operator acts. */
   | ({ readonly code: 'messages_stopped' } & Count)
   /** Received messages have failed three times or more, or are overdue for a retry by more than `maxMessageLag`. */
   | ({ readonly code: 'messages_stuck'; readonly consumers: readonly string[] } & Count)
   /** Received messages were dead-lettered since `failedSince`. */
   | ({ readonly code: 'messages_dead_lettered' } & Count);
 
-/** Counts read one row more than this, to know whether there are more. */
+/** The highest `count` of a problem. Queries read one row more than this, to know whether there are more. */
 export const maxCounted = 100;
 
 export function countOf(found: number): Count {

@@ -15,7 +15,7 @@ export interface QueueLag {
   readonly maxRunning: number | null;
 }
 
-/** Sums the due jobs of lanes by queue, which saves counting them a second time. */
+/** Sums the due jobs of lanes (one lane for each queue and definition) by queue, which saves a second query. */
 export function backlogOf(lanes: readonly Lane[], nowMs: number): Backlog[] {
   const byQueue = new Map<string, Backlog>();
   for (const { queue, due, hasMoreDue, firstDueAt } of lanes.filter(lane => lane.due > 0)) {

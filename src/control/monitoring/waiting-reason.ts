@@ -42,16 +42,16 @@ export type WaitingReason =
     }
   /** At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted. */
   | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
-  /** No executor that handles it has a free slot, and either it is next or all of them are stalled. */
+  /** No executor that handles it has a free slot, and either it is next or all of them report `slots_stalled`. */
   | ({ readonly reason: 'executors_busy'; readonly executors: number; readonly running: number } & Hindrances)
   /** It is next, and an executor has a free slot. */
   | ({ readonly reason: 'about_to_start' } & Hindrances);
 
 /** What may keep a due job from starting in its turn. Each field is absent unless it applies. */
 export interface Hindrances {
-  /** The slot and claim problems that its executors report, one for each code. */
+  /** The problems of its executors that keep them from starting jobs, such as `claim_failed`; one for each code. */
   readonly problems?: readonly ExecutorProblem[];
-  /** Its process died during its previous attempt, and it takes turns with other such jobs. */
+  /** Its process died during its previous attempt, so it may be the cause. A process runs such jobs one at a time. */
   readonly isCrashSuspect?: true;
 }
 
@@ -148,8 +148,9 @@ function hindrancesFor(job: JobSnapshot, candidates: readonly ExecutorSnapshot[]
 }
 
 /**
- * Returns a predicate for the lanes whose more urgent due jobs are certain to start before this job. All of the job's
- * executors must handle the lane, and it must not be in another queue that is paused or has a concurrency limit.
+ * Returns a predicate for the lanes (combinations of queue and definition) whose more urgent due jobs are certain to
+ * start before this job. All of the job's executors must handle the lane, and it must not be in another queue that is
+ * paused or has a concurrency limit.
  */
 export function lanesAheadOf(
   job: Pick<JobSnapshot, 'queue'>,
