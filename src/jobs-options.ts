@@ -18,8 +18,9 @@ export interface JobsOptions<Em extends EntityManager> {
   /** Your ORM, with `...jobEntities` among its `entities`. */
   readonly orm: { readonly em: Em };
   /**
-   * The EntityManagers of other ORMs that your handlers and units of work use, such as `[auditOrm.em]`. Each gets a
-   * request context there too. Each ORM needs a distinct `contextName`.
+   * The EntityManagers of other ORMs that you use in job handlers and `jobs.unitOfWork` callbacks, such as
+   * `[auditOrm.em]`. The request context of those functions has a fork of each. Each ORM needs a distinct
+   * `contextName`.
    * @default none
    */
   readonly context?: readonly EntityManager[];
@@ -60,7 +61,7 @@ export interface JobsOptions<Em extends EntityManager> {
   readonly trace?: TraceHook;
   /** Spans and metrics: `openTelemetry()` of `mikro-orm-jobs/opentelemetry`, or your own. @default none */
   readonly telemetry?: Telemetry | undefined;
-  /** Lease, retries and delays of `unitOfWork.consume()`. */
+  /** Lease, retries and delays of `jobs.unitOfWork.consume()`, which handles received messages. */
   readonly unitOfWork?: UnitOfWorkOptions;
 }
 

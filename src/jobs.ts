@@ -147,7 +147,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     this.#executorHost = {
       store: stores.jobs,
       recurring: stores.recurring,
-      // Uses an acquire timeout, because a handler may await `job.once()` while its own `begin()` is open.
+      // Uses an acquire timeout, because a handler may await `job.once()` while its `em.begin()` holds a connection.
       idempotency: adapter.storesFor('job.once()').idempotency,
       environment,
       clock,
