@@ -45,7 +45,7 @@ import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
   readonly em: Em;
-  /** Additional ORMs that handlers and units of work may use. */
+  /** The EntityManagers of other ORMs that job handlers and `jobs.unitOfWork` callbacks may use. */
   readonly context: readonly EntityManager[];
   readonly clock: SettableClock;
   readonly logger: Logger;
@@ -66,7 +66,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly budget: ConnectionBudget;
   /** The stores for executors. They have no connection acquire timeout. */
   readonly stores: MikroOrmStores;
-  /** Provides handlers with their forks and transactions. */
+  /** Provides handlers with their EntityManager forks and transactions. */
   readonly environment: MikroOrmHandlerEnvironment<Em>;
   readonly testBench: MikroOrmTestBench;
   readonly #options: AdapterOptions<Em>;
@@ -150,12 +150,12 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return addMessage(this.#callers, em, message, options);
   }
 
-  /** Notifies relays that messages were committed. */
+  /** Notifies the outbox relays (`jobs.relay()`), which publish outgoing messages, that messages were committed. */
   notifyRelays(): void {
     this.#parts.hints.send({ kind: 'message' });
   }
 
-  /** Creates an outbox store. Each relay needs its own. */
+  /** Creates an outbox store. Each relay needs its own, because the store keeps that relay's read position. */
   makeOutbox(): OutboxStore {
     return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#schema });
   }
@@ -177,8 +177,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /**
-   * A session with an acquire timeout. Without it, a call would wait forever while a bare `begin()`, which only its own
-   * fork can see, holds the only connection.
+   * A session with an acquire timeout. Without it, a call would wait forever while the application holds the only
+   * connection with `em.begin()` on a forked EntityManager, a transaction that the library can't detect.
    */
   #sessionWithTimeout(operation: string): OwnSession {
     return this.session.withAcquireTimeout({ ms: this.#options.connectionTimeoutMs, operation });

@@ -10,9 +10,9 @@ export interface AcquireTimeout {
 
 /**
  * Applies a timeout to acquiring a connection, but not to the work on it, such as a lock wait. Without it, a call would
- * wait forever while a bare `begin()`, which only its own fork can see, holds the only connection. `start` calls
- * `onAcquired` as soon as it has its connection. After the timeout `onAcquired` throws, so that no statement is sent
- * for a call that has already been rejected.
+ * wait forever while the application holds the only connection with `em.begin()` on a forked EntityManager, a
+ * transaction that the library can't detect. `start` calls `onAcquired` as soon as it has its connection. After the
+ * timeout `onAcquired` throws, so that no statement is sent for a call that has already been rejected.
  *
  * @throws ConnectionTimeoutError
  */

@@ -12,8 +12,8 @@ interface Entry {
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
   /**
-   * Sends the group that this entry leads. Bound to this call's async context, so the application's hooks see the begin
-   * and the commit in that context.
+   * Runs and commits the next group, in which this entry is the first. Bound to this call's async context, so the
+   * application's hooks see the begin and the commit in that context.
    */
   readonly send: () => Promise<void>;
 }
@@ -23,8 +23,8 @@ const maxGroupSize = 10;
 
 /**
  * Group commit for single-writer databases: concurrent transactions share one commit, because on disk a commit takes
- * longer than a settlement or a claim. They run sequentially, in call order. If one fails, all are rolled back and each
- * is rerun alone. If the database is busy, all are rejected and their callers retry.
+ * longer than claiming a job or storing its outcome. They run sequentially, in call order. If one fails, all are rolled
+ * back and each is rerun alone. If the database is busy, all are rejected and their callers retry.
  */
 export class GroupCommit {
   readonly #transaction: <T>(work: Work<T>) => Promise<T>;

@@ -17,7 +17,10 @@ interface Connections {
   getKnex?(): object;
 }
 
-/** Sends statements and transactions to the database. Shared by all of the library's own sessions. */
+/**
+ * Sends statements and transactions to the database. Shared by every `OwnSession`, which runs the library's SQL outside
+ * the application's transactions.
+ */
 export class OwnConnections {
   readonly em: EntityManager;
   readonly dialect: SqlDialect;

@@ -14,8 +14,9 @@ import { takeWriteLock } from './take-write-lock.ts';
 import { TransactionSession } from './transaction-session.ts';
 
 /**
- * A session on the library's own connections, independent of the application's transactions. Each transaction is READ
- * COMMITTED regardless of the application's default, and is retried after a transient error.
+ * Runs the library's SQL on connections that it takes from the ORM's pool, independent of the application's
+ * transactions. Each transaction is READ COMMITTED regardless of the application's default, and is retried after a
+ * transient error.
  */
 export class OwnSession implements Session {
   readonly isTransaction = false;
@@ -60,8 +61,8 @@ export class OwnSession implements Session {
   }
 
   readonly read: Run = statement => {
-    // On a multi-writer database a read needs no setup query, and must not send one: notifications aren't awaited, so
-    // the application's `close()` could run between the two statements.
+    // On a multi-writer database a read needs no setup query, and must not send one: reads made to send a notification
+    // aren't awaited, so the application's `orm.close()` could run between the two statements.
     return this.#connections.dialect.hasOneWriter
       ? this.#send(statement, ({ hasWaitingRead }) => hasWaitingRead)
       : this.#withRetry(onAcquired => this.#connections.run(statement, onAcquired));
@@ -80,7 +81,8 @@ export class OwnSession implements Session {
   }
 
   /**
-   * Call this before opening a transaction in which the application's code runs, as it may need a connection.
+   * Call this before opening a transaction in which the application's code runs, because this method may need a
+   * connection of its own.
    *
    * @returns the first step of that transaction: on a SQLite file, it takes the write lock
    */

@@ -25,7 +25,7 @@ const initialPlanTtl: Micros = 100_000;
 const maxPlanTtl: Micros = 5_000_000;
 
 /**
- * Each prepared statement costs about 50 KB in every backend process, and an application that stages jobs in many
+ * Each prepared statement costs about 50 KB in every backend process, and an application that enqueues jobs in many
  * schemas has different SQL for each schema.
  */
 const maxStatements = 100;
@@ -54,9 +54,9 @@ interface NamedQuery {
 }
 
 /**
- * Uses named `pg` prepared statements on MikroORM 7.2 and later, because a claim of ten jobs takes longer to parse and
- * plan than to execute. Falls back to plain SQL if they are unavailable, behind a pooler, or after the server has
- * rejected one (a connection no longer knew it).
+ * Uses named `pg` prepared statements on MikroORM 7.2 and later, because the statement that claims ten jobs takes
+ * longer to parse and plan than to execute. Falls back to plain SQL if they are unavailable, behind a pooler, or after
+ * the server has rejected one (a connection no longer knew it).
  */
 export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;

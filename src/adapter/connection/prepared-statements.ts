@@ -45,7 +45,10 @@ export function kyselyConnectionOf(em: EntityManager): KyselyConnection | null {
   return typeof connection.getNativeClient === 'function' ? (connection as KyselyConnection) : null;
 }
 
-/** Whether the application's `onQuery` hook leaves the SQL unchanged. Text that it adds may differ per call. */
+/**
+ * Whether the application's `onQuery` hook leaves the SQL unchanged. Text that it adds may differ per call, so a
+ * changed statement isn't prepared.
+ */
 export function isUnchangedByOnQuery(em: EntityManager, { sql, params }: Statement): boolean {
   const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
   return onQuery(sql, params) === sql;

@@ -22,7 +22,10 @@ interface CompiledStatement {
   run(values: readonly unknown[]): unknown;
 }
 
-/** Bounds the cache: a multi-lane claim has different SQL for each number of lanes. */
+/**
+ * Bounds the cache: the statement that claims jobs has different SQL for each number of lanes (queue + name + version +
+ * priority) that it reads.
+ */
 const maxStatements = 100;
 
 /**

@@ -11,7 +11,8 @@ import { sql } from '../sql/statement.ts';
 const maxTries = 2000;
 const pauseMs = 5;
 /**
- * About 5 s. The transaction holds the only connection meanwhile, so no other statement can fail and report the lock.
+ * Warn after about 5 s. The waiting transaction holds the only connection, so no other statement of this process can
+ * run into the lock and report it.
  */
 const warnAtTry = 333;
 
@@ -33,11 +34,12 @@ export async function takeWriteLock(
       await withShortBusyTimeout(write, run => run(noChange), { ...setup, hasWaitingCommit: false });
       return;
     } catch (error) {
-      // A unit of work that stages nothing and sends nothing works without the library's tables.
+      // A `jobs.unitOfWork` call that enqueues no job and sends no message must work without the library's tables.
       if (error instanceof SchemaMissingError) {
         return;
       }
-      // An `afterTransactionStart` subscriber of the application may have read already.
+      // An `afterTransactionStart` subscriber of the application may have read already. Its snapshot is then stale if
+      // another process has written since, and retrying can't help.
       if (!isTransient(error) || isStaleSnapshot(error) || tries === maxTries) {
         throw error;
       }

@@ -15,8 +15,8 @@ interface Connection {
 const patched = new WeakSet<Connection>();
 
 /**
- * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no lease is renewed
- * and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms.
+ * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no executor renews
+ * its lease and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms.
  *
  * It never waits inside a transaction. That would hold the write lock for longer, and a renewal couldn't run anyway.
  */

@@ -4,7 +4,10 @@ import { errorText } from '../../core/basics/error-text.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
 
-/** How long a statement of an abandoned handler may run: enough for a cleanup statement or a rollback. */
+/**
+ * How long a statement of an abandoned job handler (one still running `abortGrace` after its timeout) may run: enough
+ * for a cleanup statement or a rollback.
+ */
 const allowedMs = 1000;
 const cancelTimeoutMs = 10_000;
 
@@ -28,8 +31,8 @@ const watched = new WeakSet<Pool>();
 const borrowers = new WeakMap<Client, AbandonableStatements>();
 
 /**
- * Cancels the slow statements of an abandoned handler on PostgreSQL. Its slot goes to the next job, so handlers that
- * wait for a row lock would otherwise exhaust the pool and block lease renewals.
+ * Cancels the slow statements of an abandoned handler on PostgreSQL. The executor starts another job in its place, so
+ * abandoned handlers that wait for a row lock would otherwise exhaust the pool and block lease renewals.
  */
 export class AbandonableStatements {
   readonly #em: EntityManager;

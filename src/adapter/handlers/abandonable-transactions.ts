@@ -28,9 +28,9 @@ interface KnexConnection {
 }
 
 /**
- * Rolls back the open transactions of a handler when it is abandoned, and rejects new ones. MikroORM ends a transaction
- * only when its callback does, so a hung handler would keep its locks and its connection, which on SQLite is the only
- * one.
+ * Rolls back the open transactions of a job handler when it is abandoned (still running `abortGrace` after its
+ * timeout), and rejects new ones. MikroORM ends a transaction only when its callback does, so a hung handler would keep
+ * its locks and its connection, which on SQLite is the only one.
  */
 export class AbandonableTransactions implements EventSubscriber {
   readonly #abandoned: AbortSignal;

@@ -7,7 +7,10 @@ import { isInHandlerOf } from './lazy-forks.ts';
 
 const budgets = new WeakMap<object, ConnectionBudget>();
 
-/** Returns one budget per ORM, because all `Jobs` instances on an ORM share its pool. */
+/**
+ * Returns the budget that divides the pool's connections among job handlers and message callbacks. There is one per
+ * ORM, because all `Jobs` instances on an ORM share its pool.
+ */
 export function connectionBudgetOf(em: EntityManager, { hasOneWriter }: SqlDialect): ConnectionBudget {
   const size = async () => {
     // Asking for the pool would reopen a closed ORM.

@@ -18,7 +18,7 @@ import type { Tables } from '../sql/tables.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore;
 
-/** Provides an executor's handlers with forks and transactions of the application's ORM. */
+/** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
 export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em> {
   readonly #em: Em;
   readonly #session: OwnSession;
@@ -122,8 +122,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
       return await work(forks);
     } finally {
       forks.isRunning = false;
-      // Roll back a `begin()` that the handler left open. It would hold its connection forever, and SQLite has only
-      // one.
+      // Roll back a transaction that the handler opened with `em.begin()` and left open. It would hold its connection
+      // forever, and SQLite has only one.
       for (const em of forks.values()) {
         if (em.isInTransaction() && !abandoned?.aborted) {
           await em.rollback();

@@ -64,9 +64,9 @@ export class LazyForks extends Map<string, EntityManager> {
   }
 
   /**
-   * Creates the fork outside all contexts. An inherited one may belong to the request that loaded the library, which an
-   * executor then runs in forever. In this one, `fork()` would look up the EntityManager that is being created. In a
-   * transaction context, it would set that transaction's flush mode.
+   * Creates the fork outside all contexts. An inherited request context may belong to the request that loaded the
+   * library, and an executor then runs in it forever. In the request context of this map, `fork()` would look up the
+   * EntityManager that is being created. In a transaction context, `fork()` would set that transaction's flush mode.
    */
   #createFork(origin: EntityManager | undefined): EntityManager | undefined {
     if (origin === undefined) {
@@ -91,7 +91,7 @@ export class LazyForks extends Map<string, EntityManager> {
 /** The forks of one handler, outside any transaction context. */
 export class HandlerForks<Em extends EntityManager> extends LazyForks implements LazyEm<Em> {
   handlerEnded?: () => void;
-  /** False once the handler has ended. Async work that it started keeps the context after the slot is freed. */
+  /** False once the handler has ended. Async work that it started still has this context afterwards. */
   isRunning = true;
   readonly origin: Em;
 

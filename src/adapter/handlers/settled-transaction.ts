@@ -14,7 +14,7 @@ export function cancelOptions(signal: AbortSignal, em: EntityManager): object {
   return sqlDialectOf(em).canCancelStatements ? { signal, inflightQueryAbortStrategy: 'cancel query' } : {};
 }
 
-/** Runs `work`, flushes, and settles, all in one transaction. */
+/** Runs `work`, flushes, and stores the job attempt's outcome (`settle`), all in one transaction. */
 export function settledTransaction<Em extends EntityManager, T>(
   em: Em,
   options: TransactionOptions,

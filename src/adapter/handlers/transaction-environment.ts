@@ -19,7 +19,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore;
   readonly #context: readonly EntityManager[];
-  /** The handler EntityManagers whose attempt was settled inside their savepoint. */
+  /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the attempt's outcome. */
   readonly #settled = new WeakSet<EntityManager>();
 
   /** @param context additional ORMs that handlers may use */

@@ -1,7 +1,10 @@
 import { RequestContext, type EntityManager } from '@mikro-orm/core';
 import { LazyForks } from './lazy-forks.ts';
 
-/** Runs `work` in the current request context, extended with forks of those ORMs that the context lacks. */
+/**
+ * Runs `work` in the current request context, extended with a fork of each EntityManager in `context` whose ORM has
+ * none there yet.
+ */
 export function withContext<T>(context: readonly EntityManager[], work: () => T): T {
   const missing = context.filter(({ config, name }) => config.get('context')(name)?.global ?? true);
   if (missing.length === 0) {

@@ -26,8 +26,8 @@ interface Pool {
 }
 
 /**
- * Creates the channel for an ORM's wake-up hints. They reach all `Jobs` instances on the ORM and, with LISTEN/NOTIFY,
- * other processes.
+ * Creates the channel for an ORM's hints: best-effort notifications that wake executors and outbox relays. They reach
+ * all `Jobs` instances on the ORM and, with LISTEN/NOTIFY, other processes.
  *
  * @param notifications false if LISTEN/NOTIFY is unsupported or disabled
  */

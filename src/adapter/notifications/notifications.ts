@@ -23,7 +23,7 @@ interface NotificationsDeps {
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
   /** The sender id. Shared only by senders that already reach each other in process. */
   readonly sender: string;
-  /** Receives the hints from other processes. */
+  /** Receives the hints (wake-up notifications) from other processes. */
   readonly onHint: (hint: Hint) => void;
   /** Returns the schema-qualified job table name, which determines the channel name. May query the database. */
   readonly table: (run: Run) => Promise<string>;
@@ -101,7 +101,8 @@ export class Notifications {
   }
 
   async #notify(run: Run, notification: Notification): Promise<void> {
-    // Cancel requests that don't fit the payload are dropped. The next lease renewal picks them up.
+    // Cancel requests that don't fit the payload are dropped. The job's executor learns of them when it next renews its
+    // lease.
     const whole = JSON.stringify(notification);
     const payload =
       Buffer.byteLength(whole) <= maxPayloadBytes ? whole : JSON.stringify({ ...notification, cancel: [] });

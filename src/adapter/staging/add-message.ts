@@ -7,7 +7,10 @@ import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { CallerDeps } from './caller-transaction.ts';
 
-/** Adds an outgoing message in the caller's transaction. Local relays are notified after the outermost commit. */
+/**
+ * Adds an outgoing message in the caller's transaction. The outbox relays (`jobs.relay()`), which publish it, are
+ * notified after the outermost commit.
+ */
 export async function addMessage(
   { em: own, parts, commits }: CallerDeps,
   given: EntityManager,

@@ -15,8 +15,8 @@ export interface CallerDeps {
 }
 
 /**
- * Creates a store in the open transaction of an EntityManager. The children of jobs that finish in it are resolved
- * after the commit.
+ * Creates a store in the open transaction of an EntityManager. Jobs that depend on a job that finishes in it are queued
+ * or cancelled after the commit.
  *
  * @param tables defaults to the tables in the EntityManager's schema
  */

@@ -14,7 +14,7 @@ import {
 import type { PostCommitWork } from '../store/post-commit-work.ts';
 import type { Tables } from '../sql/tables.ts';
 
-/** Receives the tables that the transaction wrote to, because a fork may use a different schema. */
+/** Receives the tables that the transaction wrote to, because a forked EntityManager may use a different schema. */
 type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
 
 /**
@@ -94,7 +94,7 @@ export class CommitWatch implements EventSubscriber {
     }
   }
 
-  /** Waits for pending calls. Otherwise a `stage()` that wasn't awaited could be half committed. */
+  /** Waits for pending calls. Otherwise a `jobs.stage()` that wasn't awaited could be half committed. */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
     await pendingCalls(transaction as DriverTransaction);
     await throwUnhandled(transaction as DriverTransaction);

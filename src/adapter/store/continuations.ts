@@ -13,12 +13,18 @@ import type { Candidates, JobStateRow, SqlDialect, TransitionedRow } from '../sq
 import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
-/** The parent states that resolve children. An interrupted parent keeps them waiting. */
+/**
+ * The states of a parent job that let its children (the jobs that depend on it) be queued or cancelled. An interrupted
+ * parent keeps them waiting.
+ */
 const resolvingStates: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
 /** A job that has just changed state. If `is_parent` is missing, it may have children. */
 type EndedJobRow = JobStateRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
 
-/** Half the lock timeout of `touchParents`. */
+/**
+ * Half the lock timeout of `dialect.touchParents`, which updates the running parents of newly committed children, so
+ * that the statement that finishes a parent notices that it has children.
+ */
 const longWait: Micros = 1_000_000;
 
 /** Children updated per statement. On SQLite a statement blocks the event loop. */
@@ -53,8 +59,8 @@ export class Continuations {
   }
 
   /**
-   * Marks all settled jobs as possible parents if the settlement was slow, as it can be in an already open transaction.
-   * `touchParents` may then have timed out for a child that the settlement didn't see.
+   * Marks all ended jobs as possible parents if their settlement (storing their outcomes) was slow, as it can be in an
+   * already open transaction. `touchParents` may then have timed out for a child that the settlement didn't see.
    *
    * @param began when the settlement started
    */
@@ -74,7 +80,10 @@ export class Continuations {
     this.#wake(ended.some(({ state }) => state === 'queued'));
   }
 
-  /** Call this after the commit. Emits the staged events first, because executors may start the jobs immediately. */
+  /**
+   * Call this after the commit. Emits the events for the new jobs before it notifies executors, which may start the
+   * jobs immediately.
+   */
   async afterSubmit(created: readonly JobSnapshot[]): Promise<void> {
     this.#emitStaged?.(created);
     await this.afterCommit(postCommitWorkOf(created));
@@ -155,7 +164,8 @@ export class Continuations {
   }
 
   /**
-   * Cancels children that were committed during the cascade and that it therefore missed.
+   * Cancels children that were committed while their parents were being cancelled, and that the cancellation therefore
+   * missed.
    *
    * @returns the number of cancelled jobs
    */

@@ -20,7 +20,7 @@ import { orphanedJobs, runningJobs } from '../sql/attempts/running-jobs.ts';
 /** More attempts than any executor runs. */
 const maxHeld = 100_000;
 
-/** The executors and their leases. */
+/** Stores the registered executors and their leases. An executor that doesn't renew its lease counts as dead. */
 export class ExecutorRegistry {
   readonly #session: Session;
   readonly #clock: Clock;

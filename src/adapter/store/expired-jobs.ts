@@ -6,7 +6,7 @@ import type { Session } from '../sql/session.ts';
 import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/jobs/expired-keys.ts';
 import { sql } from '../sql/statement.ts';
 
-/** Bounds the failed statements of one call when most rows are refused. */
+/** Bounds the failed statements of one call when the database refuses to delete most rows. */
 const maxRefusals = 100;
 
 /**

@@ -13,7 +13,9 @@ export interface HeldAttempt {
   readonly keep: Keep;
   /** Whether the queue has a concurrency limit, so that ending the attempt frees capacity. */
   readonly hasConcurrencyLimit: boolean;
-  /** Whether a settlement failed with an error and may have been committed anyway. */
+  /**
+   * Whether a settlement (the write of the attempt's outcome) failed with an error and may have been committed anyway.
+   */
   readonly isInDoubt?: true;
 }
 

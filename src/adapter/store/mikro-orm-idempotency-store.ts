@@ -24,8 +24,9 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
   }
 
   /**
-   * Claims a key, or reads why it can't be claimed. Every attempt has its own token, so an owner that was read as ended
-   * can't come back. The retry takes the key over from that token only.
+   * Claims a key, or reads why it can't be claimed. If the attempt that owns the key has ended, the next iteration
+   * takes the key over, but only from that attempt's fencing token. That is safe because every attempt has its own
+   * token, so an ended owner can't become active again.
    */
   async claimKey(attempt: AttemptRef, key: string, expiresAt: Micros): Promise<ClaimKeyAnswer> {
     const { read, tables, write } = this.#session;

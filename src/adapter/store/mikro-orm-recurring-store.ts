@@ -200,8 +200,8 @@ export class MikroOrmRecurringStore implements RecurringStore {
   }
 
   /**
-   * Creates the jobs for occurrences. The caller must hold the locks on the recurring rows, so that two callers can't
-   * both find no active job.
+   * Creates a job for each occurrence (scheduled run) of these recurring jobs. The caller must hold the locks on the
+   * recurring rows, so that two callers can't both find no active job.
    *
    * @returns the created jobs, by recurring job key
    */

@@ -20,9 +20,10 @@ export interface TransitionDeps {
   /** Called with jobs that no longer wait for their parents, after the commit. */
   readonly emitResolved?: ((jobs: readonly ResolvedJob[]) => void) | undefined;
   /**
-   * Set in a transaction that the caller commits. Records finished jobs that may have children, and jobs that are
-   * awaiting their parents again, so that both are resolved after the commit. Resolving earlier would miss a child
-   * committed meanwhile, and two parents that finish concurrently would each see the other as running.
+   * Set in a transaction that the caller commits. Records finished jobs that may have children (jobs that depend on
+   * them), and jobs that are awaiting their parents again, so that their dependencies are resolved after the commit.
+   * Resolving earlier would miss a child committed meanwhile, and two parents that finish concurrently would each see
+   * the other as running.
    */
   readonly deferUntilCommit?: (left: Partial<PostCommitWork>) => void;
 }

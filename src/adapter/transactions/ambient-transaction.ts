@@ -3,8 +3,9 @@ import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import { isWithinOpenTransaction } from './open-transaction.ts';
 
 /**
- * Whether the calling code is inside a transaction of this ORM: in `transactional()`, or after `begin()` on the
- * EntityManager that its context resolves to. A bare `fork.begin()` is visible only to that fork.
+ * Whether the calling code is inside a transaction of this ORM: in `em.transactional()`, or after `em.begin()` on the
+ * EntityManager that its context resolves to. It can't detect `begin()` on any other forked EntityManager, because only
+ * that fork knows of the transaction.
  */
 export function isInAmbientTransaction(em: EntityManager): boolean {
   const current = em.getContext(false);

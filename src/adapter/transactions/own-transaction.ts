@@ -4,7 +4,7 @@ import { markOpen, type DriverTransaction } from './open-transaction.ts';
 
 /**
  * Guards a transaction that the library opened for application code: only the library may end it. If that code
- * committed or rolled back itself, the job's settlement would be sent outside the transaction.
+ * committed or rolled back itself, the job's outcome would be written outside the transaction.
  */
 export class OwnTransaction implements EventSubscriber {
   readonly #em: EntityManager;

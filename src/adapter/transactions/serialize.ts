@@ -4,8 +4,8 @@ import { rootOf, type DriverTransaction } from './open-transaction.ts';
 const lastCalls = new WeakMap<DriverTransaction, Promise<unknown>>();
 
 /**
- * Serializes the calls on one transaction. A `stage()` may take several statements, and a second one in between could
- * return a job that the first then deletes again.
+ * Serializes the calls on one transaction. A `jobs.stage()` call may take several statements, and deletes its inserts
+ * if it fails. A second call in between could return one of those jobs.
  */
 export function serialize<T>(transaction: DriverTransaction, work: () => Promise<T>): Promise<T> {
   const root = rootOf(transaction);

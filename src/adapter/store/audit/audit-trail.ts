@@ -90,7 +90,10 @@ export class AuditTrail {
     });
   }
 
-  /** Not cached: a new version may run before its migration, and an application may have one schema per tenant. */
+  /**
+   * Not cached: a new version of the library may run before the migration that creates the table, and an application
+   * may have one schema per tenant.
+   */
   async #hasTable(run: Run): Promise<boolean> {
     const { session, dialect, logger } = this.#deps;
     const isAnyPriority = await dialect.hasTable(run, session.tables.audit);

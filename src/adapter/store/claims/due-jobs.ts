@@ -35,11 +35,11 @@ interface Claimed {
 const nothing: Claimed = { attempts: [], last: null };
 
 /**
- * Claims due jobs by lane (queue + name + version + priority), in two steps: a read-only poll query (`look`), which is
- * all that an idle poll sends, then a claim from the lanes that it found due. While claims return full batches, later
- * claims reuse those lanes and resume from the last position, for 50 ms or the duration of the poll query. A claim
- * reads only the lanes whose jobs come first. Queues with a concurrency limit (cap) are claimed under a lock on their
- * queue row; other queues don't pay for that.
+ * Claims due jobs by lane (queue + name + version + priority), in two steps: a read-only poll query (`pollLanes`),
+ * which is all that an idle poll sends, then a claim from the lanes that it found due. While claims return full
+ * batches, later claims reuse those lanes and resume from the last position, for 50 ms or as long as the poll query
+ * took, if that is longer. A claim reads only the lanes whose jobs come first. Queues with a concurrency limit (cap)
+ * are claimed under a lock on their queue row; other queues don't pay for that.
  */
 export class DueJobs {
   readonly #session: Session;
@@ -126,7 +126,10 @@ export class DueJobs {
     return { attempts, nextDueAt: now, isHeldBack: cache.isHeldBack };
   }
 
-  /** Claims from notified lanes, skipping the poll query. Queues with a concurrency limit yield no jobs here. */
+  /**
+   * Claims from the lanes that a notification has named, skipping the poll query. Queues with a concurrency limit yield
+   * no jobs here.
+   */
   async #claimNotified(request: ClaimRequest, notified: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
     const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
     const { attempts } = lanes.length > 0 && request.limit > 0 ? await this.#claimFrom(request, lanes, now) : nothing;
@@ -137,8 +140,8 @@ export class DueJobs {
   async #pollAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     const statement = pollLanes(this.#session.tables, request, now);
-    // Prepare only while draining a backlog. An idle executor would pay an extra statement per poll to refresh the
-    // plan.
+    // Use a prepared statement only while draining a backlog. An idle executor would pay an extra statement per poll to
+    // refresh the plan.
     const isBusy = this.#laneCaches.has(executorId);
     this.#laneCaches.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))

@@ -5,7 +5,7 @@ import type { LanePosition } from '../../sql/dialect.ts';
 
 /**
  * Cached lanes (queue + name + version + priority) that filled the last claim, and the period in which they can be
- * claimed from without another poll query.
+ * claimed from without another poll query (the query that finds the lanes with due jobs).
  */
 export interface LaneCache {
   /** Ordered by their first jobs at the time of the poll query. */
@@ -52,7 +52,10 @@ export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonl
   return count > maxLanes ? null : lanes.slice(0, laneCountFor(count));
 }
 
-/** Updates the cache after a full claim. Lanes with a higher priority than its last job are drained and dropped. */
+/**
+ * Updates the cache after a full claim. Lanes with a higher priority than its last job must be empty, so they are
+ * dropped.
+ */
 export function cacheAfter(
   cache: LaneCache,
   claimedFrom: number,

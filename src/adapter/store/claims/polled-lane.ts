@@ -2,11 +2,14 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Row } from '../../sql/session.ts';
 import type { Lane, LanePosition } from '../../sql/dialect.ts';
 
-/** A poll query result: a lane (queue + name + version + priority) with queued jobs, and its queue's settings. */
+/**
+ * A row of the query with which executors poll for jobs: a lane (queue + name + version + priority) with queued jobs,
+ * and its queue's settings.
+ */
 export interface PolledLane extends Lane {
   /** The position of the lane's first job. */
   readonly first: LanePosition;
-  /** Whether the first job is due but can't be started. */
+  /** Whether the first job is due but can't be started, because it has no attempts left or has a cancel request. */
   readonly isBlocked: boolean;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;

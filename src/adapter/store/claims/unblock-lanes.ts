@@ -12,8 +12,8 @@ import type { PolledLane } from './polled-lane.ts';
 const maxLoggedJobs = 10;
 
 /**
- * Fails or cancels the jobs at the head of these lanes that a manual SQL edit has queued with no attempts left or with
- * a cancel request.
+ * Fails or cancels the jobs at the head of these lanes (queue + name + version + priority) that a manual SQL edit has
+ * queued with no attempts left or with a cancel request.
  *
  * @returns whether any job was changed
  */

@@ -41,7 +41,8 @@ export async function countTogether(
 }
 
 /**
- * Sums the jobs of the lanes, up to `upTo`. If lanes can't be counted fully, their total exceeds what callers request.
+ * Sums the jobs of the lanes, up to `upTo`. The budget truncates counts only when their total already exceeds any
+ * `upTo` that callers pass.
  */
 export async function sumTogether(
   session: Reads,

@@ -25,12 +25,12 @@ import { countTogether, sumTogether, type LaneCount } from './count-together.ts'
 import { backlogOf, lanesOf } from './counted-lane.ts';
 import { findLanes, maxLanes, type Reads } from './find-lanes.ts';
 
-/** The maximum count per lane. */
+/** The maximum number of jobs counted per lane (queue + name + version + priority). */
 const most = 10_000;
 
 /**
- * Queries queued jobs with a skip scan of the claim index. The cost grows with the number of lanes (queue + name +
- * version + priority), not of jobs.
+ * Queries queued jobs with a skip scan of the index from which executors claim them. The cost grows with the number of
+ * lanes, not of jobs.
  */
 export class MikroOrmLaneQueries implements LaneQueries {
   readonly #session: Session;

@@ -25,7 +25,10 @@ import { RefusedRows } from './refused-rows.ts';
 /** How long claims resume from the cursor before they scan from the beginning again. */
 const cursorTtl: Micros = 1_000_000;
 
-/** The outbox store of one relay. It keeps a claim cursor, so each relay needs its own instance. */
+/**
+ * The outbox store of one relay (`jobs.relay()`), which claims outgoing messages and publishes them. It keeps a claim
+ * cursor, so each relay needs its own instance.
+ */
 export class MikroOrmOutboxStore implements OutboxStore {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -33,8 +36,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
   readonly #clock: Clock;
   readonly #hints: Hints;
   /**
-   * The claim cursor: messages due before this time have been claimed. While an old snapshot is open, the index keeps
-   * the dead entries of sent messages, and a claim from the beginning would scan them all.
+   * The claim cursor: messages due before this time have been claimed. While a long transaction keeps an old snapshot
+   * open, the index keeps the dead entries of sent messages, and a claim from the beginning would scan them all.
    */
   #cursor: Micros = 0;
   #cursorSince: Micros = 0;

@@ -76,7 +76,8 @@ async function orderAfterStored(
       newest.set(key, createdAt);
     }
 
-    // Creation times may run ahead of the clock. Cap the due time at now, because nothing would wake a relay later.
+    // Creation times may run ahead of the clock. Cap the due time at now, because nothing would wake the outbox relay
+    // (`jobs.relay()`) when the message became due.
     return { ...message, createdAt, nextSendAt: Math.min(added, now) };
   });
 }

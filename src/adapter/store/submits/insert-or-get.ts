@@ -18,8 +18,8 @@ import { readByIdentity, readByUniqueHash } from '../../sql/jobs/read-jobs.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 /**
- * The holder of a unique key may finish between the insert and the read, and the insert is then retried. On a hot key
- * that happens several times in a row. The limit ends the loop if a trigger or a row policy discards the insert.
+ * The job that holds a unique key may finish between the insert and the read, and the insert is then retried. On a hot
+ * key that happens several times in a row. The limit ends the loop if a trigger or a row policy discards the insert.
  */
 const maxRounds = 20;
 

@@ -39,8 +39,9 @@ const patienceMs = 20;
 
 /**
  * Batches concurrent submissions into one statement, so that ten requests cost one commit instead of ten. Only for
- * submissions with a newly generated id, so that none waits for a lock because of another. Each succeeds or fails
- * independently: those that the statement didn't insert are resubmitted individually.
+ * submissions with a newly generated id, which can't conflict with an existing row, so that one submission's lock wait
+ * never delays the others. Each succeeds or fails independently: those that the statement didn't insert are resubmitted
+ * individually.
  */
 export class SubmitBatcher {
   readonly #deps: SubmitBatcherDeps;

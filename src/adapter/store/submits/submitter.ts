@@ -13,8 +13,9 @@ interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
 }
 
 /**
- * Submits on the library's own connection, with an acquire timeout. Without it, a call would wait forever while a bare
- * `begin()`, which only its own fork can see, holds the only connection.
+ * Enqueues jobs for `jobs.submit()` outside the application's transactions, with a timeout for acquiring a connection.
+ * Without it, a call would wait forever while the application holds the only connection with `em.begin()` on a forked
+ * EntityManager, a transaction that the library can't detect.
  */
 export class Submitter {
   readonly #deps: SubmittingParts;
@@ -50,7 +51,10 @@ export class Submitter {
   }
 }
 
-/** Any other insert may wait for an open transaction, and would delay the submissions that share its statement. */
+/**
+ * Whether the insert can't conflict with another row. Any other insert may wait for an open transaction's lock, and
+ * would delay the submissions that share its statement.
+ */
 function neverWaits(submission: Submission): boolean {
   return hasGeneratedId(submission) && submission.uniqueKey === null && submission.after.length === 0;
 }

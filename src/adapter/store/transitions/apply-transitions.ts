@@ -23,11 +23,11 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   readonly primaryKeyOf?: (item: Item) => RowKey;
   /**
    * What to do about a job that is locked or has just changed. An application's transaction can hold a lock
-   * indefinitely, for example after cancelling the job. An already open transaction always waits, unless it skips a
-   * single job.
+   * indefinitely, for example after cancelling the job. Inside an already open transaction, the call always waits,
+   * except for `'skip'` with a single job.
    */
   readonly onConflict: 'skip' | 'wait briefly' | 'wait';
-  /** Whether to prepare the statements. */
+  /** Whether the statements run often enough to be sent as prepared statements. */
   readonly isFrequent?: boolean;
   /** Runs in the transaction of each write. */
   readonly audit?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;

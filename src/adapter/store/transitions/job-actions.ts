@@ -6,7 +6,10 @@ import type { Continuations } from '../continuations.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows, type Applied, type TransitionRequest } from './apply-transitions.ts';
 
-/** Applies any operator action, with its audit entries, and then resolves children and notifies executors. */
+/**
+ * Applies any operator action, with its audit entries, and then queues or cancels dependent jobs (children) and
+ * notifies executors.
+ */
 export class JobActions {
   readonly #deps: StoreDeps;
   readonly #audit: AuditTrail;
@@ -62,7 +65,8 @@ export class JobActions {
       audit: options.actor ? audit : undefined,
     });
 
-    // `is_parent` is reliable only for jobs that were running, because `touchParents` updates no others.
+    // Assume that every job has children. `is_parent` is reliable only for jobs that were running, because
+    // `dialect.touchParents`, which makes a new child visible to its parent's update, touches no others.
     await this.#continuations.afterFinish(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
     for (const { item, written } of applied.decisions) {
       // The notification makes the job's executor check for a cancel request.

@@ -24,8 +24,8 @@ type Requeued = FamilyAnswer['children'][number];
 const maxKeys = 1000;
 
 /**
- * Retries and resurrects jobs. A job that becomes `awaiting` is resolved again afterwards, because its parents may have
- * finished while it still looked finished to them.
+ * Retries and resurrects jobs. If a job becomes `awaiting`, its parents (the jobs it depends on) are checked again
+ * afterwards: a parent that finished concurrently still saw the job as finished, and so didn't queue it.
  */
 export class Requeues {
   readonly #deps: StoreDeps;
@@ -112,7 +112,9 @@ export class Requeues {
   }
 }
 
-/** Works level by level. A child with another dead parent is checked again when that parent is requeued. */
+/**
+ * Works level by level. A child with another parent that didn't succeed is checked again when that parent is requeued.
+ */
 async function requeueDescendants(deps: StoreDeps, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
   const { read, tables } = deps.session;
   const request = requestFor(requeueDescendant(options));
