@@ -27,10 +27,10 @@ export interface ExecutorHost<Em> {
   readonly telemetry?: JobsTelemetry | undefined;
 }
 
-/** The host as an executor uses it internally, with `events` always set. */
+/** `ExecutorHost` as an executor uses it internally, with `events` always set. */
 export type RunningHost<Em> = ExecutorHost<Em> &
   Required<Pick<ExecutorHost<Em>, 'events'>> & {
     readonly messagingProblems?: MessagingProblems;
-    /** @default one for this executor alone */
+    /** Divides the pool's connections among handlers and message callbacks. @default one for this executor alone */
     readonly budget?: ConnectionBudget;
   };

@@ -41,7 +41,7 @@ export class StartedExecutor<Em> {
     this.#slots.freed();
   });
   readonly #slots: Slots;
-  /** Attempts interrupted by the shutdown. They are recovered instead of settled. */
+  /** Attempts interrupted by the shutdown. They get no outcome: each job's `onInterrupt` policy applies. */
   readonly #interrupted = new Map<string, RunningAttempt>();
   readonly #publisher: ProblemPublisher;
   readonly #problems: Problems;
@@ -160,7 +160,7 @@ export class StartedExecutor<Em> {
 
     try {
       await this.#lease.open();
-      // Record the other executors before declaring any dead: live ones soon register again.
+      // List the other executors before declaring any dead: live ones soon register again, which exposes clock skew.
       await this.#background.clockCheck.trustedTime();
       const recovered = await recoverOrphans(this.#host, leaseMs !== null);
       const { executorId } = this.#lease;

@@ -8,13 +8,14 @@ interface AbandonedHandlersParts {
   readonly concurrency: number;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly logger: Logger;
-  /** Called when the jobs of a definition may be claimed again. */
+  /** Called when the jobs of a definition (job name + version) may be claimed again. */
   readonly wake: () => void;
 }
 
 /**
- * Counts the abandoned handlers that are still running. Each keeps its memory and sockets, so a definition that reaches
- * the limit is suspended until half of them have ended. Other definitions keep running.
+ * Counts the handlers that are still running after the executor abandoned them, `abortGrace` after their timeout. Each
+ * keeps its memory and sockets, so no jobs are claimed for a definition that reaches the limit until half of them have
+ * ended. Other definitions keep running.
  */
 export class AbandonedHandlers {
   readonly #parts: AbandonedHandlersParts;

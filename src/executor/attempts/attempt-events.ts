@@ -6,7 +6,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 
-/** An attempt that has ended and whose settlement is yet to be stored. */
+/** An attempt that has ended and whose settlement (the outcome to record) is yet to be stored. */
 export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;

@@ -21,13 +21,16 @@ export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
   readonly handlers: HandlerList<Em>;
   readonly middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly running: RunningAttempts;
-  /** Receives the settlement to store, and the outcome from which it was derived. */
+  /** Receives the settlement (the result to store for the job), and the handler's outcome from which it was derived. */
   readonly settle: (ended: Ended, outcome: Outcome) => void;
   /** Receives an attempt that the shutdown interrupted. */
   readonly interrupt: (run: RunningAttempt) => void;
   /** How long a handler may still run after its timeout. */
   readonly abortGraceMs: number;
-  /** Receives an abandoned handler, as a promise that settles if the handler ever ends. */
+  /**
+   * Receives an abandoned handler (one still running after `abortGraceMs`), as a promise that settles if the handler
+   * ever ends.
+   */
   readonly abandon: (attempt: Attempt, handler: Promise<unknown>) => void;
   readonly random: () => number;
   readonly events: EventStream;

@@ -42,7 +42,7 @@ export class AttemptWatcher {
     this.#events = events;
     this.#problems = problems;
     this.#tickMs = progressIntervalMs;
-    // With a lease, renewals report the statuses, so no polling is needed.
+    // If the executor has a lease, each renewal returns the statuses of its attempts, so no polling is needed.
     this.#ticksPerStatus = leaseMs === null ? Math.floor(renewEveryMs / progressIntervalMs) : Infinity;
     this.#progressHealth = new LoopHealth('progress', events, problems);
     this.#statusHealth = new LoopHealth('status', events, problems);
@@ -103,7 +103,7 @@ export class AttemptWatcher {
       }
     }
     this.#watching = null;
-    // The loop has ended, so no later tick would clear these problems.
+    // The loop has ended, so no later tick would clear these entries of the executor's health report.
     this.#problems.clear('progress_failed');
     this.#problems.clear('status_failed');
   }

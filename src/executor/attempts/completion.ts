@@ -12,8 +12,8 @@ import { settledEvent } from './attempt-events.ts';
 import type { Ending } from './verdict.ts';
 
 /**
- * Implements `job.transactional()`: commits the handler's writes and the attempt's settlement in one transaction, at
- * most once per attempt.
+ * Implements `job.transactional()`: commits the handler's writes and the attempt's settlement (its stored outcome) in
+ * one transaction, at most once per attempt.
  */
 export class Completion<Em> {
   readonly #run: RunningAttempt;
@@ -64,7 +64,7 @@ export class Completion<Em> {
     return result;
   }
 
-  /** Returns the handler's ending, or the transaction's failure, which counts even if the handler swallowed it. */
+  /** Returns how the handler ended, or the transaction's failure, which counts even if the handler swallowed it. */
   endingWith(ending: Ending): Ending {
     const isSwallowed = ending.kind === 'returned' || this.#failure?.kind === 'returned';
 

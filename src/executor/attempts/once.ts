@@ -153,7 +153,10 @@ export class Once<Em> {
     }
   }
 
-  /** The handler's own transaction, or that of `job.transactional()`, may hold the only connection. */
+  /**
+   * Throws inside the handler's own transaction or that of `job.transactional()`: it may hold the only connection, and
+   * `job.once()` needs one of its own.
+   */
   #refuseTransaction(): void {
     const advice = 'Call it before the transaction.';
     if (this.#run.isCompleting) {

@@ -47,7 +47,10 @@ export class RunningAttempt {
     return this.#phase === 'completing' || this.isSettling;
   }
 
-  /** Whether `job.transactional()` is settling the attempt. Only that call can then distinguish "ended" from "lost". */
+  /**
+   * Whether `job.transactional()` is storing the attempt's outcome. If the store then reports the attempt as ended,
+   * only that call knows whether it ended the attempt itself or the job was lost.
+   */
   get isSettling(): boolean {
     return this.#phase === 'settling';
   }
@@ -141,7 +144,10 @@ export class RunningAttempt {
     }
   }
 
-  /** `job.transactional()` has settled the attempt. The timeout stays armed: the handler still holds its slot. */
+  /**
+   * `job.transactional()` has settled the attempt. The timeout stays armed: the handler still counts against the
+   * executor's concurrency.
+   */
   complete(): void {
     this.#phase = 'over';
   }

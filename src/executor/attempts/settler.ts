@@ -8,7 +8,7 @@ import { Backoff } from '../../core/loops/backoff.ts';
 import { settledEvent, type Ended } from './attempt-events.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
-/** The maximum batch size. With batches of 100, each job costs 20% more. */
+/** The maximum number of job outcomes per write. With batches of 100, each job costs 20% more. */
 const maxGroup = 500;
 /** The minimum interval between batches under load, unless a batch is full. */
 const groupEveryMs = 5;
@@ -39,7 +39,10 @@ export class Settler {
   readonly #logger: Logger;
   readonly #onSettled: (ended: Ended, answer: SettleAnswer) => void;
   readonly #problems: Pick<Problems, 'report' | 'clear'> | undefined;
-  /** The outcomes that fail persistently. Others may be written meanwhile, so one success doesn't clear the problem. */
+  /**
+   * The outcomes that fail persistently. Others may be written meanwhile, so one success doesn't clear `settle_failed`
+   * from the executor's health report.
+   */
   readonly #stuck = new Set<Entry>();
   readonly #settled = new WakeUp();
   /** All outcomes that aren't stored yet, by token. */
@@ -84,7 +87,9 @@ export class Settler {
     this.#send(entry);
   }
 
-  /** Retries postponed outcomes now: the database is reachable again, and the lease may be about to expire. */
+  /**
+   * Retries postponed outcomes now: the database is reachable again, and the executor's lease may be about to expire.
+   */
   sendPostponed(): void {
     for (const entry of this.#entries.values()) {
       if (entry.timer !== undefined) {
@@ -208,7 +213,9 @@ export class Settler {
     this.#after(Math.min(delayMs, longestLockedDelayMs), entry, () => this.#sendAlone(entry));
   }
 
-  /** The store waits briefly for the lock, which would delay a whole batch. */
+  /**
+   * Writes a locked job's outcome on its own: the store waits briefly for the lock, which would delay a whole batch.
+   */
   #sendAlone(entry: Entry): void {
     entry.timer = undefined;
     const sent = this.#sendGroup([entry]).finally(() => this.#singleWrites.delete(sent));

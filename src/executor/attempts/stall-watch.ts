@@ -36,8 +36,8 @@ interface Observation {
 
 /**
  * Reports handlers that the executor has to keep waiting for: those that ignore a cancel, and those that hold every
- * slot while jobs are due. It has its own timer, because a hung handler may hold the connection that the other loops
- * wait for.
+ * slot (unit of the executor's `concurrency`) while jobs are due. It has its own timer, because a hung handler may hold
+ * the connection that the other loops wait for.
  */
 export class StallWatch {
   readonly #parts: StallWatchParts;

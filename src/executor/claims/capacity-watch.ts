@@ -2,8 +2,9 @@ import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 
 /**
- * Tracks whether a concurrency limit is blocking jobs. If so, wakes the poller whenever a job ends, as that may free
- * capacity. Many executors are notified when a job ends elsewhere, but few get the capacity, so the others back off.
+ * Tracks whether a queue's concurrency limit is blocking jobs. If so, wakes the poller (the executor's claim loop)
+ * whenever a job ends, as that may free capacity. Many executors are notified when a job ends elsewhere, but few get
+ * the capacity, so the others back off.
  */
 export class CapacityWatch {
   readonly #wake: () => void;
@@ -18,12 +19,12 @@ export class CapacityWatch {
     this.#wake = wake;
   }
 
-  /** A job has ended in this process. */
+  /** A job of this executor has ended. */
   endedHere(): void {
     this.#wakeIfHeldBack(this.#wake);
   }
 
-  /** A job has ended in another process. */
+  /** A notification says that a job has ended, in any process. */
   endedElsewhere(): void {
     this.#wakeIfHeldBack(() => this.#wakeAfterPause());
   }
@@ -33,7 +34,10 @@ export class CapacityWatch {
     this.#postponed = null;
   }
 
-  /** Call with the result of each full poll, but not of a claim from notified lanes. */
+  /**
+   * Call with the result of each full poll, but not of a claim limited to the lanes (queue + name + version + priority)
+   * that a notification has named.
+   */
   claimed({ attempts, isHeldBack }: ClaimAnswer): void {
     this.#isHeldBack = isHeldBack;
     if (isHeldBack && attempts.length === 0) {

@@ -9,7 +9,7 @@ import type { PollWaiter } from './poll-waiter.ts';
 import type { Reconciler } from './reconciler.ts';
 
 export interface ClaimPipelineParts {
-  /** Resolves with null if claiming isn't allowed now; the poller is woken when it is allowed again. */
+  /** Resolves with null if claiming isn't allowed now; the claim loop is woken when it is allowed again. */
   readonly claim: (limit: number, lanes: DueLanes) => Promise<ClaimAnswer | null>;
   /** Starts the handler of a claimed attempt without waiting for it. */
   readonly begin: (attempt: Attempt) => void;
@@ -35,7 +35,10 @@ export type PipelineResult = ClaimResult | { readonly kind: 'stopped' };
 const maxClaim = 500;
 const nothing: ClaimAnswer = Object.freeze({ attempts: [], nextDueAt: null, isHeldBack: false });
 
-/** Claims one job per free slot, up to 500 at a time, and starts their handlers immediately. */
+/**
+ * Claims one job per free slot (unit of the executor's `concurrency`), up to 500 at a time, and starts their handlers
+ * immediately.
+ */
 export class ClaimPipeline {
   readonly #parts: ClaimPipelineParts;
   readonly #waiter: PollWaiter;
@@ -85,7 +88,10 @@ export class ClaimPipeline {
     }
   }
 
-  /** Pipelines only a full batch: once the claimed attempts have started, many more slots may be free. */
+  /**
+   * Sends the next claim early only if a full batch fits. A smaller one waits until the claimed attempts have started,
+   * when many more slots may be free.
+   */
   #sendNext(unbegun: number): Promise<ClaimResult> | null {
     const slots = this.#parts.freeSlots() - unbegun;
     return slots >= maxClaim && !this.#reconciler.isPending ? this.#send(slots) : null;

@@ -9,13 +9,18 @@ import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { settlesWithin } from '../../core/loops/sleep.ts';
 
-/** How long suspects wait for other handlers to end, and how long a job is isolated after its second crash. */
+/**
+ * How long suspects (jobs that were running during a crash) wait for other handlers to end. Also a job's probation
+ * after its second crash: the time for which it runs before the next such job may start.
+ */
 const isolationMs = 5000;
 /** Each further crash multiplies the probation, until it exceeds the time the culprit needs to kill the process. */
 const probationFactor = 4;
 /** Deployments also count as interruptions. Without a limit, often interrupted jobs would run serially forever. */
 const longestProbationMs = 80_000;
-/** Skipped jobs stay due, so the store's `nextDueAt` can't say when to poll again. */
+/**
+ * The poll delay while suspects are held back. They stay due, so the store's `nextDueAt` can't say when to poll again.
+ */
 const retryMs = 500;
 const reportAfterMs = 60_000;
 
@@ -24,7 +29,7 @@ interface CrashIsolationParts {
   readonly release: (attempts: readonly Attempt[]) => Promise<unknown>;
   /** Whether the executor has attempts that a crash would interrupt. */
   readonly isBusy: () => boolean;
-  /** Called when a skipped job may be claimable. */
+  /** Called when a suspect that was held back may be claimable. */
   readonly wake: () => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly clock: Clock;
@@ -43,8 +48,8 @@ const suspects = new Map<string, RunningSuspect>();
 const undecided = new Set<Promise<unknown>>();
 
 /**
- * Isolates suspects (jobs that were running during a crash) from each other, so that a job that kills its process
- * doesn't use up the attempts of the others. Jobs that didn't crash are never delayed.
+ * Isolates suspects from each other, so that a job that kills its process doesn't use up the attempts of the others.
+ * Jobs that didn't crash are never delayed.
  *
  * - After one crash, jobs with a spare attempt run together immediately: most crashes aren't caused by a job.
  * - After another, they start one at a time, each when the previous one has ended or survived its probation.

@@ -1,10 +1,13 @@
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
 
-/** Bounds the buffer: while all slots are taken, any number of notifications may arrive. */
+/** Bounds the buffer: while the executor is too busy to claim jobs, any number of notifications may arrive. */
 const maxBuffered = 1000;
 
-/** Buffers the notifications since the last claim: the lanes with due jobs, or `'anywhere'` if they are unknown. */
+/**
+ * Buffers the notifications since the last claim: the lanes (queue + name + version + priority) with due jobs, or
+ * `'anywhere'` if they are unknown.
+ */
 export class NotifiedLanes {
   #lanes: DueLane[] = [];
   #mayBeAnywhere = true;

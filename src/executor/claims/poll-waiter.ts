@@ -17,7 +17,7 @@ export interface PollWaiterParts {
 
 /** What the claim loop waits for before its next step. */
 export type Wait =
-  /** A free slot. */
+  /** A free slot (unit of the executor's `concurrency`). */
   | { readonly kind: 'slot' }
   /** A notification, for at most `ms`. */
   | { readonly kind: 'notification'; readonly ms: number }
@@ -25,7 +25,10 @@ export type Wait =
   | { readonly kind: 'backoff'; readonly ms: number };
 
 type State =
-  /** Jobs may be due in any lane, so the next claim runs the poll query. */
+  /**
+   * Jobs may be due in any lane (queue + name + version + priority), so the next claim runs the poll query, which finds
+   * the lanes with due jobs.
+   */
   | { readonly kind: 'polling' }
   /** A poll has left nothing to claim. Until `until`, jobs are due only where a notification says so. */
   | { readonly kind: 'idle'; readonly until: Micros };
@@ -36,7 +39,7 @@ const shortestBackoffMs = 50;
 const commonMisses = 2;
 
 /**
- * Decides when the next claim is sent, and for which lanes (queue + name + version + priority).
+ * Decides when the next claim is sent, and for which lanes.
  *
  * After a poll that leaves slots free, the executor is idle until the next job is due or the poll interval ends. If a
  * notification names lanes meanwhile, the claim goes to them directly, skipping the poll query, and the idle time

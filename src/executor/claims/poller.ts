@@ -17,8 +17,8 @@ export interface PollerParts extends ClaimPipelineParts, PollWaiterParts {
 }
 
 /**
- * The claim loop. It runs one step at a time (reconcile, claim or wait), so a reconciliation never mistakes the
- * attempts of a claim in flight for lost ones.
+ * The claim loop. It runs one step at a time (reconcile, claim or wait), so `reconcile` never mistakes the attempts of
+ * a claim in flight for ones that the executor isn't running.
  */
 export class Poller {
   readonly #parts: PollerParts;
@@ -35,7 +35,7 @@ export class Poller {
     this.#pipeline = new ClaimPipeline(parts, this.#waiter, this.#reconciler, this.#health);
   }
 
-  /** Signals that jobs may be due in these lanes. */
+  /** Signals that jobs may be due in these lanes (queue + name + version + priority). */
   wake(lanes: DueLanes): void {
     this.#waiter.wake(lanes);
   }
@@ -57,7 +57,7 @@ export class Poller {
     this.#waiter.wakeForSlot();
   }
 
-  /** A job that counted against a concurrency limit has ended in another process. */
+  /** A notification says that a job that counted against a queue's concurrency limit has ended, in any process. */
   capacityFreed(): void {
     this.#waiter.jobEndedElsewhere();
   }
@@ -90,7 +90,7 @@ export class Poller {
   async #reconcile(): Promise<Wait | null> {
     try {
       await this.#reconciler.run();
-      // With a free slot, the next claim determines the loop's health instead.
+      // If another job may start, a claim follows, and its result decides whether the loop has recovered.
       if (this.#parts.freeSlots() <= 0) {
         this.#health.worked();
       }

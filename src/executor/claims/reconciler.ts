@@ -2,7 +2,8 @@
  * Whether the store may list attempts for this executor that it isn't running.
  *
  * - `in_sync`: there is no sign of one, and no claim has ever failed.
- * - `unknown_attempt`: the store has listed one. No claim has ever failed, so its outcome was lost.
+ * - `unknown_attempt`: the store has listed one. No claim has ever failed, so the attempt has run and its stored
+ *   outcome was lost, as in a database failover.
  * - `claim_in_doubt`: a claim has failed, and may have been committed nevertheless.
  * - `late_commit_possible`: reconciled after a failed claim. The state never returns to `in_sync`, because a claim
  *   whose connection broke may commit after the reconciliation.

@@ -5,7 +5,7 @@ import type { ConnectionBudget, ExecutorShare } from '../../core/loops/connectio
 interface SlotsParts {
   readonly concurrency: number;
   readonly running: { readonly size: number };
-  /** Called when a slot may be free although no attempt of this executor has ended. */
+  /** Called when a slot (capacity for one handler) may be free although no attempt of this executor has ended. */
   readonly wake: () => void;
   readonly logger: Logger;
 }
@@ -19,7 +19,8 @@ export interface SharedPool {
 }
 
 /**
- * How many handlers an executor may run: its `concurrency`, or less while it shares the pool with message callbacks.
+ * How many handlers an executor may run: its `concurrency`, or less while it shares the connection pool with the
+ * callbacks that handle incoming messages.
  */
 export class Slots {
   readonly #parts: SlotsParts;

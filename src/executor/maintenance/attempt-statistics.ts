@@ -9,7 +9,7 @@ import type { JobState } from '../../core/job/states.ts';
 
 const periodMs = 300_000;
 const writeEveryMs = 60_000;
-/** Definitions beyond this number share one set of counters. */
+/** Job types (queue + name + version) beyond this number share one set of counters. */
 const maxDefinitions = 100;
 
 interface Period {
@@ -39,13 +39,16 @@ export interface AttemptStatisticsParts {
 
 /**
  * Counts an executor's attempts in memory and writes the changed counters once a minute. This adds no database work to
- * a settlement, but a crash loses the last minute's counts.
+ * storing a job's outcome, but a crash loses the last minute's counts.
  */
 export class AttemptStatistics {
   readonly #parts: AttemptStatisticsParts;
   #periods: Period[] = [];
   #writtenAt: Micros;
-  /** The ID of the first write. It changes after a lost lease, and writing under the new one would count twice. */
+  /**
+   * The executor's ID at the first write. An executor that loses its lease gets a new ID, and writing the same counters
+   * under that one would count them twice.
+   */
   #executorId: string | null = null;
 
   constructor(parts: AttemptStatisticsParts) {

@@ -28,7 +28,10 @@ export class AuxiliaryPruner {
     this.#parts = parts;
   }
 
-  /** Prunes expired `job.once()` keys. The store reads the clock itself, so the clock must be confirmed. */
+  /**
+   * Prunes expired `job.once()` keys. The store reads the clock itself, so this does nothing until `ClockCheck` has
+   * confirmed that the clock isn't ahead (`isNow`).
+   */
   pruneKeys(stopping: AbortSignal): Promise<boolean> {
     const { idempotency } = this.#parts;
     return this.#prune(this.#keys, stopping, async ({ isNow }, limit) => (isNow ? idempotency.pruneKeys(limit) : 0));

@@ -21,7 +21,7 @@ import { AuxiliaryPruner } from './auxiliary-pruner.ts';
 import type { UnknownAttempts } from './unknown-attempts.ts';
 import { UnservedWarning } from './unserved-warning.ts';
 
-/** Timers may fire early, before the lease has expired. */
+/** Added to the wait for another executor's lease to expire, because timers may fire early. */
 const lapseSlackMs = 50;
 
 export interface BackgroundTasksParts {
@@ -82,7 +82,7 @@ export class BackgroundTasks {
     ];
   }
 
-  /** Also schedules the next maintenance turn for the expiry of a lease that isn't being renewed. */
+  /** Also schedules the next run of the maintenance loop for the expiry of a lease that isn't being renewed. */
   async #recoverLapsed(): Promise<void> {
     const { store, options, lease, clock, events } = this.#parts;
     // After a blocked event loop this executor would declare itself dead, ahead of the renewal that saves its jobs.
@@ -91,7 +91,7 @@ export class BackgroundTasks {
     }
 
     await recoverLapsed(store, events, {
-      // A lease that is being renewed always has more than `lease` left.
+      // A lease that is being renewed always has more than the `lease` option left, so it ends beyond this horizon.
       horizon: clock.now() + microsOfMs(Math.min(options.maintenanceIntervalMs, options.leaseMs ?? 0)),
       onNextLapse: at => this.maintenance.runAgainWithin(msBetween(clock.now(), at) + lapseSlackMs),
     });

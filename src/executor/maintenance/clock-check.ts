@@ -36,8 +36,9 @@ interface Wait {
 
 /**
  * Determines the time that an executor may use for pruning. Its clock must not have jumped, and must agree with those
- * of other executors. If it is far ahead, all other leases seem expired. Live executors then register again within a
- * lease, with a start time long before this executor began to wait for them, which exposes the skew.
+ * of other executors. If it is far ahead, all other leases seem expired. So it waits for one lease duration, in which
+ * live executors that were declared dead register again. Their new start times, taken from their own clocks, then lie
+ * long before the wait began, which exposes the skew.
  */
 export class ClockCheck {
   readonly #parts: ClockCheckParts;

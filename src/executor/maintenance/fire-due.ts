@@ -24,7 +24,7 @@ export interface Fired {
   readonly errors: readonly unknown[];
 }
 
-/** A due recurring job and its planned firing. */
+/** A due recurring job and its planned firing: the occurrences to create jobs for, and its next due time. */
 interface Due {
   readonly job: RecurringJob;
   readonly firing: Firing;

@@ -10,7 +10,8 @@ const maxSchedules = 1000;
 
 /**
  * Pages through the due recurring jobs until none is left. A pass tries each occurrence once, because a job that fails
- * to fire or is unreadable stays due and would otherwise hide the jobs after it.
+ * to fire or is unreadable (such as one with a time zone that this process doesn't know) stays due and would otherwise
+ * hide the jobs after it.
  */
 export class FiringPass {
   readonly refused = new RefusedFirings();

@@ -179,7 +179,8 @@ export class LeaseKeeper {
       this.#lose();
       return this.#registerAnew();
     }
-    // Overtaken by a later renewal: a store that ignores `keepsLater` has just shortened the lease.
+    // A later renewal has overtaken this one. A store that ignores `keepsLater` has just overwritten the later expiry
+    // with this earlier one, so renew again.
     if (ordinal < this.#lastAnswered) {
       return this.verifyNow();
     }

@@ -21,9 +21,10 @@ export function reconnectMs({ renewEveryMs }: Pick<ResolvedExecutorOptions, 'ren
 }
 
 /**
- * Tracks when a lease expires. `lease` is the longest outage that it survives. An outage can begin just before a
- * renewal is due, so the stored expiry adds `renewEvery`, the time to reconnect, and `clockSkew`. The holder gives up
- * `clockSkew` before the stored expiry, because the executor that takes over may have a clock that is ahead.
+ * Tracks when an executor's lease on its jobs expires. The `lease` option is the longest database outage that it
+ * survives. An outage can begin just before a renewal is due, so the stored expiry adds `renewEvery`, the time to
+ * reconnect, and `clockSkew`. The holder gives up `clockSkew` before the stored expiry, because the executor that takes
+ * over may have a clock that is ahead.
  */
 export class LeaseTerm {
   readonly #parts: LeaseTermParts;
@@ -58,7 +59,7 @@ export class LeaseTerm {
       : clock.now() + microsOfMs(leaseMs + renewEveryMs + reconnectMs(options) + clockSkewMs);
   }
 
-  /** Starts a term for a new registration. */
+  /** Starts tracking the lease of a newly registered executor. */
   begin(until: Micros | null): void {
     const { leaseMs } = this.#parts.options;
     if (until !== null && leaseMs !== null) {

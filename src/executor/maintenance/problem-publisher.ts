@@ -12,11 +12,14 @@ export interface ProblemPublisherParts {
   readonly metadata: Readonly<Record<string, unknown>>;
   readonly retryMs: number;
   readonly events: Pick<EventStream, 'emit'>;
-  /** The problems of consumers and relays, which have no row of their own. */
+  /** The health problems of message consumers and outbox relays, which have no database row of their own. */
   readonly messagingProblems?: MessagingProblems;
 }
 
-/** Writes an executor's problems to its row. It has its own loop, so that a slow write never delays a lease renewal. */
+/**
+ * Writes an executor's health problems to its row in the executor table. It has its own loop, so that a slow write
+ * never delays a lease renewal.
+ */
 export class ProblemPublisher {
   readonly problems = new Problems(() => this.#changed.notify());
   readonly #parts: ProblemPublisherParts;

@@ -12,7 +12,10 @@ import type { ClockCheck } from './clock-check.ts';
 const maxRowsPerTurn = 20_000;
 const maxTurnMs = 15_000;
 const pauseMs = 600_000;
-/** Rows of stopped and lapsed executors are kept so that operators can inspect the last few days. */
+/**
+ * Rows of stopped executors, and of those whose lease expired, are kept so that operators can inspect the last few
+ * days.
+ */
 const executorsKeptMs = 7 * 86_400_000;
 
 export interface PrunerParts {
@@ -24,7 +27,8 @@ export interface PrunerParts {
 }
 
 /**
- * Deletes jobs and executors past their retention. Runs every ten minutes, or in every turn while there is a backlog.
+ * Deletes jobs and executors past their retention. Runs every ten minutes, or in every turn (iteration) of the
+ * maintenance loop while there is a backlog.
  */
 export class Pruner {
   readonly #parts: PrunerParts;
@@ -37,7 +41,8 @@ export class Pruner {
 
   async run(stopping: AbortSignal): Promise<void> {
     const { clock, clockCheck, logger } = this.#parts;
-    // Checked between pruning runs too, so that a suspension is reported and cleared without delay.
+    // Checked between pruning runs too, so that a clock fault that suspends pruning is reported and cleared without
+    // delay.
     const time = await clockCheck.trustedTime();
     const pauseLeft = this.#pausedUntil - clock.now();
     // A clock that was set back must not postpone pruning beyond the interval.

@@ -4,8 +4,9 @@ import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
 const probesPerBatch = 5;
 
 /**
- * Tracks due recurring jobs whose last firing failed. Retrying all of them in every pass would cost two failed
- * transactions each, every few seconds. So a few are retried round-robin as probes, and the rest once a probe succeeds.
+ * Tracks due recurring jobs whose last firing failed. Retrying all of them every few seconds would cost two failed
+ * transactions each, because a failed batch is bisected. So a few are retried round-robin as probes, and the rest once
+ * a probe succeeds.
  */
 export class RefusedFirings {
   readonly #refusals = new Map<string, { readonly error: unknown; readonly sequence: number }>();

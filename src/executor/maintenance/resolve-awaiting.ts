@@ -1,8 +1,8 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 
 /**
- * The sweep is only needed after a crash. If it ran more often, an idle executor would send more than one statement
- * every three seconds.
+ * `resolveAwaiting` runs once in this many iterations of the maintenance loop, as it is only needed after a crash. If
+ * it ran more often, an idle executor would send more than one statement every three seconds.
  */
 export const turnsPerSweep = 8;
 const pageSize = 1000;

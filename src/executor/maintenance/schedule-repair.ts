@@ -13,7 +13,10 @@ export interface ScheduleRepairParts {
   readonly logger: Logger;
 }
 
-/** An executor whose clock is ahead may keep firing for a few maintenance turns after it was noticed. */
+/**
+ * An executor whose clock is ahead may keep firing for a few turns (iterations) of the maintenance loop after it was
+ * noticed.
+ */
 const turnsToCheck = 5;
 
 /**

@@ -6,7 +6,10 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 
 const longestAfterFailureMs = 5000;
 const shortestAfterFailureMs = 1000;
-/** A job scheduled by another process must be found within a minute, after which its occurrence counts as missed. */
+/**
+ * A recurring job registered by another process must be found within a minute, after which its occurrence counts as
+ * missed.
+ */
 const longestSleepMs = 59_000;
 
 export interface SchedulerParts extends FiringParts {
@@ -27,7 +30,7 @@ export class Scheduler {
     this.#health = new LoopHealth('fire', parts.events, parts.problems);
   }
 
-  /** Recurring jobs were changed in this process. */
+  /** Signals that recurring jobs may have changed, in this process or another. */
   wake(): void {
     this.#changed.notify();
   }

@@ -13,13 +13,16 @@ interface Parts {
   readonly graceMs: number;
 }
 
-/** The check is rare, because a store without `lanes()` has to count all queued jobs. */
+/**
+ * The check is rare, because a store without the optional `lanes()` summary of queued jobs has to count all queued
+ * jobs.
+ */
 const checkEveryMs = 3_600_000;
 const maxNamed = 3;
 
 /**
- * Warns once per definition about queued jobs that no active executor handles. Otherwise, a missing handler or a
- * misspelled queue would go unnoticed.
+ * Warns once per job name and version about queued jobs that no active executor handles. Otherwise, a missing handler
+ * or a misspelled queue would go unnoticed.
  */
 export class UnservedWarning {
   readonly #parts: Parts;
