@@ -111,6 +111,10 @@ describe('rejected', () => {
     expect(() => new Schedule(cron, 'UTC')).toThrow(/`cron`.*without a colon/);
   });
 
+  test('but not a full date, which 0.2.0 accepts', () => {
+    expect(() => new Schedule('Dec 31 2027 10:00:00 GMT', 'UTC')).not.toThrow();
+  });
+
   test.each([null, 5, {}])('%p, which is not a string', cron => {
     expect(() => new Schedule(cron as never, 'UTC')).toThrow(/`cron`/);
   });

@@ -111,8 +111,8 @@ function parsed(cron: string, timeZone: string): Cron {
   if (typeof cron !== 'string' || cron.length > 255 || ![5, 6].includes(cron.trim().split(/\s+/).length)) {
     throw new InvalidOptionError('cron', 'be a cron expression of five fields, or six with seconds first', cron);
   }
-  // croner reads a string with a colon as the date of a single run.
-  if (cron.includes(':')) {
+  // croner reads a string with a colon as the date of a single run. Without a year, it is a mistyped expression.
+  if (cron.includes(':') && !/\b\d{4}\b/.test(cron)) {
     throw new InvalidOptionError('cron', `be a cron expression without a colon, such as '30 9 * * *' for 9:30`, cron);
   }
 
