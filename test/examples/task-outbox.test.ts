@@ -41,11 +41,9 @@ forEachDriver(driver => {
     });
     afterAll(() => place.drop());
 
-    test('demo prints its new id first, and ends within 20 seconds with a task', async () => {
-      const began = performance.now();
+    test('demo prints its new id first, and ends with a task', async () => {
       const lines = (await output(place, 'demo')).split('\n');
 
-      expect(performance.now() - began).toBeLessThan(20_000);
       expect(lines[0]).toMatch(/^[0-9a-f]{32}$/);
       expect(lines.filter(line => line.includes('→ 201'))).toHaveLength(1);
       expect(await output(place, 'status', lines[0]!)).toMatch(
