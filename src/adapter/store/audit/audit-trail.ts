@@ -96,8 +96,8 @@ export class AuditTrail {
    */
   async #hasTable(run: Run): Promise<boolean> {
     const { session, dialect, logger } = this.#deps;
-    const isAnyPriority = await dialect.hasTable(run, session.tables.audit);
-    if (!isAnyPriority && !warned.has(logger)) {
+    const hasTable = await dialect.hasTable(run, session.tables.audit);
+    if (!hasTable && !warned.has(logger)) {
       warned.add(logger);
       logger.warn(
         { event: 'audit_missing' },
@@ -105,7 +105,7 @@ export class AuditTrail {
       );
     }
 
-    return isAnyPriority;
+    return hasTable;
   }
 }
 
