@@ -1,8 +1,10 @@
-import { expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
+import { createJobs, type TestJobs } from '../support/builders.ts';
 import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { aMessage } from '../unit-of-work/world.ts';
+import { aDueJob, aRunningJob, rescheduled } from './store/given.ts';
 
 const nothing = defineJob<object>()({ name: 'nothing' });
 
@@ -55,6 +57,38 @@ test('connections to a server that a failover made read-only are dropped immedia
   await executor.stop();
   expect(log.troubles).toEqual([]);
   await dropOrm(orm);
+});
+
+describe('a connection to a former primary that lacks the latest jobs', () => {
+  let on: TestJobs;
+  const run = (sql: string) => on.orm.em.fork().execute(sql);
+  /** The pool's only connection becomes read-only and sees empty tables. A new connection sees the real ones. */
+  const failOver = () =>
+    run(
+      `select set_config('search_path', 'former, public', false), set_config('default_transaction_read_only', 'on', false)`,
+    );
+
+  beforeAll(async () => {
+    on = await createJobs('postgresql', { pool: { min: 0, max: 1, idleTimeoutMillis: 600_000 } });
+    await run('create schema former');
+    for (const table of ['durable_job', 'durable_job_attempt'])
+      await run(`create table former.${table} (like ${table})`);
+  });
+  afterAll(() => dropOrm(on.orm));
+
+  test('does not make cancel() miss a job', async () => {
+    const { scope, id } = await aDueJob(on);
+    await failOver();
+
+    expect(await on.jobs.scope(scope).cancel(id)).toBe('cancelled');
+  });
+
+  test("does not lose an attempt's outcome", async () => {
+    const attempt = await aRunningJob(on);
+    await failOver();
+
+    expect(await on.store.settle([rescheduled(attempt)])).toEqual([{ answer: 'settled', state: 'queued' }]);
+  });
 });
 
 test('a database that is also read-only on new connections is reported as read-only', async () => {

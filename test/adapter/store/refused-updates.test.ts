@@ -1,6 +1,7 @@
+import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { aSubmission, createJobs, type TestJobs } from '../../support/builders.ts';
-import { dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
+import { aSubmission, createJobs, openJobs, type TestJobs } from '../../support/builders.ts';
+import { closeOrm, dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
 
 /** An application's trigger that skips updates of jobs. */
 const skipping: Record<Driver, string[]> = {
@@ -35,4 +36,25 @@ forEachDriver(driver => {
       message: expect.stringContaining('a trigger or rule'),
     });
   });
+
+  if (driver === 'postgresql') {
+    test('cancel() throws that error for a job that row-level security lets it read but not update', async () => {
+      const role = `reader_${randomUUID().replaceAll('-', '')}`;
+      const run = (sql: string) => on.orm.em.fork().execute(sql);
+      await run(`create role ${role}`);
+      const restricted = await openJobs(on, { pool: { min: 0, max: 1, idleTimeoutMillis: 600_000 } });
+
+      try {
+        await run(`grant select, insert, update, delete on all tables in schema public to ${role}`);
+        await run('alter table durable_job enable row level security');
+        await run('create policy readable on durable_job for select using (true)');
+        await restricted.orm.em.fork().execute(`set role ${role}`);
+
+        await expect(restricted.jobs.scope('').cancel('queued')).rejects.toMatchObject({ code: 'UPDATE_REFUSED' });
+      } finally {
+        await closeOrm(restricted.orm);
+        await run(`drop owned by ${role}; drop role ${role}`);
+      }
+    });
+  }
 });
