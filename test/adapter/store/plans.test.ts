@@ -215,7 +215,7 @@ forEachDriver(driver => {
 });
 
 /** Thousands of rows that a claim of `mail.send` must not read, with up-to-date planner statistics. */
-async function fill({ orm }: TestJobs): Promise<void> {
+async function fill({ orm, driver }: TestJobs): Promise<void> {
   const em = orm.em.fork();
   const insert = (
     prefix: string,
@@ -233,6 +233,10 @@ async function fill({ orm }: TestJobs): Promise<void> {
          ${state === 'running' ? `'token-' || i, 'executor-' || (i % 50 + 100)` : 'null, null'} from n`,
     );
 
+  if (driver === 'postgresql') {
+    // Autovacuum would change the statistics, and with them the plans, at an arbitrary point of the run.
+    await em.execute('alter table durable_job set (autovacuum_enabled = off)');
+  }
   await insert('finished', 'mail.send', 'succeeded', { finishedAt: 'i' });
   await insert('running', 'mail.send', 'running');
   await insert('future', 'mail.send', 'queued', { nextRunAt: '9000000000000000 + i' });
