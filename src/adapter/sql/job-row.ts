@@ -24,7 +24,7 @@ export function newJobRow(
 ): NewJobRow {
   const notBefore = submission.notBefore === null ? null : microsOf(submission.notBefore);
   const isAwaiting = submission.after.length > 0;
-  // Ignore a past `notBefore` here: the wait for parents is measured from this time.
+  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting the parents.
   const firstDue = isAwaiting ? Math.max(notBefore ?? now, now) : (notBefore ?? now);
 
   return {

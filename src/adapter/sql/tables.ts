@@ -30,10 +30,15 @@ export interface Tables {
   readonly statistics: Raw;
 }
 
-/** Cache by ORM metadata and schema. Every `stage()` needs the names, and there may be hundreds of tenant schemas. */
+/**
+ * Cache by ORM metadata and schema. Every `jobs.stage()` call needs the names, and there may be hundreds of tenant
+ * schemas.
+ */
 const known = new WeakMap<object, Map<string | undefined, Tables>>();
 
-/** The tables that this EntityManager writes to. A fork or a request context may have its own schema. */
+/**
+ * The tables that this EntityManager writes to. An `em.fork()` or a MikroORM `RequestContext` may have its own schema.
+ */
 export function tablesOf(em: EntityManager): Tables {
   const metadata = em.getMetadata();
   const bySchema = known.get(metadata) ?? new Map<string | undefined, Tables>();

@@ -53,7 +53,8 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater
 
 /**
  * Declares executors with expired leases dead; only one concurrent call returns each. `lease_until` is set to now
- * because the lease was renewable until now, and later executors read from it how long ago that was.
+ * because the lease was renewable until now. Executors that start later read that column to learn how long ago the
+ * executor was declared dead.
  */
 export function expireExecutors(t: Tables, now: Micros): Statement {
   return sql`

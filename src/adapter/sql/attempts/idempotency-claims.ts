@@ -13,8 +13,8 @@ export interface KeyRequest {
 }
 
 /**
- * Claims a free or expired idempotency key for an attempt that owns its job. A key held under `endedToken` or by the
- * attempt itself counts as free.
+ * Claims a free or expired idempotency key for an attempt that owns its job. A key also counts as free if it is held by
+ * the attempt itself, or under `endedToken`: the fencing token of a holder that the caller knows to have ended.
  *
  * This statement doesn't check whether the holder has ended. PostgreSQL sees the latest claim row but reads jobs from
  * the statement's snapshot, so an attempt that started and claimed the key in the meantime would appear to have ended.

@@ -8,8 +8,8 @@ const columns = new Raw(
 );
 
 /**
- * Writes the rows of the attempts that have just started. The first attempt of a job with `keep: 'job'` or `'nothing'`
- * gets none.
+ * Writes the rows of the attempts that have just started. The first attempt of a job with the retention option
+ * `keep: 'job'` or `'nothing'` gets none.
  *
  * @param jobs the started jobs as `j`: a `from` list and its `where`
  */
@@ -24,9 +24,9 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
 }
 
 /**
- * Upserts attempt rows. A running attempt may have no row (`keep`, or started by version 0.2.0), and a new one may
- * collide with the row of an earlier job with the same key that was deleted by SQL. While an attempt runs, the job's
- * row holds its token, executor, number and start time.
+ * Upserts attempt rows. A running attempt may have no row (because of `keep`, or because version 0.2.0 of this library
+ * started it), and a new one may collide with the row of an earlier job with the same key that was deleted by SQL.
+ * While an attempt runs, the job's row holds its token, executor, number and start time.
  */
 export function recordAttempts(t: Tables, attempts: Statement): Statement {
   return sql`

@@ -7,8 +7,8 @@ const columns = new Raw(
 );
 
 /**
- * Selects running jobs. `unleased` includes jobs whose executor has no row. Ordered like `durable_job_running`:
- * otherwise the planner may scan the table for the first rows and read every finished job.
+ * Selects running jobs. `unleased` selects only those whose executor has no lease or no row. Ordered like the index
+ * `durable_job_running`: otherwise the planner may scan the table for the first rows and read every finished job.
  */
 export function runningJobs(t: Tables, { executorId, unleased = false, limit }: RunningFilter): Statement {
   const everything = sql`1 = 1`;
@@ -24,7 +24,10 @@ export function runningJobs(t: Tables, { executorId, unleased = false, limit }: 
   `;
 }
 
-/** Selects running jobs whose executor is `lapsed`, `stopped` or has no row. Ordered like `runningJobs`. */
+/**
+ * Selects running jobs whose executor is `lapsed` (its lease expired), `stopped` or has no row. Ordered like
+ * `runningJobs`.
+ */
 export function orphanedJobs(t: Tables, limit: number): Statement {
   return sql`
     select ${columns}

@@ -4,8 +4,9 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * For each lane: the earliest due time, and the numbers of due and scheduled jobs, each up to `limit`. The counts are
- * ordered like `durable_job_claim`: without an order, PostgreSQL would scan the whole table for a lane's few jobs.
+ * For each lane (the jobs with one queue, name, version and priority): the earliest due time, and the numbers of due
+ * and scheduled jobs, each up to `limit`. The counts are ordered like the index `durable_job_claim`: without an order,
+ * PostgreSQL would scan the whole table for a lane's few jobs.
  */
 export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement {
   const rows = lanes.map(({ queue, name, version, priority }) => {

@@ -4,7 +4,7 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** A queued job's position in the claim order across lanes. */
+/** A queued job's position in the order in which executors claim jobs: priority, due time, creation time. */
 export interface JobPosition extends LanePosition {
   readonly priority: number;
 }
@@ -18,8 +18,9 @@ export function positionOfJob(t: Tables, scopeHash: string, id: string): Stateme
 }
 
 /**
- * Counts, per lane and up to `limit`, the due jobs that are claimed before the job at `position`: all of a higher
- * priority, and the earlier ones of the same priority. Reads in index order, like `countLanes`.
+ * Counts, per lane (queue, name, version and priority) and up to `limit`, the due jobs that are claimed before the job
+ * at `position`: all of a higher priority, and the earlier ones of the same priority. Reads in index order, like
+ * `countLanes`.
  */
 export function countLanesBefore(
   t: Tables,

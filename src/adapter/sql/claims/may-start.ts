@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 
 /**
  * Whether a queue may start jobs: it isn't paused, and any concurrency limit is being enforced. Every statement that
- * starts a job includes this, because a queue can be paused or limited after the poll query.
+ * starts a job includes this, because a queue can be paused or limited after an executor's poll has found its due jobs.
  *
  * @param isLocked whether this transaction has locked the queue's row `q` and counted its running jobs
  */

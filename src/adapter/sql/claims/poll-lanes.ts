@@ -6,8 +6,8 @@ import { isStartable } from './may-start.ts';
 
 /**
  * Equivalent to `is not null` for a priority, but PostgreSQL estimates a range as selective. With `is not null` it
- * expects 10,000 lanes per definition and JIT-compiles the query on every poll, which takes hundreds of times longer
- * than running it.
+ * expects 10,000 lanes (see `pollLanes`) per job definition and JIT-compiles the query on every poll, which takes
+ * hundreds of times longer than running it.
  */
 const isAnyPriority = new Raw('between -2147483648 and 2147483647');
 
@@ -17,7 +17,7 @@ const isAnyPriority = new Raw('between -2147483648 and 2147483647');
  * on the number of lanes, not jobs; `queue in (…) order by …` would sort every due row.
  *
  * `first_position` is one string, `<next_run_at> <created_at>`, because each column would cost another index lookup. It
- * ends in `blocked` if that job is due but not startable.
+ * ends in `blocked` if that job is due but can't start, because it has a cancel request or no attempt left.
  */
 export function pollLanes(t: Tables, { definitions, queues }: PollRequest, now: Micros): Statement {
   return sql`

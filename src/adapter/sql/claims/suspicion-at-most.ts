@@ -3,7 +3,8 @@ import { sql, type Statement } from '../statement.ts';
 
 /**
  * The SQL form of `suspicionOf`: an `and` condition that limits how strongly the queued job `j` may be suspected of
- * crashing its process. Empty if every job qualifies.
+ * crashing its process. A job is suspected if its last attempt ended because its executor was gone; more so after
+ * several interruptions, and most if it has only one attempt left. Empty if every job qualifies.
  */
 export function andSuspicionAtMost(max: Suspicion = 'last_start'): Statement {
   switch (max) {

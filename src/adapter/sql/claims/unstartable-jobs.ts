@@ -4,7 +4,10 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { isStartable } from './may-start.ts';
 
-/** The jobs that aren't startable among the first 1,000 due jobs of a lane. They block the jobs behind them. */
+/**
+ * The jobs with a cancel request or no attempt left, among the first 1,000 due jobs of a lane (one queue, name, version
+ * and priority). They block the jobs behind them.
+ */
 export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros): Statement {
   return sql`
     with head as materialized (

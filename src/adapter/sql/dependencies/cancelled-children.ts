@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { resolveCandidates } from './resolve-candidates.ts';
 
-/** The keys of the jobs' children that were cancelled by a parent, in key order, which is the order of locking. */
+/**
+ * The keys of the jobs' children that were cancelled because a parent didn't succeed. Sorted by key, the order in which
+ * job rows are locked.
+ */
 export function cancelledChildren(t: Tables, parents: readonly RowKey[]): Statement {
   return sql`${selectCancelled(t, parents, sql`distinct j.scope_hash, j.id`)} order by j.scope_hash, j.id`;
 }

@@ -3,10 +3,11 @@ import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 
 /**
- * Whether a job has children. Lets most settlements skip the statement that resolves them.
+ * Whether a job has children (jobs that depend on it). When a job without any finishes, the statement that queues or
+ * cancels children can be skipped.
  *
- * It reads the first entry of a range in the order of `durable_job_dependency_resolve`, so that PostgreSQL uses that
- * index regardless of statistics. Otherwise, when a few parents have most of the children, it scans all dependencies
+ * It reads the first entry of a range in the order of the index `durable_job_dependency_resolve`, so that PostgreSQL
+ * uses it regardless of statistics. Otherwise, when a few parents have most of the children, it scans all dependencies
  * for each childless job (measured: 9 ms instead of 8 µs with 50,000 rows). The range has an upper bound because the
  * scan would also read the dead entries after it while an old transaction is open.
  */

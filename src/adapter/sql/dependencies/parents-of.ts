@@ -10,7 +10,10 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
   `;
 }
 
-/** The `ParentsState` of the job `j`. */
+/**
+ * The `ParentsState` of the job `j`: `dead` if a parent failed, was cancelled or was deleted, `ready` if all parents
+ * succeeded, otherwise `waiting`.
+ */
 export function parentsState(t: Tables): Statement {
   const parents = sql`select 1 from ${t.dependency} d where d.scope_hash = j.scope_hash and d.job_id = j.id`;
 

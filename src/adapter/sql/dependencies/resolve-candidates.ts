@@ -4,7 +4,10 @@ import { hasState } from '../has-state.ts';
 import { isParent } from './is-parent.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** Selects the keys of the jobs to resolve. Uses `durable_job_dependency_resolve` and `durable_job_awaiting`. */
+/**
+ * Selects the keys of the jobs to resolve, that is, to queue or cancel according to their parents' states. Uses the
+ * indexes `durable_job_dependency_resolve` and `durable_job_awaiting`.
+ */
 export function resolveCandidates(t: Tables, { of, keys }: Candidates): Statement {
   switch (of) {
     case 'keys':

@@ -4,8 +4,8 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
 /**
- * Marks a message as processed, in the same transaction as its effects. If no row is returned, this delivery must not
- * commit.
+ * Marks a message's inbox row as processed, in the same transaction as the consumer's writes. If no row is returned,
+ * this delivery has lost its lease and must not commit.
  */
 export function completeReceipt({ inbox }: Tables, { messageId, consumer, token }: Receipt, now: Micros): Statement {
   return sql`

@@ -4,8 +4,9 @@ import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 
 /**
- * Dead-letters a message that has reached `maxFailures` and whose lease expired in an isolated try (see
- * `takeOverReceipt`).
+ * Dead-letters a suspect: a message that may have crashed its process. It must have reached `maxFailures`, and its
+ * lease must have expired in a try that ran apart from other suspects, which `takeOverReceipt` records by setting
+ * `next_attempt_at`.
  */
 export function deadLetterSuspect(
   { inbox }: Tables,

@@ -3,8 +3,8 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 
 /**
- * Deletes the receipts of messages processed before a time. Dead letters are kept for an operator. Starts with a CTE
- * because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
+ * Deletes the receipts (inbox rows) of messages processed before a time. Dead letters are kept for an operator. Starts
+ * with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
  */
 export function deleteReceipts({ inbox }: Tables, before: Micros, limit: number): Statement {
   return sql`

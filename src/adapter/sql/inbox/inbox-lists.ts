@@ -6,8 +6,8 @@ import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
 
 /**
- * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the last one first. Each state is
- * read separately, in the order of the index.
+ * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the most recent first. Each state
+ * is read separately, in the order of the index on `(state, finished_at)`.
  */
 export function listDeadLettered(
   { inbox }: Tables,
@@ -38,7 +38,10 @@ export function listDeadLettered(
   `;
 }
 
-/** Makes a listed message due with no failures, so that the next delivery acquires it. No row: it isn't listed. */
+/**
+ * Makes a message that `listDeadLettered` lists due with no failures, so that the next delivery acquires it. Returns no
+ * row for any other message.
+ */
 export function reviveReceipt({ inbox }: Tables, messageId: string, consumer: string, now: Micros): Statement {
   return sql`
     update ${inbox}
@@ -53,7 +56,7 @@ export function receiptExists({ inbox }: Tables, messageId: string, consumer: st
   return sql`select 1 as found from ${inbox} where message_id = ${messageId} and consumer = ${consumer}`;
 }
 
-/** Resends a message that was already sent. It keeps its original position within its ordering key. */
+/** Resends an outbox message that was already sent. It keeps its original position within its ordering key. */
 export function resendSentMessage({ outbox }: Tables, id: string, documentSha256: string, now: Micros): Statement {
   return sql`
     update ${outbox}

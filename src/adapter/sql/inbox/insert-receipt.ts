@@ -5,8 +5,8 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
 /**
- * Inserts the receipt for a first delivery. Of two concurrent deliveries, one gets the row; the other waits and gets
- * none.
+ * Inserts the receipt (inbox row) for a message's first delivery to a consumer. Of two concurrent deliveries, one gets
+ * the row; the other waits and gets none.
  */
 export function insertReceipt(
   { inbox }: Tables,

@@ -4,8 +4,8 @@ import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 
 /**
- * Marks a message that its broker is about to discard: `finished_at` on an unfinished receipt. The state stays, so the
- * mark survives a crash of the last try, and any release handles a later delivery as usual.
+ * Marks a message that its broker is about to discard: sets `finished_at` on its unfinished inbox row. The state stays,
+ * so the mark survives a crash of the last try, and every version of this library handles a later delivery as usual.
  */
 export function markDiscarded(
   { inbox }: Tables,

@@ -7,7 +7,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 export const leaseExpiredError =
   'The lease expired before the callback ended: its process crashed, was blocked or lost the database.';
 
-/** The error with which a receipt is listed after `markDiscarded`. */
+/** The error that the dead-letter list shows for a message that `markDiscarded` has marked. */
 export const discardedError =
   "The message reached its queue's delivery limit before it was processed, so the broker discards or dead-letters it " +
   'instead of redelivering it. Replay it, or publish it again.';

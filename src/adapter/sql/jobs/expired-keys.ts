@@ -14,7 +14,10 @@ export interface ExpiredPage {
   readonly limit: number;
 }
 
-/** The keys of expired jobs that follow a row, oldest first. Reads `durable_job_finished`. */
+/**
+ * A keyset page of the keys of jobs that finished in `state` before `before`, oldest first. Reads the index
+ * `durable_job_finished`.
+ */
 export function expiredKeys(
   t: Tables,
   { state, before, limit }: ExpiredPage,

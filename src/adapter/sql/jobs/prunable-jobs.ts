@@ -4,11 +4,11 @@ import { isParent } from '../dependencies/is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
 /**
- * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans `durable_job_finished` in
- * order and stops at the limit.
+ * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans the index
+ * `durable_job_finished` in order and stops at the limit.
  */
 export function prunableJobs(t: Tables, prunable: Prunable): Statement {
-  // The offset keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
+  // `offset 0` keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
   const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
     select 1
     from ${t.dependency} d

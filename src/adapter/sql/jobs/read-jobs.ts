@@ -29,8 +29,9 @@ const attemptColumns = new Raw(
 );
 
 /**
- * All attempts of a job, in order. The last one may have no row, because of `keep` or because version 0.2.0 started it;
- * it is then derived from the job's row. Skips rows left by an earlier job with the same key that was deleted manually.
+ * All attempts of a job, in order. The last one may have no row, because of the job's retention option `keep` or
+ * because version 0.2.0 of this library started it; it is then derived from the job's row. Skips rows left by an
+ * earlier job with the same key that was deleted manually.
  */
 export function readAttempts(t: Tables, scopeHash: string, id: string): Statement {
   return sql`

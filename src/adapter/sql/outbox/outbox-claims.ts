@@ -2,7 +2,10 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { OutboxState, StopCode } from '../../../core/messages/outbox-states.ts';
 import { Raw } from '../statement.ts';
 
-/** The messages that a relay claims, and the fencing token and lease that it sets on them. */
+/**
+ * The messages that an outbox relay (`jobs.relay()`, which sends them) claims, and the fencing token and lease that it
+ * sets on them.
+ */
 export type MessageClaim = {
   readonly token: string;
   readonly now: Micros;

@@ -21,7 +21,10 @@ export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: nu
   `;
 }
 
-/** The condition is repeated, because a replay may have made a message pending since it was read. */
+/**
+ * Deletes messages that `finishedMessageIds` selected. `finished_at` is checked again, because replaying a dead letter
+ * may have made a message pending since then.
+ */
 export function deleteMessagesById({ outbox }: Tables, ids: readonly string[], before: Micros): Statement {
   const list: Statement = { sql: ids.map(() => '?').join(', '), params: [...ids] };
 

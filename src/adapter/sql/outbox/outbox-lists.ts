@@ -12,7 +12,10 @@ const listed = new Raw(
     'send_deadline, receipt, correlation_id, changed_by, created_at, finished_at',
 );
 
-/** Messages that an operator can act on: not sent, not discarded, and not being sent by a relay. */
+/**
+ * Messages that an operator can act on: not sent, not discarded, and not being sent by an outbox relay
+ * (`jobs.relay()`).
+ */
 const isWaiting = new Raw(`(state = 'pending' or (state = 'review' and finished_at is null))`);
 const isStopped = new Raw(`state = 'review' and finished_at is null`);
 
@@ -37,7 +40,10 @@ export function readMessage({ outbox }: Tables, id: string): Statement {
   return sql`select ${listed}, document from ${outbox} where id = ${id}`;
 }
 
-/** Counts the unsent messages and those in review. Each count uses its own index. */
+/**
+ * Counts the unsent messages and the stopped ones, which wait for an operator in the state `review`. Each count uses
+ * its own index.
+ */
 export function countMessages({ outbox }: Tables): Statement {
   return sql`
     select
@@ -50,7 +56,10 @@ export function firstDue({ outbox }: Tables): Statement {
   return sql`select (select next_send_at from ${outbox} where state = 'pending' order by next_send_at limit 1) as "firstDueAt"`;
 }
 
-/** Reads at most `limit` messages of each unsent state, in the order of an index. */
+/**
+ * Summarizes the backlog: the first due time, the oldest `pending` and `sending` messages, and the number of stopped
+ * ones. Reads at most `limit` messages of each state, in the order of an index.
+ */
 export function unsentMessages(t: Tables, limit: number): Statement {
   const oldest = (state: OutboxState) => sql`
     select min(created_at) from (

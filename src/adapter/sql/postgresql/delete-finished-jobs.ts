@@ -6,7 +6,8 @@ import { sql, type Statement } from '../statement.ts';
 /**
  * Deletes finished jobs with their attempts and their dependencies on parents. The conditions are rechecked under the
  * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies
- * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent.
+ * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent, which
+ * counts as cancelled.
  */
 export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   return sql`

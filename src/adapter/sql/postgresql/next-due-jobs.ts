@@ -6,9 +6,9 @@ import type { Tables } from '../tables.ts';
 
 /**
  * A page of queued jobs, earliest due first. The end of the page is found in the index alone, so only the page's rows
- * are read from the table. Each lane is read with an order and a limit; otherwise PostgreSQL scans the whole table for
- * a lane that makes up most of it. The end is only a due time: if it included the creation time, the scan would pass
- * over all jobs with that due time (200 ms for a million).
+ * are read from the table. Each lane (queue, name, version and priority) is read with an order and a limit; otherwise
+ * PostgreSQL scans the whole table for a lane that makes up most of it. The end is only a due time: if it included the
+ * creation time, the scan would pass over all jobs with that due time (200 ms for a million).
  *
  * @param waitingLanes the CTE `lane`: the lanes with queued jobs
  */

@@ -3,8 +3,8 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * The lanes that follow `after` in `durable_job_claim`. A skip scan: one or two index lookups per lane, regardless of
- * the number of queued jobs.
+ * The lanes (distinct combinations of queue, name, version and priority) that follow `after` in the index
+ * `durable_job_claim`. A skip scan: one or two index lookups per lane, regardless of the number of queued jobs.
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   return sql`

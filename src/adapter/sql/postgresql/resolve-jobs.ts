@@ -10,10 +10,10 @@ import { sql, type Statement } from '../statement.ts';
  * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
  * along with their awaiting descendants.
  *
- * This must be a separate statement after the parents' settlement: as part of it, it would read that statement's old
- * snapshot (measured: 733 of 1,600 children stranded). It locks no parent, because one slow transaction there would
- * block everything behind it. The candidates are materialized first: otherwise, without statistics, the planner starts
- * by joining the parents with all awaiting jobs of their scope.
+ * This must be a separate statement after the one that finishes the parents: merged into that one, it would read the
+ * parents' states from an old snapshot (measured: 733 of 1,600 children were left awaiting). It locks no parent,
+ * because one slow transaction there would block everything behind it. The candidates are materialized first:
+ * otherwise, without statistics, the planner starts by joining the parents with all awaiting jobs of their scope.
  *
  * The children of a cancelled job are looked up per job (`lateral`, `offset 0`), and only if it has any. The state is
  * checked outside the joins. Inside them, the planner expects few awaiting jobs and reads them all for each updated job

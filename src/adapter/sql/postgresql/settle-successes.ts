@@ -9,8 +9,9 @@ import type { Tables } from '../tables.ts';
 import { hasState } from '../has-state.ts';
 
 /**
- * Fast path for successes. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile
- * or are no longer owned are left to the general path.
+ * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with the retention option
+ * `keep: 'nothing'`. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile or are
+ * no longer owned are left to the general path (`readJobs`, then `writeJobs`).
  *
  * Returns one row: the tokens of the settled attempts, and of those whose jobs have children.
  */
@@ -77,8 +78,9 @@ function lockedByRowId(t: Tables, { rowIds, tokens, keep }: Successes): Statemen
 }
 
 /**
- * Excludes jobs with rows that the statement would leave behind. A progress report writes an attempt row and moves the
- * job, but a later version of the job can reuse the first `ctid`. `offset 0` keeps the check an index lookup.
+ * Excludes jobs with rows that the statement would leave behind. A progress report writes an attempt row. It also gives
+ * the job a new `ctid`, but that doesn't exclude the job: a later row version can reuse the first `ctid`. `offset 0`
+ * keeps the check an index lookup.
  */
 function andNoRowIsLeft(t: Tables, keep: Keep): Statement {
   switch (keep) {

@@ -3,14 +3,17 @@ import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** The lock timeout. Ample for a settlement in progress; an application transaction may lock a parent much longer. */
+/**
+ * The lock timeout. Ample for a settlement (the write of a parent's outcome) in progress; an application transaction
+ * may lock a parent much longer.
+ */
 const longestWait = '2s';
 
 /**
  * Increments the revision of the children's running parents, so that a concurrent settlement notices the children. Runs
  * after the children commit and before their parents' states are read. It waits for a settlement in progress, so that
- * read sees the outcome. A later settlement finds its job changed and resolves the children itself. No lock outlives
- * the statement.
+ * the later read of those states sees the outcome. A later settlement finds its job changed and queues or cancels the
+ * children itself. No lock outlives the statement.
  */
 export function touchParents(t: Tables, children: readonly RowKey[]): Statement {
   return sql`

@@ -12,8 +12,8 @@ export const recurringColumns = new Raw(
 );
 
 /**
- * The new `last_fire_at` for the row `advanced`. It never decreases, so an occurrence fired early by a fast clock remains
- * the last one until its time has passed.
+ * The new `last_fire_at` in `advanceRecurring`, whose row `advanced` has the new values. It never decreases, so an
+ * occurrence fired early by a process whose clock is ahead remains the last one until its time has passed.
  */
 export const lastFired = new Raw(
   `case when last_fire_at > advanced.new_last then last_fire_at else coalesce(advanced.new_last, last_fire_at) end`,
@@ -118,8 +118,8 @@ export function farthestRecurring(t: Tables): Statement {
 }
 
 /**
- * Rewinds recurring jobs that a fast clock advanced too far. Skips rows created after `now`, because then it is this
- * process's clock that is behind.
+ * Rewinds recurring jobs that were advanced too far by a process whose clock was ahead. Skips rows created after `now`,
+ * because then it is this process's clock that is behind.
  */
 export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutBack, now: Micros): Statement {
   return sql`

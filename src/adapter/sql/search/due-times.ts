@@ -4,7 +4,8 @@ import type { Tables } from '../tables.ts';
 import type { DueTimesPart } from './search-statements.ts';
 
 /**
- * The due and creation times of the next jobs in the lanes that are due first.
+ * The due and creation times of the next jobs in the `most` lanes that are due first, up to `share` jobs per lane. A
+ * lane is the queued jobs with one queue, name, version and priority.
  *
  * @param waitingLanes the CTE `lane`: the lanes with queued jobs
  * @param joined the database's aggregate that joins `times` with commas

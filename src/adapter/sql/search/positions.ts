@@ -1,7 +1,7 @@
 import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
-/** A limit higher than any real number of lanes. */
+/** A limit higher than any real number of lanes (combinations of queue, name, version and priority). */
 export const allLanes = 1_000_000;
 
 /** Every sort order ends with the primary key, so that it is total. */

@@ -18,7 +18,10 @@ export interface SearchStatements {
   readonly examinedPerStatement: number;
   /** How many index entries one statement may count. */
   readonly countedPerStatement: number;
-  /** The maximum size of a `SmallSet` that is read in full. Its rows are scattered across the table. */
+  /**
+   * The maximum size of a `SmallSet` (index ranges that cover all matches, unsorted) that is read in full. Its rows are
+   * scattered across the table.
+   */
   readonly maxSmallSetSize: number;
   /** The substring position function, which returns 0 for no match. */
   readonly positionOf: Raw;
@@ -29,7 +32,7 @@ export interface SearchStatements {
   created(t: Tables, part: BackwardPart): Statement;
   /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
   ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement;
-  /** Earliest due first. Uses `durable_job_claim`, one range per lane. */
+  /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). */
   due(t: Tables, part: DuePart): Statement;
   /** A page filtered only by lane, in one statement to save a round trip. The fallback is `dueTimes`, then `due`. */
   duePage?(t: Tables, page: DuePage): Statement;

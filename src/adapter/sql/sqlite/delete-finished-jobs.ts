@@ -27,7 +27,10 @@ export function deleteDependenciesOf(t: Tables, jobs: readonly JobStateRow[]): S
   return sql`delete from ${t.dependency} where (scope_hash, job_id) in (${keysOf(jobs)})`;
 }
 
-/** Step 4: the dependencies on succeeded jobs. Those on other jobs remain, so the children see a missing parent. */
+/**
+ * Step 4: the dependencies on succeeded jobs. Those on other jobs remain, so the children see a missing parent, which
+ * counts as cancelled.
+ */
 export function deleteDependenciesOn(t: Tables, jobs: readonly JobStateRow[]): Statement {
   return sql`delete from ${t.dependency} where (scope_hash, parent_id) in (${keysOf(jobs)})`;
 }

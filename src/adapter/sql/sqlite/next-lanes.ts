@@ -3,9 +3,10 @@ import type { Tables } from '../tables.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
- * The lanes that follow `after` in `durable_job_claim`. A skip scan: a few index lookups per lane, regardless of the
- * number of queued jobs. A lane is encoded as a JSON array, because a scalar subquery has one column. The row
- * comparison `(queue, name, version) > …` is avoided because SQLite would step through all jobs of the previous lane.
+ * The lanes (distinct combinations of queue, name, version and priority) that follow `after` in the index
+ * `durable_job_claim`. A skip scan: a few index lookups per lane, regardless of the number of queued jobs. A lane is
+ * encoded as a JSON array, because a scalar subquery has one column. The row comparison `(queue, name, version) > …` is
+ * avoided because SQLite would step through all jobs of the previous lane.
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
   const { queue, name, version, priority } = after;

@@ -9,7 +9,7 @@ import { jsonRows } from './json-rows.ts';
 import { columnOf } from './patch-jobs.ts';
 import { hasState } from '../has-state.ts';
 
-/** Step 1 of `settleSuccesses`, only with `keep: 'everything'`: records the attempts. */
+/** Writes the attempt rows. Runs before `settleSuccesses`, and only for the retention option `keep: 'everything'`. */
 export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const outcome =
     attempts.results === null
@@ -25,8 +25,9 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
 }
 
 /**
- * Fast path for successes. It finds the jobs by the rowid that their claim returned, which avoids a lookup by the long
- * primary key. Returns the rowids of the settled jobs; the rest are left to the general path.
+ * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
+ * It finds the jobs by the rowid that their claim returned, which avoids a lookup by the long primary key. Returns the
+ * rowids of the settled jobs; the rest are left to the general path (`readJobs`, then `writeJobs`).
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const owned = sql`select j.rowid ${ownedJobs(t, attempts)}`;

@@ -83,7 +83,7 @@ export const sqliteSearch: SearchStatements = {
   `,
 };
 
-/** The CTE `lane`: the lanes with queued jobs. */
+/** The CTE `lane`: each combination of queue, name, version and priority that has queued jobs. */
 function waitingLanes(t: Tables): Statement {
   return sql`lane(lane_queue, lane_name, lane_version, lane_priority) as (${nextLanes(t, beforeAllLanes, allLanes)})`;
 }

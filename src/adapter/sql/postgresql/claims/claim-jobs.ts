@@ -16,8 +16,8 @@ import { startedJobs } from './started-jobs.ts';
 const plannedFor = [100, 500];
 
 /**
- * Starts due jobs of the given lanes. Rows are locked per lane with SKIP LOCKED, so concurrent claims neither collide
- * nor wait.
+ * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). Rows are locked per lane with
+ * SKIP LOCKED, so concurrent claims neither collide nor wait.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);

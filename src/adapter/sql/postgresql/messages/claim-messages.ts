@@ -4,9 +4,9 @@ import type { Tables } from '../../tables.ts';
 import { hasState } from '../../has-state.ts';
 
 /**
- * Claims outbox messages for a relay with SKIP LOCKED, so concurrent relays neither collide nor wait. A message that is
- * still `sending` was abandoned by its relay, which counts as a failure. The next due time is jittered, so that a
- * message that crashes its process is retried apart from the rest of its batch.
+ * Claims outbox messages for a relay (`jobs.relay()`, which sends them). Uses SKIP LOCKED, so concurrent relays neither
+ * collide nor wait. A message that is still `sending` was abandoned by its relay, which counts as a failure. The next
+ * due time is jittered, so that a message that crashes its process is retried apart from the rest of its batch.
  */
 export function claimMessages(t: Tables, claim: MessageClaim): Statement {
   const { token, leaseUntil, spread } = claim;

@@ -2,8 +2,9 @@ import { sql, values, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 
 /**
- * The creation time of the newest unfinished message of each ordering key, at one index lookup per key regardless of
- * backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
+ * The creation time of the newest unfinished outbox message of each ordering key, at one index lookup per key
+ * regardless of backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
+ * So for a key without messages, the row of a smaller key may be returned.
  */
 export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
   return sql`

@@ -1,12 +1,13 @@
 import { Raw, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 
-/** About 20,000 receipts. */
+/** The number of table pages to read: about 20,000 receipts (inbox rows). */
 const pages = new Raw('500');
 
 /**
- * The last pages of the table, and those around the receipt that was processed last: after pruning, new rows fill the
- * freed pages. PostgreSQL 13 has no TID range scan and would read everything, so there only a small table is read.
+ * Selects recently written receipts without an index. Reads the last pages of the table, and those around the receipt
+ * that was processed last: after pruning, new rows fill the freed pages. PostgreSQL 13 has no TID range scan and would
+ * read everything, so there only a small table is read.
  */
 export function recentReceipts({ inbox }: Tables): Statement {
   const size = sql`pg_relation_size(${inbox.sql}::text::regclass) / current_setting('block_size')::int`;

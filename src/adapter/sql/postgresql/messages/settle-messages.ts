@@ -3,9 +3,9 @@ import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 
 /**
- * Records the outcomes of messages that a relay holds. `limit` is a planner hint that prevents a full table scan.
- * Token and state are join conditions: as filters, the planner would expect one matching message, and compare every
- * held message with every outcome.
+ * Records the outcomes of sending the messages that an outbox relay (`jobs.relay()`) has claimed. `limit` is a planner
+ * hint that prevents a full table scan. Token and state are join conditions: as filters, the planner would expect one
+ * matching message, and compare every held message with every outcome.
  */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
   return prepared(sql`

@@ -17,9 +17,9 @@ const newToken = new Raw(
 );
 
 /**
- * Starts due jobs of the given lanes. The statement takes the write lock before it reads, so no other process can
- * interleave. Each lane is read separately, in index order and up to the limit: sorting all due jobs would make
- * draining a backlog quadratic.
+ * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). The statement takes the write
+ * lock before it reads, so no other process can interleave. Each lane is read separately, in index order and up to the
+ * limit: sorting all due jobs would make draining a backlog quadratic.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const { lanes, executorId, limit, now } = claim;

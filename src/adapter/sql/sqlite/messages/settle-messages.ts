@@ -4,7 +4,7 @@ import type { Tables } from '../../tables.ts';
 import { jsonRows } from '../json-rows.ts';
 import { hasState } from '../../has-state.ts';
 
-/** Records the outcomes of messages that a relay holds. */
+/** Records the outcomes of sending the messages that an outbox relay (`jobs.relay()`) has claimed. */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
   return prepared(sql`
     update ${t.outbox}
