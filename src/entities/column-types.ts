@@ -1,7 +1,7 @@
 import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty, type Platform } from '@mikro-orm/core';
 
 // MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
-// is.
+// is. These subclasses therefore keep the library's column types fixed.
 
 export class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
@@ -31,7 +31,7 @@ export const column = {
 /**
  * Tables that were generated with the application's mapping may have other types, such as `text` for `varchar`. They
  * work, and converting them would rewrite the tables under an exclusive lock, so the schema diff leaves the types
- * alone. Every entity has a string column, which does this for all of its columns.
+ * alone. `FixedStringType` calls this for all columns of its entity, and every entity has a string column.
  */
 function keepExistingTypes(properties: readonly EntityProperty[]): void {
   for (const property of properties) {

@@ -9,8 +9,8 @@ export const inboxStates = ['processing', 'processed', 'failed', 'dead_lettered'
 export type InboxState = (typeof inboxStates)[number];
 
 /**
- * The receipt of a message for one consumer. Read-only. Timestamps are microseconds since the Unix epoch, and absent
- * values are null.
+ * The inbox record of a received message for one consumer, by which redeliveries are deduplicated. Read-only.
+ * Timestamps are microseconds since the Unix epoch, and absent values are null.
  */
 class DurableInboxMessage {
   declare [PrimaryKeyProp]?: ['messageId', 'consumer'];
@@ -35,7 +35,10 @@ class DurableInboxMessage {
   leaseUntil!: number | null;
   /** Failures recorded so far. */
   failureCount!: number;
-  /** When a failed message may be retried, in microseconds since the Unix epoch. */
+  /**
+   * When a failed message may be retried, in microseconds since the Unix epoch. Also set while a message that may have
+   * crashed its process is being processed again.
+   */
   nextAttemptAt!: number | null;
   /** The last error, truncated to 8 KiB. */
   lastError!: string | null;
@@ -81,7 +84,7 @@ export const inboxMessageSchema: EntitySchema<DurableInboxMessage> = defineEntit
     ),
   ],
   indexes: [
-    // Pruning: finished receipts by state and time.
+    // Pruning: finished messages by state and time.
     createIndex('durable_inbox_message_finished', '(state, finished_at) where finished_at is not null'),
   ],
 });

@@ -20,7 +20,10 @@ class DurableJobAttempt {
   token!: string;
   /** The executor that started it. */
   executorId!: string;
-  /** The state of the attempt. It is `failed` even if the job is retried; `snoozed` isn't a failure. */
+  /**
+   * The state of the attempt. It is `failed` even if the job is retried; `snoozed` (postponed by the handler) isn't a
+   * failure.
+   */
   state!: AttemptState;
   /** The progress in percent, 0 to 100. */
   progress!: number;

@@ -19,7 +19,8 @@ class DurableJobDependency {
 export { DurableJobDependency as JobDependency };
 
 /**
- * Rows are inserted and pruned with the child job, and never updated. No CHECK constraints: every column is in the key.
+ * Rows are inserted with the child job, deleted with it or with a succeeded parent, and never updated. No CHECK
+ * constraints: every column is in the key.
  */
 export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEntity<DurableJobDependency>({
   class: DurableJobDependency,
@@ -33,7 +34,8 @@ export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEnt
     parentId: column.string().fieldName('parent_id').length(128).primary(),
   },
   indexes: [
-    // Resolving and pruning: a parent's children. Without `job_id`, SQLite uses the primary key and scans the scope.
+    // A parent's children, to queue or cancel them when it finishes, and for pruning. Without `job_id` in this index,
+    // SQLite uses the primary key and scans the scope.
     createIndex('durable_job_dependency_resolve', '(scope_hash, parent_id, job_id)'),
   ],
 });

@@ -10,7 +10,7 @@ import { CheckedStringType } from './checked-string-type.ts';
 export const executorStates = ['active', 'lapsed', 'stopped'] as const;
 export type ExecutorState = (typeof executorStates)[number];
 
-/** An executor and its lease. Read-only. Timestamps are microseconds since the Unix epoch. */
+/** An executor (worker) and its lease. Read-only. Timestamps are microseconds since the Unix epoch. */
 class DurableExecutor {
   /** Generated each time an executor starts. */
   id!: string;

@@ -19,16 +19,22 @@ class DurableJob {
   scopeHash!: string;
   /** Second part of the key: the id that you gave, or a UUIDv7 generated with the submission. */
   id!: string;
-  /** The scope in readable form. Rows are identified by the hash. */
+  /** The scope (the namespace of job ids, such as a tenant) in readable form. Rows are identified by the hash. */
   scope!: string;
 
   /** Name of the definition that runs the job. */
   name!: string;
   /** Version of that definition. */
   version!: string;
-  /** The payload as a JSON string, byte for byte as submitted. Part of the job's identity. */
+  /**
+   * The payload as a JSON string, byte for byte as submitted. Part of the job's identity: submitting the same key with
+   * another value is a conflict.
+   */
   payload!: string;
-  /** The repaired payload as a JSON string. Handlers get it instead of the submitted one. Not part of the identity. */
+  /**
+   * The payload as repaired by an operator, as a JSON string. Handlers get it instead of the submitted one. Not part of
+   * the identity.
+   */
   payloadOverride!: string | null;
 
   /** The queue of the job. */
@@ -37,7 +43,10 @@ class DurableJob {
   priority!: number;
   /** The maximum number of attempts, as submitted. Part of the job's identity. */
   maxAttempts!: number;
-  /** The current maximum number of attempts. Snoozing and resurrecting raise it. */
+  /**
+   * The current maximum number of attempts. It is raised when a handler postpones the job (snooze) and when an operator
+   * requeues it with new attempts (resurrect).
+   */
   attemptLimit!: number;
   /** `notBefore` as submitted, in microseconds since the Unix epoch. Part of the job's identity. */
   initialNotBefore!: number | null;
@@ -52,7 +61,7 @@ class DurableJob {
   failureCount!: number;
   /** The fencing token of the running attempt, a UUIDv4; null unless the job is running. */
   attemptToken!: string | null;
-  /** The executor that holds the running attempt. */
+  /** The executor (worker) that holds the running attempt. With `keep: 'job'`, it can remain after success. */
   executorId!: string | null;
   /** Whether an interrupted job is requeued automatically (`requeue`) or waits for an operator (`hold`). */
   onInterrupt!: 'hold' | 'requeue';
@@ -86,7 +95,7 @@ class DurableJob {
   recurringId!: string | null;
   /** W3C `traceparent` at the submission. */
   traceParent!: string | null;
-  /** W3C `tracestate` at the submission. Baggage is its member `mikro-orm-jobs`. */
+  /** W3C `tracestate` at the submission. W3C baggage is stored in it, as the list member `mikro-orm-jobs`. */
   traceState!: string | null;
   /** The submission's metadata, as a JSON string. */
   metadata!: string | null;

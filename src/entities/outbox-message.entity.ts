@@ -27,7 +27,7 @@ class DurableOutboxMessage {
 
   /** The state of the message. `review` waits for an operator. */
   state!: OutboxState;
-  /** The fencing token of the relay that is sending the message, a UUIDv4; otherwise null. */
+  /** The fencing token of the outbox relay (`jobs.relay()`) that is sending the message, a UUIDv4; otherwise null. */
   lockToken!: string | null;
   /** When the lease of that relay expires, in microseconds since the Unix epoch. */
   leaseUntil!: number | null;
@@ -50,7 +50,7 @@ class DurableOutboxMessage {
   correlationId!: string | null;
   /** W3C `traceparent` when it was added. */
   traceParent!: string | null;
-  /** W3C `tracestate` when it was added. Baggage is its member `mikro-orm-jobs`. */
+  /** W3C `tracestate` when it was added. W3C baggage is stored in it, as the list member `mikro-orm-jobs`. */
   traceState!: string | null;
   /** Microseconds since the Unix epoch, strictly increasing within the process that added it. */
   createdAt!: number;

@@ -21,7 +21,7 @@ class DurableRecurringJob {
   scopeHash!: string;
   /** Second part of the key: the id that you gave. */
   id!: string;
-  /** The scope in readable form. Rows are identified by the hash. */
+  /** The scope (the namespace of job ids, such as a tenant) in readable form. Rows are identified by the hash. */
   scope!: string;
 
   /** The cron expression as given. */
