@@ -7,7 +7,7 @@ import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/oper
 import type { Store } from '../core/contracts/store.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
 
-/** Completes `MemoryJobStore`, which is public, to the internal `Store` contract that `control` needs. */
+/** Extends the public `MemoryJobStore` with the methods of the internal `Store` contract, which the admin API needs. */
 export class MemoryAdminStore extends MemoryJobStore implements Store {
   readonly #database: MemoryStoreParts['database'];
 
@@ -42,7 +42,10 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
   }
 }
 
-/** Repeats the jobs that a parent blocked until none is left or none changes, so that the key order doesn't matter. */
+/**
+ * Requeues jobs. One that is refused because a parent hasn't succeeded is tried again, until none is left or a round
+ * changes nothing, so that a child may come before its parent in `keys`.
+ */
 async function requeueAll(
   keys: readonly JobKey[],
   requeue: (key: JobKey) => Promise<RetryAnswer>,

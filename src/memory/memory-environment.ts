@@ -20,7 +20,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
     return work(undefined);
   }
 
-  /** Nothing is rolled back if `work` or the settlement fails. */
+  /** Nothing is rolled back if `work` fails, or `settle`, which records the attempt's outcome. */
   async transactional<T>(
     em: undefined,
     work: (em: undefined) => Promise<T>,

@@ -61,8 +61,8 @@ export interface MemoryExecutorOptions extends ExecutorOptions {
  * Jobs have the same states, retries, dependencies, concurrency limits and recurring schedules as with `Jobs`. Features
  * that need a database are missing:
  *
- * - No transactions and no unit of work: `stage(em, …)` accepts any `em` and enqueues the job immediately, even if your
- * transaction is rolled back.
+ * - No transactions and no `jobs.unitOfWork`: `stage(em, …)` accepts any `em` and enqueues the job immediately, even if
+ *   your transaction is rolled back.
  * - No EntityManager: `job.em` is undefined.
  * - `job.transactional(work)` calls `work` and then completes the attempt. If either fails, nothing is rolled back.
  *
@@ -77,7 +77,8 @@ export interface MemoryExecutorOptions extends ExecutorOptions {
  */
 export class MemoryJobs extends WithoutScope {
   /**
-   * The store that executors use to claim and settle jobs, in all scopes. Application code uses `submit` and `scope`.
+   * The store that executors use to claim jobs and record their outcomes, in all scopes. Application code uses `submit`
+   * and `scope`.
    */
   readonly store: JobStore & JobQueries;
   /** Pauses queues and sets their concurrency limits, across all executors. */

@@ -16,7 +16,10 @@ import { matcherOf } from './operations/matcher-of.ts';
 import { groupBy } from './tables/group-by.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 
-/** The in-memory queries about queued jobs. Lane counts are exact, because all jobs are scanned. */
+/**
+ * The in-memory queries about queued jobs. The counts per lane (here: queue, name and version) are exact, because all
+ * jobs are scanned.
+ */
 export class MemoryLaneQueries implements LaneQueries {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

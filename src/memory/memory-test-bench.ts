@@ -8,7 +8,7 @@ import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStores } from './memory-stores.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 
-/** Adapts the memory stores, which have no transactions, to the testing kit. */
+/** Adapts the memory stores, which have no transactions, to the helpers of `mikro-orm-jobs/testing`. */
 export class MemoryTestBench implements TestBench<undefined> {
   readonly clock: SettableClock;
   readonly logger: Logger;

@@ -51,7 +51,11 @@ export function applyAction<Result>(
   return result;
 }
 
-/** Applies a transition of a running attempt. @returns null if the attempt doesn't own its job */
+/**
+ * Applies a state transition of a running attempt, after checking its fencing token.
+ *
+ * @returns null if the attempt doesn't own its job
+ */
 export function applyFenced<Result>(
   database: MemoryDatabase,
   ref: AttemptRef,
@@ -86,7 +90,11 @@ export function endAttempt<Result>(
   return applyFenced(database, ref, decide, now) ?? whyNotEnded(ref, attemptStatusOf(database, ref));
 }
 
-/** Stores an outcome, and deletes a job with `keep: 'nothing'`. @returns null if the attempt doesn't own its job */
+/**
+ * Stores an attempt's outcome. Deletes a job with `keep: 'nothing'` if its first attempt succeeded without a result.
+ *
+ * @returns null if the attempt doesn't own its job
+ */
 export function settleAttempt(database: MemoryDatabase, settlement: Settlement, now: Micros): JobState | null {
   const state = applyFenced(database, settlement, job => settle(job, settlement, now), now);
   if (state === 'no_attempts_left') {

@@ -3,7 +3,8 @@ import type { StoredJob } from '../tables/stored-job.ts';
 
 /**
  * Deletes up to `limit` finished jobs with their attempts, except those that an awaiting job depends on. A succeeded
- * job is removed from its children's dependencies; any other job remains there as a missing parent.
+ * job is removed from its children's dependencies; any other job remains there as a missing parent, which counts as
+ * cancelled.
  *
  * @returns the deleted jobs
  */

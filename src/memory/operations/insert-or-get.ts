@@ -15,8 +15,8 @@ import { snapshotOf } from '../tables/snapshots.ts';
 import { newJob, type StoredJob } from '../tables/stored-job.ts';
 
 /**
- * Inserts the submissions, or returns the existing jobs with the same identity or unique key. Results are in input
- * order. Call it inside `atomically()`.
+ * Inserts the submissions, or returns the existing jobs with the same identity (scope and id) or unique key. Results
+ * are in input order. Call it inside `atomically()`.
  */
 export function insertOrGet(
   database: MemoryDatabase,
@@ -35,7 +35,8 @@ export function insertOrGet(
   }
   const created = met.filter(({ matched }) => matched === 'none').map(({ key }) => key);
   created.forEach(key => assertParentsExist(database, key));
-  // Emit no resolution events: the caller only ever sees the new jobs in their resolved state.
+  // Queue or cancel the new jobs whose parents have already finished. Emit no events for that: the caller never sees
+  // these jobs as `awaiting`.
   resolveJobs(database, created, Infinity, clock.now(), () => {});
 
   return met.map(({ key, matched }) =>

@@ -40,7 +40,7 @@ export function resolveJobs(
   return { queued, cancelled };
 }
 
-/** Resolves the dependents of a job that has finished. */
+/** Queues or cancels the awaiting children of a job that has finished. */
 export function resolveChildren(database: MemoryDatabase, parent: JobKey, now: Micros): void {
   resolveJobs(database, database.jobs.childrenOf(parent), Infinity, now);
 }

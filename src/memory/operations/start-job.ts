@@ -35,7 +35,7 @@ export function startJob(database: MemoryDatabase, job: StoredJob, executorId: s
   return attemptOf(started, token, now);
 }
 
-/** The fields of a running job that recovery needs. */
+/** The fields of a running job that are needed to recover it after its executor is gone. */
 export function runningAttemptOf({
   scope,
   id,

@@ -45,16 +45,22 @@ export class MemoryDatabase {
   readonly queues = new Table<StoredQueue>(this.#journal);
   /** By `keyOf`. */
   readonly recurring = new Table<StoredRecurringJob>(this.#journal);
-  /** By hash. */
+  /** The idempotency keys of `job.once()`, by the hash of scope and key. */
   readonly keys = new Table<StoredKey>(this.#journal);
   /** By period start and executor. */
   readonly statistics = new Table<PeriodCounts>(this.#journal);
   readonly audit = new AuditLog(this.#journal);
   readonly hints: NotificationChannel;
-  /** Called with the jobs whose dependencies were resolved, after the atomic operation that resolved them. */
+  /**
+   * Called after each `atomically()` with the awaiting jobs that it queued or cancelled because of their parents'
+   * states.
+   */
   onResolved: (jobs: readonly ResolvedJob[]) => void = () => {};
 
-  /** @param logger logs the errors of listeners. @default the console */
+  /**
+   * @param logger logs the errors thrown by listeners of `hints`, the notifications that wake executors.
+   * @default the console
+   */
   constructor(logger: Logger = consoleLogger) {
     this.hints = new NotificationChannel(logger);
   }

@@ -14,7 +14,8 @@ export interface StoredJob extends JobKey {
   readonly version: string;
   readonly payload: string;
   /**
-   * A payload repaired by an operator. Handlers get it instead of `payload`; submissions are never compared with it.
+   * A payload repaired by an operator. Handlers get it instead of `payload`; a repeated submission of the job is
+   * compared with `payload`, never with this.
    */
   readonly payloadOverride: string | null;
   readonly queue: string;

@@ -4,7 +4,10 @@ import type { StoredJob } from './stored-job.ts';
 /** The row of a recurring job, deeply frozen. */
 export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'>;
 
-/** Merges an upsert into the stored row. Keeps `lastFireAt`, and `nextFireAt` unless cron or time zone changed. */
+/**
+ * Merges an upsert into the stored row. Keeps `lastFireAt` and `isPaused`, and also `nextFireAt` unless cron or time
+ * zone changed.
+ */
 export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | undefined): StoredRecurringJob {
   const { scope, id, cron, timeZone, missed, overlap } = job;
   const isSameSchedule = stored?.cron === cron && stored.timeZone === timeZone;
