@@ -15,16 +15,22 @@ import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 import type { Deliveries, DeliveryHandle, Source } from './source.ts';
 
 export interface ConsumerOptions<Delivery> {
-  /** The consumer name under which the inbox stores receipts. @default the name of the queue */
+  /**
+   * The consumer name under which the inbox records handled messages, to skip their redeliveries.
+   * @default the name of the queue
+   */
   readonly consumer?: string;
   /** The maximum number of callbacks that run concurrently, 1 to 1,000. The connection pool caps it. @default 10 */
   readonly concurrency?: number;
-  /** Converts a delivery that wasn't sent by a relay into a message. If it throws, the delivery is rejected. */
+  /**
+   * Converts each delivery into a message. Set it for deliveries that aren't in the JSON format of the outbox relay
+   * (`jobs.relay()`). If it throws, the delivery is rejected.
+   */
   readonly read?: (delivery: Delivery) => Message;
   /**
    * Returns the ordering key of a delivery, or null for none. Messages with the same key are handled one at a time, in
    * order of arrival. If it throws, the delivery is rejected.
-   * @default the message's `key`, which a relay sends in the `ordering-key` header
+   * @default the message's `key`, which the outbox relay sends in the `ordering-key` header
    */
   readonly key?: (delivery: Delivery) => string | null;
 }
@@ -36,8 +42,9 @@ export interface ResolvedConsumerOptions<Delivery> extends Required<ConsumerOpti
 /** A consumer that receives deliveries from a queue until it is stopped. */
 export interface RunningConsumer {
   /**
-   * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Once
-   * no callback runs with a valid lease, it waits at most 30 seconds more and logs `stop_incomplete`. Never rejects.
+   * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Once no
+   * callback runs with a valid lease on its message, it waits at most 30 seconds more and logs `stop_incomplete`. Never
+   * rejects.
    */
   stop(): Promise<void>;
 }
@@ -66,7 +73,10 @@ export function resolveConsumerOptions<Delivery>(
   };
 }
 
-/** Handles the deliveries of a source in units of work, and reconnects when the connection is lost. */
+/**
+ * Handles the deliveries from a broker, each in a transaction of `jobs.unitOfWork.consume()`, and reconnects when the
+ * connection is lost.
+ */
 export class Consumer<Em extends EntityManager, Delivery> implements RunningConsumer {
   readonly #source: Source<Delivery>;
   readonly #inbox: BrokerInbox<Em>;
@@ -75,7 +85,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #status: ConsumerStatus;
   readonly #held: HeldMessages;
   readonly #stopping = new AbortController();
-  /** The units whose callbacks are running. */
+  /** The `unit` arguments of the callbacks that are running. */
   readonly #units = new Set<Unit<Em>>();
   readonly #delays = new Backoff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
@@ -96,13 +106,13 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#options = options;
     this.#status = new ConsumerStatus(source, messagingProblemsOf(jobs).reporter());
     this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, inbox: this.#inbox });
-    // Every try that waits for a connection adds a listener to this signal.
+    // Every message that waits for a database connection adds a listener to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
 
   /** Rejects if the first connection fails, or there is no such queue. */
   async start(): Promise<this> {
-    // Deliveries arrive in the async context in which the connection was opened.
+    // Leave the caller's async context: deliveries would inherit it from the connection that is opened in it.
     const first = runDetached(() => this.#open());
     this.#done = runDetached(() => this.#run(first));
     await first.catch(async (error: unknown) => {
@@ -134,7 +144,10 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#status.close();
   }
 
-  /** Waits for the running tries, with a deadline, because an unresponsive database would block them forever. */
+  /**
+   * Waits for the messages that are being handled, with a deadline, because an unresponsive database would block them
+   * forever.
+   */
   async #drain(): Promise<void> {
     const drained = this.#held.stop();
 
@@ -180,7 +193,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const { signal } = this.#stopping;
 
     while (!signal.aborted) {
-      // Deliveries that can't be handled would only count towards the queue's delivery limit.
+      // Stay disconnected while the database is unreachable: deliveries would only count towards the queue's delivery
+      // limit.
       if (this.#held.isPaused) {
         await sleep(null, signal, wake => (this.#held.onChange = wake));
         continue;

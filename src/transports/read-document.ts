@@ -1,9 +1,9 @@
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 
-/** The header in which a relay sends a message's `key`. */
+/** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
 export const keyHeader = 'ordering-key';
 
-/** Parses the JSON document that a relay sends. @throws InvalidMessageError */
+/** Parses the JSON document that the outbox relay sends. @throws InvalidMessageError */
 export function readDocument(document: string): Message {
   let read: unknown;
   try {

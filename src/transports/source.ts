@@ -24,9 +24,11 @@ export interface Intake<Delivery> {
    * consumer is busy, full or stopping, and at most 1 while it is paused.
    */
   freeCapacity(window?: number): number;
-  /** Whether the inbox is unreachable. */
+  /** Whether the inbox (the database table that records handled messages) is unreachable. */
   isPaused(): boolean;
-  /** Whether no first try runs or waits for a slot, although the consumer isn't paused. */
+  /**
+   * Whether no message is on its first try or waits for a concurrency slot for it, although the consumer isn't paused.
+   */
   isIdle(): boolean;
   /** Sets the one listener that is called, often, when `freeCapacity()` or `isPaused()` may have changed. */
   onChange(listener: () => void): void;
@@ -35,13 +37,13 @@ export interface Intake<Delivery> {
   /** Reports that a limit of the broker stops deliveries (`consumer_full`), or with null that it no longer does. */
   setFull(reason: string | null): void;
   /**
-   * Requeues a delivery that can't be held any longer, and with it all others of its key: a queue that orders by the
-   * latest delivery would otherwise return it behind them when the consumer ends.
+   * Requeues a delivery that can't be held any longer, and with it all others with its ordering key: a queue that
+   * orders by the latest delivery would otherwise return it behind them when the consumer ends.
    */
   release(handle: DeliveryHandle): void;
   /** Pauses the consumer unless the inbox answers in time. Never rejects. */
   checkInbox(): Promise<void>;
-  /** Ends this connection with `end()` and `giveBack([])`, and opens another once the consumer isn't paused. */
+  /** Ends this connection with `end()` and `requeueAndClose([])`, and opens another once the consumer isn't paused. */
   reconnect(): void;
 }
 
@@ -71,7 +73,7 @@ export interface DeliveryHandle {
 /** The reply to the broker. `afterMs` is the delay before the redelivery. */
 export type Answer = { readonly kind: 'ack' | 'reject' } | { readonly kind: 'requeue'; readonly afterMs: number };
 
-/** The trace context in a delivery's headers, as a relay sends it. */
+/** The trace context in a delivery's headers, as the outbox relay (`jobs.relay()`) sends it. */
 export function traceIn(header: (name: 'traceparent' | 'tracestate' | 'baggage') => unknown): Partial<TraceContext> {
   return {
     traceParent: header('traceparent') as string,

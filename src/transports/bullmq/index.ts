@@ -12,7 +12,7 @@ export interface BullmqOptions {
   readonly queue: Pick<Queue, 'addBulk'>;
 }
 
-/** The `data` of a BullMQ job that a relay added. Pass it to `jobs.unitOfWork.consume`. */
+/** The `data` of a BullMQ job that the outbox relay (`jobs.relay()`) added. Pass it to `jobs.unitOfWork.consume`. */
 export interface BullmqMessage extends Message {
   readonly correlationId?: string;
 }
@@ -33,7 +33,8 @@ export function bullmq(options: BullmqOptions): Transport {
   return Object.freeze({
     ...outageOnly,
     async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<PublishAnswer[] | void> {
-      // While Redis is down, its client buffers commands. One buffered batch is enough.
+      // While Redis is down, its client buffers commands. Add one batch at a time, so that retries don't pile up in
+      // that buffer.
       while (isAdding && !signal.aborted) {
         await woken(waiting, signal);
       }

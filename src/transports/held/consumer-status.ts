@@ -3,7 +3,10 @@ import { guardedLogger } from '../../core/basics/guarded-logger.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ProblemReporter } from '../../core/events/messaging-problems.ts';
 
-/** Logs what happens to a consumer, and keeps `health()` degraded while it is paused, stalled, full or disconnected. */
+/**
+ * Logs what happens to a broker consumer, and keeps `health()` degraded while it is paused, stalled, full or
+ * disconnected.
+ */
 export class ConsumerStatus {
   readonly #broker: string;
   readonly #queue: string;
@@ -47,7 +50,9 @@ export class ConsumerStatus {
     this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', { messageId, error });
   }
 
-  /** Reports only a pause that lasts: a flaky database causes many short pauses, and each report is a write. */
+  /**
+   * Reports only a pause that lasts: a flaky database causes many short pauses, and each report is a database write.
+   */
   stillPaused(): void {
     this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
   }

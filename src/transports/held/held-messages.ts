@@ -29,9 +29,9 @@ interface Held {
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight: number;
   waitsForKey: boolean;
-  /** Set when the broker may discard the message. Resolves when the inbox has been asked to list it. */
+  /** Set when the broker may discard the message. Resolves after the write that lists it in `jobs.inbox`. */
   flagged: Promise<unknown> | null;
-  /** Whether its last try ended as `unavailable`. */
+  /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
   wasUnavailable?: boolean;
   polls: Backoff | null;
   timer: NodeJS.Timeout | undefined;
@@ -42,8 +42,9 @@ const maxHeld = 1000;
 const maxHeldChars = 64 * 2 ** 20;
 
 /**
- * The messages that a consumer has received and not finished. A message that waits for a retry, its key or the database
- * takes no slot. A message outlives its delivery, so a redelivery keeps its position among those of its key.
+ * The messages that a consumer has received and not finished. A message that waits for a retry, the database or an
+ * earlier message with its ordering key takes no concurrency slot. A message outlives its delivery, so a redelivery
+ * keeps its position among those of its key.
  */
 export class HeldMessages {
   readonly #concurrency: number;
@@ -107,7 +108,7 @@ export class HeldMessages {
     return this.#outage.check();
   }
 
-  /** Ends a pause when a callback starts, which may be long before its try ends. */
+  /** Ends the pause for a database outage as soon as a callback starts, which may be long before its try ends. */
   inboxReached(): void {
     if (this.isPaused) {
       // The tries that start now must not inherit the callback's transaction.
@@ -172,7 +173,7 @@ export class HeldMessages {
   #admit(held: Held): void {
     if (held.waitsForKey) {
       held.waitsForKey = false;
-      // A redelivery may be a slow failure that comes again, so it counts as a retry.
+      // A redelivery may fail slowly again, so it counts as a retry, and retries get only half of the slots.
       this.#slots.enqueue(held, held.handles[0]!.isRedelivery);
     }
   }
@@ -195,7 +196,7 @@ export class HeldMessages {
   }
 
   async #run(held: Held, isRetry: boolean): Promise<void> {
-    // The try may crash the process, so the inbox has to list the message first.
+    // The try may crash the process, so wait until the message is listed in `jobs.inbox`.
     if (held.flagged !== null) await held.flagged;
     const result = await held.received.attempt();
     if (result.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);

@@ -5,9 +5,10 @@ import type { ConsumerStatus } from './consumer-status.ts';
 const probeTimeoutMs = 30_000;
 
 /**
- * Pauses a consumer while its inbox is unreachable. A successful probe only lets the held messages retry: a read-only
- * or full database may pass it, so the pause lasts until a try reaches the inbox. The held messages may also fail for
- * reasons of their own, so each successful probe admits one new message.
+ * Pauses a consumer while its inbox (the database table that records handled messages) is unreachable. A successful
+ * probe (a test write) only lets the messages that the consumer holds retry: a read-only or full database may pass it,
+ * so the pause lasts until a try to handle a message reaches the inbox. The held messages may also fail for reasons of
+ * their own, so each successful probe admits one new message.
  */
 export class InboxOutage {
   readonly #status: ConsumerStatus;

@@ -16,7 +16,10 @@ export interface NextTry {
 const longestWaitMs = 600_000;
 const shortestPollMs = 250;
 
-/** Decides how to retry a message. Only one without a key is requeued, as it has no position to keep. */
+/**
+ * Decides how to retry a message. Only one without an ordering key is requeued: one with a key would lose its position
+ * among the messages with that key.
+ */
 export function nextTryFor(
   result: TryResult,
   hasKey: boolean,
@@ -30,7 +33,7 @@ export function nextTryFor(
     return { kind: 'requeue', afterMs: 0 };
   }
   if (result.outcome !== 'failed' && result.outcome !== 'snoozed') {
-    // Another process may finish a busy message long before its lease ends.
+    // Poll, because another process that is handling the message may finish long before its lease ends.
     return { kind: 'wait', afterMs: Math.max(Math.min(dueMs, polls.next()), shortestPollMs) };
   }
 

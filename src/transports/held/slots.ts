@@ -1,11 +1,11 @@
 /**
- * Starts tries in the order in which they became ready, at most `size` at once. Retries get at most half of the slots,
- * so that slow failures don't starve new messages.
+ * Starts a consumer's tries to handle messages in the order in which they became ready, at most `size` at once. Retries
+ * get at most half of the slots, so that slow failures don't starve new messages.
  */
 export class Slots<Item> {
   readonly #size: number;
   readonly #start: (item: Item, isRetry: boolean) => void;
-  /** Each ready item with its position in the common order. */
+  /** Each ready item with its sequence number, which orders first tries and retries together. */
   readonly #firstTries = new Map<Item, number>();
   readonly #retries = new Map<Item, number>();
   #position = 0;

@@ -1,9 +1,12 @@
 import type { ConsumerStatus } from './consumer-status.ts';
 
-/** Callbacks have no timeout or progress, so only a long silence distinguishes hung ones from slow ones. */
+/**
+ * Message callbacks have no timeout and report no progress, so only a long silence distinguishes hung ones from slow
+ * ones.
+ */
 const stalledAfterMs = 300_000;
 
-/** Reports a consumer whose messages wait for a slot while none of its tries ends. */
+/** Reports a consumer whose messages wait for a concurrency slot while no callback finishes. */
 export class StallWatch {
   readonly #status: ConsumerStatus;
   #timer: NodeJS.Timeout | null = null;

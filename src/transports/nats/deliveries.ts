@@ -63,7 +63,8 @@ export class JetStreamDeliveries implements Deliveries {
       },
       isRedelivery: message.redelivered,
       canDelay: true,
-      // A held message is never redelivered, so holding it doesn't count towards `max_deliver`.
+      // A message that is reported as in progress is never redelivered, so holding it doesn't count towards
+      // `max_deliver`.
       isNearLimit: false,
       isLast: this.#durable.isLastDelivery(message.info.deliveryCount),
       answer: answer => void (unanswered.delete(message) && this.#send(() => reply(message, answer))),
@@ -85,7 +86,10 @@ export class JetStreamDeliveries implements Deliveries {
     }
   }
 
-  /** The server doesn't report `max_ack_pending` to a pull request, so ask whenever no new messages arrive. */
+  /**
+   * The server doesn't tell a pull request that `max_ack_pending` is reached, so read the consumer's state whenever no
+   * new messages arrive.
+   */
   async #watchDurable(): Promise<void> {
     const { signal } = this.#closing;
     const delays = new Backoff(1000, 10_000);
@@ -122,7 +126,7 @@ export class JetStreamDeliveries implements Deliveries {
     }
   }
 
-  /** An answer that is lost with the connection causes a redelivery, which the inbox recognises. */
+  /** An answer that is lost with the connection causes a redelivery, which `jobs.unitOfWork.consume()` deduplicates. */
   #send(send: () => void): void {
     try {
       send();

@@ -99,7 +99,7 @@ interface PubAck {
   readonly error?: { readonly description?: unknown; readonly err_code?: unknown } | null;
 }
 
-/** Returns null for a plain subscriber's reply. The stream's reply may still follow. */
+/** Returns null for the reply of a core NATS subscriber. The stream's reply may still follow. */
 function replyIn(message: Msg): PublishReply | null {
   if (message.data.length === 0 && message.headers?.code === 503) {
     return { kind: 'no_responders' };

@@ -16,7 +16,10 @@ interface Publishing extends OpenJetStream {
 type StreamLookup = 'found' | 'none' | 'forbidden' | 'unknown';
 type LookUpStream = (subject: string) => Promise<StreamLookup>;
 
-/** A plain subscriber suppresses the server's "no responders", so silence may mean that there is no stream. */
+/**
+ * How long to wait for a confirmation before looking the stream up. A core NATS subscriber suppresses the server's "no
+ * responders", so silence may mean that there is no stream.
+ */
 const silenceMs = 1000;
 /** How long to wait for a confirmation if the user may not look streams up. */
 const blindSilenceMs = 3000;

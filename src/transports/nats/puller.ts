@@ -5,15 +5,18 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 import type { Intake } from '../source.ts';
 import type { Durable } from './durable.ts';
 
-/** A pull request is lost with the consumer's leader, and the client notices that only after about this time. */
+/**
+ * A pull request is lost when the server that leads the JetStream consumer fails, and the client notices that only
+ * after about this time.
+ */
 const longestPullMs = 5000;
-/** An election fails a pull or two. Closing the connection at once would give up the held deliveries. */
+/** A leader election fails a pull or two. Closing the connection at once would give up the unanswered deliveries. */
 const maxFailedPulls = 3;
 const retryMs = 500;
 const lastPullMs = 250;
 const roundTripMs = 1000;
 
-/** Pulls messages from a durable consumer while the intake has free capacity, within the consumer's limits. */
+/** Pulls messages from a durable consumer while this process has free capacity, within the durable's limits. */
 export class Puller {
   readonly #durable: Durable;
   readonly #intake: Intake<JsMsg>;

@@ -34,8 +34,8 @@ export class ConfirmChannels implements Connection {
     this.closed = connection.closed;
     this.#connection = connection;
     this.#client = client;
-    // In an alarm the server stops reading, so it wouldn't see a close either. The connection stays open, because each
-    // new one would leave another copy of the batch for the server to read afterwards.
+    // In a memory or disk alarm the server stops reading, so it wouldn't see a close either. The connection stays open,
+    // because each new one would leave another copy of the batch for the server to read afterwards.
     client.on('blocked', (reason: string) => {
       const error = new Error(`RabbitMQ has blocked publishing: ${reason}. It resumes when the server's alarm ends.`);
       this.#blocked = error;

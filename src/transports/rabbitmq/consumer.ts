@@ -48,7 +48,8 @@ export function rabbitmqConsumer<Em extends EntityManager>(
       if (isLargest) {
         return intake.setFull('waiting messages fill the `prefetch` of a single active consumer');
       }
-      // The prefetch of a tag is fixed, and a second tag receives nothing.
+      // Reconnect to raise the prefetch: it is fixed per consumer tag, and on a queue with a single active consumer a
+      // second tag receives nothing.
       prefetch = largestPrefetch;
       intake.reconnect();
     };

@@ -21,7 +21,7 @@ interface Subscription {
   /** Whether it has received a delivery, which a standby of a single active consumer doesn't. */
   isActive: boolean;
   onActive?: () => void;
-  /** The answers that wait while it is being replaced. */
+  /** The acks and nacks that are held back while this consumer tag is being replaced. */
   deferred: Array<() => void> | null;
 }
 
@@ -30,8 +30,9 @@ const nearLimit = 15;
 const stallCheckMs = 500;
 
 /**
- * Keeps deliveries coming while others wait. The prefetch applies per consumer tag, and a cancelled tag keeps its
- * unacknowledged deliveries, so a tag that is filled by waiting messages is replaced with a new one.
+ * Keeps deliveries coming while others wait unacknowledged, such as for a retry. The prefetch applies per consumer tag,
+ * and a cancelled tag keeps its unacknowledged deliveries, so a tag that is filled by waiting messages is replaced with
+ * a new one.
  */
 export class Subscriptions {
   readonly #parts: SubscriptionsParts;
@@ -84,8 +85,9 @@ export class Subscriptions {
 
   /**
    * Defers the old tag's answers, so that it stays full and only one tag receives at a time. Otherwise a quorum queue
-   * would reorder a key: it requeues a delivery that is on its way to a cancelled tag, and when the channel closes it
-   * returns deliveries tag by tag. The old tag is cancelled last, because an auto-delete queue goes with its last one.
+   * would reorder the messages of an ordering key: it requeues a delivery that is on its way to a cancelled tag, and
+   * when the channel closes it returns deliveries tag by tag. The old tag is cancelled last, because an auto-delete
+   * queue is deleted with its last tag.
    */
   async #replace(old: Subscription): Promise<void> {
     const { channel } = this.#parts;
@@ -106,7 +108,7 @@ export class Subscriptions {
     flush(old);
   }
 
-  /** Gives up when the queue is empty and the old tag has answers to send. */
+  /** Waits for the new tag's first delivery. Gives up when the queue is empty and the old tag has answers to send. */
   async #awaitDelivery(old: Subscription, next: Subscription): Promise<void> {
     const { channel, queue, intake, onStall } = this.#parts;
     const { signal } = this.#ended;
@@ -203,7 +205,7 @@ export class Subscriptions {
         this.#parts.channel.nack(delivery, false, kind === 'requeue');
       }
     } catch {
-      // The channel is closing: the message is redelivered, and the inbox recognises it.
+      // The channel is closing: the message is redelivered, and `jobs.unitOfWork.consume()` deduplicates it.
     }
   }
 }
