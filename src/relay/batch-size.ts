@@ -1,8 +1,12 @@
-/** A slow transport delivers duplicates in every call that times out, so the size falls in few, large steps. */
+/**
+ * The messages of a call that timed out may have been delivered, and are resent as duplicates. To keep such calls rare,
+ * the size falls in few, large steps.
+ */
 export const timeoutDivisor = 8;
 
 /**
- * The number of messages per call. It adapts to the transport, so that a call takes about half of `timeout` at most.
+ * The number of messages per `transport.publish()` call. It adapts to the transport, so that a call takes about half of
+ * the outbox relay's `timeout` at most.
  */
 export class BatchSize {
   readonly #max: number;

@@ -2,7 +2,10 @@ import { dateOf, type Micros } from '../core/basics/time.ts';
 import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 
-/** Emits events for stored outcomes: one per destination for sent messages, and one per failed or stopped message. */
+/**
+ * Emits events for stored outcomes: one per destination for sent messages, and one per message that failed or was
+ * stopped (moved to `review`, where it waits for an operator).
+ */
 export function emitOutcomes(
   events: EventStream,
   messages: readonly StoredMessage[],

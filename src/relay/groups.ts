@@ -4,8 +4,9 @@ import { slicesOf } from '../core/basics/slices.ts';
 const shrinkage = 6;
 
 /**
- * Splits a claim into the calls that send it. The more often a message has failed, the smaller its call, because it may
- * crash the process. Messages that failed or were in a rejected call go last and in random order, so that most of their
+ * Splits the outbox messages that the relay has claimed into groups, one per `transport.publish()` call. The more often
+ * a message has failed, the smaller its call, because the message may crash the process, which counts as a failure for
+ * the others too. Messages that failed or were in a rejected call go last and in random order, so that most of their
  * neighbours are sent before them.
  *
  * @param maxGroupOf the largest call for a message that was in a rejected call; undefined for the others

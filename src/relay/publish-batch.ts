@@ -5,8 +5,9 @@ import { isConnectionError } from './connection-error.ts';
 import type { Rejections } from './rejections.ts';
 
 /**
- * The result of sending one message. `unknown`: it may have been delivered, and the failure doesn't count against it.
- * `unsent`: it was never passed to the transport.
+ * The result of sending one message. `taken`: the transport accepted it. `refused`: it failed, and the failure counts
+ * against it. `unknown`: it may have been delivered, and the failure doesn't count against it. `unsent`: it was never
+ * passed to the transport.
  */
 export type Delivery =
   | { readonly was: 'taken'; readonly receipt: string | null }
@@ -19,7 +20,7 @@ export interface Published {
   readonly outage: { readonly error: unknown } | null;
 }
 
-/** A call whose outcome is unknown. */
+/** A `transport.publish()` call that threw or timed out, so it is unknown which of its messages were delivered. */
 export interface Rejection {
   readonly error: unknown;
   /** Whether it took so long that its size may be the cause. */
@@ -80,7 +81,8 @@ class Batch {
 
       // A bad message can break a connection, but two broken connections in a row are an outage.
       const isDisconnected = !wasWorking && isConnectionError(rejection.error);
-      // If only other destinations have worked, this one's messages must back off, or they would delay the others.
+      // If only other destinations have worked, this one doesn't count as down: its messages must fail and back off, or
+      // they would delay the others.
       const isDown = isDisconnected || (!wasWorking && rejectsOnlyInOutage && rejections.hasJustWorked(group));
       const isSuspect = !isDown && group.every(message => rejections.isSuspect(message));
 

@@ -1,4 +1,4 @@
-/** Bounds memory. A forgotten message is only isolated again. */
+/** Bounds memory. Evicting an entry is harmless: the search for the bad message in its batch just starts over. */
 const maxEntries = 20_000;
 
 interface Entry {
@@ -8,8 +8,8 @@ interface Entry {
 }
 
 /**
- * Remembers which messages were in rejected calls, to distinguish a bad message from an outage: in an outage, no call
- * succeeds between two rejections of a message.
+ * Remembers which messages were in `transport.publish()` calls that rejected, to distinguish a bad message from an
+ * outage: in an outage, no call succeeds between two rejections of a message.
  */
 export class Rejections {
   readonly #entries = new Map<string, Entry>();
@@ -63,7 +63,7 @@ export class Rejections {
     }
   }
 
-  /** Whether another call has succeeded since this message was rejected. */
+  /** Whether another call has succeeded since this message was rejected, so that the message may be the cause. */
   isSuspect({ id }: Identified): boolean {
     return (this.#entries.get(id)?.successes ?? Infinity) < this.#successes;
   }
@@ -73,7 +73,10 @@ export class Rejections {
     this.#entries.set(id, { successes: this.#successes, maxGroup: 1 });
   }
 
-  /** Limits the size of later calls with these messages, so that the search for a bad one outlasts a claim. */
+  /**
+   * Limits the size of later calls with these messages, so that the search for a bad one continues when the relay
+   * claims them again.
+   */
   limitGroup(messages: readonly Identified[], maxGroup: number): void {
     for (const { id } of messages) {
       const entry = this.#entries.get(id);

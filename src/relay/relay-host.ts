@@ -6,10 +6,13 @@ import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
-/** The dependencies of a relay, provided by `Jobs`. */
+/** The dependencies of an outbox relay (`jobs.relay()`), provided by `Jobs`. */
 export interface RelayHost {
   readonly store: OutboxStore;
-  /** @throws AmbientTransactionError inside a transaction, whose async context the loops would keep after it ends */
+  /**
+   * @throws AmbientTransactionError inside a transaction, whose async context the relay's background loops would keep
+   * after it ends
+   */
   readonly refuseTransaction: () => void;
   readonly beforeClose: CloseWatchParts['beforeClose'];
   readonly clock: Clock;

@@ -23,7 +23,7 @@ const finalWriteMs = 2000;
 const maxRetriesInStop = 10;
 const rowLimitLastsMs = 600_000;
 
-/** Claims a batch, sends it and writes the outcomes, until it is stopped. */
+/** The outbox relay's main loop: claims a batch of messages, sends it and writes the outcomes, until it is stopped. */
 export class RelayLoop {
   readonly #host: RelayHost;
   readonly #options: ResolvedRelayOptions;
@@ -32,7 +32,7 @@ export class RelayLoop {
   readonly #woken = new WakeUp();
   readonly #skipped = new SkippedMessages();
   readonly #onRowRefused: OnRowRefused = (id, error) => this.#status.rowRefused(id, error);
-  /** Messages with and without a key take turns, so that neither kind starves the other. */
+  /** Messages with and without an ordering key take turns, so that neither kind starves the other. */
   #isOrderedNext = false;
   /** Set when a statement has timed out, because one with as many rows would time out again. */
   #rowLimit: { readonly rows: number; readonly until: Micros } | null = null;
@@ -97,7 +97,8 @@ export class RelayLoop {
   }
 
   #claimSize(): number {
-    // Batches of a reduced size would take too long to get past the skipped messages.
+    // Ignore a reduced batch size while messages are skipped (none of their calls succeeded): small batches would take
+    // too long to get past the failing messages.
     const size = this.#skipped.ids.size > 0 ? this.#options.batchSize : this.#sender.batchSize;
 
     return this.#rowLimit !== null && uptime.now() < this.#rowLimit.until ? Math.min(size, this.#rowLimit.rows) : size;
@@ -164,8 +165,9 @@ export class RelayLoop {
   }
 
   /**
-   * Stores the outcomes. Retries while the database is down, even after the lease: the token fences a late write,
-   * whereas giving up would resend the messages and count a failure for each. A shutdown allows two more seconds.
+   * Stores the outcomes. Retries while the database is down, even after the lease: the claim's fencing token makes a
+   * late write harmless, whereas giving up would resend the messages and count a failure for each. A shutdown allows
+   * two more seconds.
    */
   async #write(
     { token, leaseUntil }: ClaimedMessages,

@@ -46,7 +46,10 @@ export interface ResolvedRelayOptions {
   readonly transport: Transport;
   readonly batchSize: number;
   readonly timeoutMs: number;
-  /** The lease of a claim. No call outlives it, so it is never renewed. */
+  /**
+   * How long the relay holds the messages that it has claimed. No `publish()` call outlives this lease, so it is never
+   * renewed.
+   */
   readonly leaseMs: number;
   readonly retry: ResolvedRetryPolicy;
   readonly maxFailures: number;

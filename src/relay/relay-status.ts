@@ -10,7 +10,9 @@ const logWindowMs = 60_000;
 const maxCausesPerWindow = 10;
 const silentAfterMs = 30_000;
 
-/** Logs the failures of a started relay without flooding the log, and reports them to `health()` while they last. */
+/**
+ * Logs the failures of a started outbox relay without flooding the log, and reports them to `health()` while they last.
+ */
 export class RelayStatus {
   readonly #host: RelayHost;
   readonly #parts: Record<Part, { readonly health: LoopHealth; readonly problems: ProblemReporter }>;
@@ -26,7 +28,7 @@ export class RelayStatus {
     this.#parts = { database: part(), transport: part() };
   }
 
-  /** The first failure is logged. It becomes a problem only if the retry fails too. */
+  /** The first failure is logged. It is reported to `health()` only if the retry fails too. */
   failed(part: Part, error: unknown): void {
     const { health, problems } = this.#parts[part];
     if (health.isFailing) {
@@ -55,7 +57,7 @@ export class RelayStatus {
     return result;
   }
 
-  /** Logs messages abandoned by a crashed relay. Call it before the transport, which may crash this one too. */
+  /** Logs messages abandoned by a crashed relay. Call it before they are sent, as that may crash this relay too. */
   claimed(messages: readonly StoredMessage[]): void {
     const count = messages.filter(({ wasAbandoned }) => wasAbandoned).length;
     if (count > 0 && this.#isNew('messages_recovered')) {
@@ -81,7 +83,7 @@ export class RelayStatus {
     this.#parts.transport.problems.clear('relay_failing');
   }
 
-  /** Logs the messages that will be retried. `message_stopped` covers the others. */
+  /** Logs the messages that will be retried. Those that won't be are reported by the `message_stopped` event. */
   settled(messages: readonly StoredMessage[], outcomes: readonly MessageOutcome[]): void {
     const isAnySent = outcomes.some(({ state }) => state === 'sent');
     if (isAnySent) {

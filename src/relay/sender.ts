@@ -97,7 +97,10 @@ export class Sender {
     return !this.#rejections.areSeveral && !isConnectionError(error) && !rejectsOnlyInOutage(this.#options.transport);
   }
 
-  /** Returns a `review` outcome if the message must not be sent, otherwise null. */
+  /**
+   * Returns an outcome that leaves the message to an operator (`review`) if the message must not be sent, otherwise
+   * null.
+   */
   #stopBefore({ id, sendDeadline, failureCount, document, documentSha256 }: StoredMessage): MessageOutcome | null {
     const stop = (stopCode: 'too_late' | 'failures_exhausted' | 'damaged') => {
       return { id, state: 'review', stopCode, error: null, wasSent: false } as const;

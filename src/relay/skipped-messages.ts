@@ -9,8 +9,9 @@ const longestUntriedDelayMs = 5000;
 const maxIds = 10_000;
 
 /**
- * The messages of claims in which no call succeeded. They keep their position in the outbox, so that its lag stays
- * accurate, and would fill every batch. Claims therefore take the messages behind them first.
+ * The messages that the outbox relay claimed but couldn't send, because no `transport.publish()` call succeeded. They
+ * keep their position in the outbox, so that its lag stays accurate, and would fill every batch again. The relay
+ * therefore claims the messages behind them first.
  */
 export class SkippedMessages {
   readonly ids = new Set<string>();
