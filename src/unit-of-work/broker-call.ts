@@ -1,17 +1,26 @@
 import type { Message } from '../core/messages/message.ts';
 
-/** An internal option of `consume()`. Uses `Symbol.for`, as a transport may be loaded in the other module format. */
+/**
+ * An internal option of `jobs.unitOfWork.consume()`. Uses `Symbol.for`, as a transport may be loaded as ESM and this
+ * file as CommonJS, or vice versa.
+ */
 export const brokerCall: unique symbol = Symbol.for('mikro-orm-jobs.brokerCall');
 /** The property under which a `UnitOfWork` offers its `InboxAccess`. */
 export const inboxAccess: unique symbol = Symbol.for('mikro-orm-jobs.inboxAccess');
 
-/** Marks a call by a broker consumer, which schedules retries and logs failures itself. It skips `busyWait`. */
+/**
+ * Marks a call by a broker consumer, which schedules retries and logs failures itself. It skips `busyWait`, the wait
+ * for a message that another delivery holds or whose retry isn't due.
+ */
 export interface BrokerCall {
   /** Ends a wait before the callback. Unlike `signal`, it doesn't roll back a running callback. */
   readonly stopping: AbortSignal;
   /** The consumer's `concurrency`, if the user has set it. */
   readonly concurrency: number | null;
-  /** Called first, with the inbox that serves the call: the application may have wrapped `consume()`. */
+  /**
+   * Called first, with the inbox (the table that records handled messages) that serves the call: the application may
+   * have wrapped `consume()` to send each message to another database.
+   */
   readonly onInbox: (inbox: InboxAccess) => Promise<void>;
   /** Called for the first failure of a message, and for each one with a different error. */
   readonly onNewFailure: () => void;

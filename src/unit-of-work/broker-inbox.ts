@@ -8,10 +8,10 @@ import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
 import type { Unit } from './unit.ts';
 
 /**
- * The result of one try: an outcome of `consume()`, or what its error means.
+ * The result of one try: an outcome of `jobs.unitOfWork.consume()`, or what its error means.
  *
  * - `invalid`: the message is malformed, or its id was received with other content. No retry can succeed.
- * - `refused`: the database refused this message's receipt. Other messages may succeed.
+ * - `refused`: the database refused this message's receipt (its row in the inbox table). Other messages may succeed.
  * - `unavailable`: the inbox can't be reached or written, which says nothing about the message.
  */
 export type TryResult =
@@ -43,7 +43,7 @@ export class BrokerInbox<Em extends EntityManager> {
     this.#options = options;
   }
 
-  /** Calls `consume()` once, without `busyWait`. */
+  /** Calls `consume()` once, without waiting for a message that another delivery holds (`busyWait`). */
   async attempt(
     message: Message,
     work: (unit: Unit<Em>) => Promise<void>,

@@ -9,7 +9,7 @@ import type { OutboxOptions } from '../core/messages/message.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './options.ts';
 
-/** The dependencies of a unit of work, provided by `Jobs`. */
+/** The dependencies of `jobs.unitOfWork`, provided by `Jobs`. */
 export interface UnitOfWorkDependencies<Em> {
   readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'newestOfKeys'>;
   readonly session: OwnSession;
@@ -18,15 +18,15 @@ export interface UnitOfWorkDependencies<Em> {
   readonly connectionLimit: Omit<AcquireTimeout, 'operation'>;
   /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
   fork(): Em;
-  /** Runs `work` in the async context that provides the additional ORMs that it may use. */
+  /** Runs `work` in a request context that includes the application's other ORMs (the `context` option of `Jobs`). */
   inContext<T>(work: () => T): T;
-  /** @throws AmbientTransactionError when called inside a transaction of that ORM */
+  /** @throws AmbientTransactionError when called inside a transaction of the ORM that stores the jobs */
   refuseAmbientTransaction(operation: string): void;
-  /** `jobs.stage()`: one submission or several, in the EntityManager's transaction. */
+  /** `jobs.stage()`: enqueues one job or several, in the EntityManager's transaction. */
   stage(em: Em, ...given: readonly unknown[]): Promise<StageResult | StageResult[]>;
   /** Adds the current trace context to an outgoing message's options, unless they have one. @default no change */
   traced?(options?: OutboxOptions): OutboxOptions | undefined;
-  /** Notifies relays that messages were committed. */
+  /** Notifies the outbox relays (`jobs.relay()`) that messages were committed. */
   notifyRelays(): void;
   /** Resolves after `ms`, or as soon as the signal is aborted. */
   delay(ms: number, signal: AbortSignal): Promise<void>;

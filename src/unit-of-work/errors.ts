@@ -1,8 +1,8 @@
 import { JobsError } from '../core/basics/errors.ts';
 
 /**
- * The callback caught an error that forces a rollback (from a nested `execute`, `stage`, `outbox.add` or a statement)
- * and returned. Everything was rolled back; `cause` is that error.
+ * The callback of `jobs.unitOfWork.execute()` or `consume()` caught an error that forces a rollback (from a nested
+ * `execute`, `stage`, `outbox.add` or a statement) and returned. Everything was rolled back; `cause` is that error.
  */
 export class UnitRolledBackError extends JobsError {
   readonly code = 'UNIT_ROLLED_BACK';
@@ -16,7 +16,7 @@ export class UnitRolledBackError extends JobsError {
   }
 }
 
-/** A unit was used after its callback had ended. */
+/** The `unit` argument of a `jobs.unitOfWork` callback was used after that callback had ended. */
 export class UnitEndedError extends JobsError {
   readonly code = 'UNIT_ENDED';
 
@@ -40,7 +40,7 @@ export class ConcurrentUnitError extends JobsError {
   }
 }
 
-/** The callback tried to begin, commit or roll back the transaction, which belongs to its unit of work. */
+/** The callback tried to begin, commit or roll back the transaction, which belongs to `jobs.unitOfWork`. */
 export class UnitControlError extends JobsError {
   readonly code = 'UNIT_CONTROL';
 

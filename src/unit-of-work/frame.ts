@@ -8,7 +8,10 @@ import type { Unit } from './unit.ts';
 
 type Stage<Em> = UnitOfWorkDependencies<Em>['stage'];
 
-/** One `execute()` call, outermost or nested. Owns the `unit` argument, which is usable until the callback ends. */
+/**
+ * One `jobs.unitOfWork.execute()` call, outermost or nested. Owns the `unit` argument, which is usable until the
+ * callback ends.
+ */
 export class Frame<Em extends EntityManager> {
   readonly signal: AbortSignal;
   readonly unit: Unit<Em>;
@@ -28,7 +31,7 @@ export class Frame<Em extends EntityManager> {
     return this.#running.hasEnded;
   }
 
-  /** Runs a nested `execute()`, one at a time. If it fails, the whole unit is rolled back. */
+  /** Runs a nested `execute()`, one at a time. If it fails, the whole transaction is rolled back. */
   join<T>(signal: AbortSignal, work: (frame: Frame<Em>) => Promise<T>): Promise<T> {
     return this.#attempt('unitOfWork.execute()', async () => {
       if (this.#nested !== null) {

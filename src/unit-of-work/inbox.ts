@@ -30,7 +30,10 @@ interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash
   readonly busyUntil: number | string | null;
 }
 
-/** The message is due, but may have crashed a process: acquire it with `takeOver()`. */
+/**
+ * The message is due, but an earlier lease on it expired, so it may have crashed a process. Acquire it with
+ * `takeOver()`.
+ */
 interface Suspect {
   readonly answer: 'suspect';
 }
@@ -40,8 +43,8 @@ type Lease = Pick<Receipt, 'token' | 'leaseUntil'>;
 const maxTries = 3;
 
 /**
- * Reads and writes inbox receipts. Each state transition is one conditional statement, and all except `complete()` run
- * outside any transaction.
+ * Reads and writes inbox receipts: one row per message and consumer, with its processing state and lease. Each state
+ * transition is one conditional statement, and all except `complete()` run outside any transaction.
  */
 export class Inbox {
   readonly #session: Session;
@@ -55,7 +58,8 @@ export class Inbox {
   }
 
   /**
-   * @throws MessageContractError when the id was received with another contract or content; the receipt is unchanged
+   * @throws MessageContractError when the id was received with another name, version or content; the receipt is
+   * unchanged
    */
   async acquire(delivery: Delivery): Promise<Acquired | Suspect> {
     const { read, tables } = this.#session;
@@ -76,7 +80,10 @@ export class Inbox {
     throw new MessageRefusedError(delivery.messageId, 'inbox');
   }
 
-  /** Call it only while no other suspect runs: if this lease expires too, the crash is blamed on this message. */
+  /**
+   * Acquires a suspect (a message that may have crashed a process), or dead-letters it. Call it only while no other
+   * suspect runs: if this lease expires too, the crash is blamed on this message.
+   */
   async takeOver(delivery: Delivery, maxFailures: number): Promise<Acquired> {
     const { write, tables } = this.#session;
     if (await this.#transition(deadLetterSuspect(tables, delivery, maxFailures, this.#clock.now()))) {

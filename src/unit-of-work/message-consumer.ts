@@ -34,8 +34,8 @@ interface Call<Em> {
 }
 
 /**
- * Implements `consume()`: acquires the message's receipt, runs the callback in a unit of work that completes the
- * receipt, and records the outcome.
+ * Implements `jobs.unitOfWork.consume()`: leases the message's receipt (its row in the inbox table), runs the callback
+ * in a transaction that marks the receipt as processed, and records the outcome.
  */
 export class MessageConsumer<Em extends EntityManager> {
   readonly access: InboxAccess = {
@@ -99,7 +99,10 @@ export class MessageConsumer<Em extends EntityManager> {
     return { outcome: 'aborted', reply: 'requeue' };
   }
 
-  /** Takes a connection permit before the receipt, so that no lease runs while a message waits for a connection. */
+  /**
+   * Takes a permit for a pooled connection before the receipt, so that no lease runs while a message waits for a
+   * connection.
+   */
   async #withPermit(call: Call<Em>): Promise<Consumed> {
     const { budget, connectionLimit, logger } = this.#dependencies;
     const { delivery, broker } = call;
@@ -121,7 +124,7 @@ export class MessageConsumer<Em extends EntityManager> {
     }
   }
 
-  /** Suspects run one at a time, so that a message that crashes the process doesn't use up the failures of another. */
+  /** Suspects run one at a time, so that a message that crashes the process doesn't get another one dead-lettered. */
   async #attempt(call: Call<Em>): Promise<Consumed> {
     const acquired = await this.#inbox.acquire(call.delivery);
     if (acquired.answer !== 'suspect') {

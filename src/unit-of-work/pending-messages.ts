@@ -5,7 +5,7 @@ import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 
-/** Buffers a unit's outbox messages until its commit. */
+/** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
 export class PendingMessages {
   readonly #clock: CreationClock;
   readonly #dialect: Pick<SqlDialect, 'newestOfKeys'>;

@@ -15,8 +15,8 @@ interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 
 const stopped = 'stopped';
 
 /**
- * Renews a receipt's lease in the background, every third of its duration. A failed renewal is retried. The message is
- * lost when a renewal reports that, or when the lease expires.
+ * Renews the lease on a message's receipt (its row in the inbox table) in the background, every third of its duration.
+ * A failed renewal is retried. The message is lost when a renewal reports that, or when the lease expires.
  */
 export class ReceiptKeeper {
   readonly #dependencies: ReceiptKeeperDependencies;

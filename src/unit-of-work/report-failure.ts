@@ -6,10 +6,11 @@ import type { BrokerCall } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 
 /**
- * Logs a first failure, a different error, a lost lease and a dead letter: a direct caller of `consume()` often reads
- * only `reply`. A broker consumer logs them itself, with its queue.
+ * Logs a first failure, a different error, a lost lease and a dead letter, because a direct caller of
+ * `jobs.unitOfWork.consume()` often reads only the result's `reply`, and would miss them. A broker consumer logs them
+ * itself, with its queue.
  *
- * @param lastError the receipt's error before this try
+ * @param lastError the error that was stored for the message before this try
  */
 export function reportFailure(
   consumed: Consumed,
@@ -42,7 +43,10 @@ export function reportFailure(
   }
 }
 
-/** Logs a takeover, which the crashed process couldn't. Call it before the callback, which may crash this one too. */
+/**
+ * Logs that a message with an expired lease is retried, because a crashed process couldn't log its own failure. Call it
+ * before the callback, which may crash this process too.
+ */
 export function reportTakeover({ messageId, consumer, failureCount }: Receipt, logger: Logger): void {
   logger.warn(
     { event: 'message_recovered', messageId, consumer, failures: failureCount },

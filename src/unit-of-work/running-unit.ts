@@ -10,7 +10,9 @@ import { TransactionGuard } from './transaction-guard.ts';
 /** The last write of a transaction. Resolves with whether it sent a statement; rejects to roll back. */
 export type LastWrite = (transaction: Session) => Promise<boolean>;
 
-/** The state of one unit's transaction, shared by the outermost `execute()` and all nested calls. */
+/**
+ * The state of one `jobs.unitOfWork` transaction (a unit), shared by the outermost `execute()` and all nested calls.
+ */
 export class RunningUnit<Em extends EntityManager> {
   readonly em: Em;
   readonly #signal: AbortSignal;
@@ -80,7 +82,10 @@ export class RunningUnit<Em extends EntityManager> {
     this.#messages.add(message, options);
   }
 
-  /** Tracks a call by the callback. The commit waits for it and its failure fails the unit, even if not awaited. */
+  /**
+   * Tracks a call that the callback makes, such as `unit.stage()`. The commit waits for it and its failure fails the
+   * unit, even if not awaited.
+   */
   attempt<T>(call: () => Promise<T>): Promise<T> {
     const result = this.#attempt(call);
     const settled = result.then(nothing, nothing).finally(() => this.#calls.delete(settled));

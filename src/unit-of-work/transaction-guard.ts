@@ -13,8 +13,9 @@ interface GuardedUnit {
 }
 
 /**
- * An event subscriber that lets only the unit of work end its transaction, even if the callback uses the global
- * EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are ignored.
+ * An event subscriber that lets only `jobs.unitOfWork` end the transaction that it opened (a unit), even if the
+ * callback uses the global EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are
+ * ignored.
  */
 export class TransactionGuard implements EventSubscriber {
   readonly #unit: GuardedUnit;

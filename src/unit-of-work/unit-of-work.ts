@@ -33,9 +33,10 @@ export interface PruneOptions {
 }
 
 /**
- * Runs callbacks in transactions that it opens itself. Each transaction holds the business rows, the staged jobs, the
- * outbox messages and the inbox receipt of the incoming message. One instance serves the whole application; each call
- * creates its own unit.
+ * Runs callbacks in transactions that it opens itself. Each transaction holds the business rows, the enqueued jobs, the
+ * outbox messages and the inbox receipt (the row that marks the incoming message as processed). One instance serves the
+ * whole application; each call creates its own `Unit`, the callback's argument. This class isn't MikroORM's
+ * `UnitOfWork` (its change tracker).
  */
 export class UnitOfWork<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
@@ -64,7 +65,7 @@ export class UnitOfWork<Em extends EntityManager> {
    * back, even if the error is caught.
    *
    * @throws InvalidOptionError for an invalid argument, before any SQL
-   * @throws AmbientTransactionError inside a transaction that wasn't opened by a unit of work
+   * @throws AmbientTransactionError inside a transaction that wasn't opened by `jobs.unitOfWork`
    * @throws ConnectionTimeoutError if no connection became available in time
    * @throws ConcurrentUnitError if two nested calls run concurrently
    * @throws UnitRolledBackError if `work` caught an error that forces a rollback, and returned
@@ -85,7 +86,7 @@ export class UnitOfWork<Em extends EntityManager> {
    * that case, unless stated otherwise below. If `work` wasn't called, no failure is counted.
    *
    * @throws InvalidMessageError, InvalidOptionError for an invalid argument, before any SQL
-   * @throws AmbientTransactionError inside a transaction, including that of a unit of work
+   * @throws AmbientTransactionError inside a transaction, including one of `jobs.unitOfWork`
    * @throws ConnectionTimeoutError if no connection became available in time
    * @throws MessageContractError if the id was received with another name, version or content; reject the delivery
    */

@@ -12,7 +12,7 @@ import type { Unit } from './unit.ts';
 
 type Work<Em, T> = (unit: Unit<Em>) => Promise<T>;
 
-/** Opens the transactions of units, and tracks the current unit in the async context. */
+/** Opens the transactions of `jobs.unitOfWork` (units), and tracks the current unit in the async context. */
 export class UnitTransactions<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #creationClock: CreationClock;
@@ -59,8 +59,8 @@ export class UnitTransactions<Em extends EntityManager> {
           async em => {
             begun();
             await begin(em, signal);
-            // Resolve the tables now: the callback may switch to a tenant's schema, but receipts and outbox messages
-            // must stay where they are read.
+            // Resolve the tables now: the callback may switch to a tenant's schema, but inbox and outbox rows must stay
+            // in the schema where consumers and the outbox relay read them.
             const tables = await session.locatedTables(session.inTransaction(em).read);
             unit = new RunningUnit(
               em as unknown as Em,

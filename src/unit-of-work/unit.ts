@@ -3,8 +3,9 @@ import type { StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
 
 /**
- * The argument of a unit of work's callback. Everything in it belongs to one transaction: business rows, jobs, outbox
- * messages and the receipt of the incoming message. It can't be used concurrently, or after the callback has ended.
+ * The argument of a `jobs.unitOfWork.execute()` or `consume()` callback. Everything in it belongs to one transaction:
+ * business rows, jobs, outbox messages and the row that marks the incoming message as processed. It can't be used
+ * concurrently, or after the callback has ended.
  */
 export interface Unit<Em> {
   /**
