@@ -7,13 +7,19 @@ export interface ConsumeMessageOptions {
   readonly queue?: string;
   readonly stream?: string;
   readonly durable?: string;
-  /** The consumer name under which the inbox stores receipts. @default the value of `queue` or `durable` */
+  /**
+   * The consumer name under which the inbox records handled messages, to skip their redeliveries.
+   * @default the value of `queue` or `durable`
+   */
   readonly consumer?: string;
   /** The maximum number of messages that the method handles concurrently. @default 10 */
   readonly concurrency?: number;
-  /** Converts a delivery that wasn't sent by a relay into a message. */
+  /**
+   * Converts each delivery into a message. Set it for deliveries that aren't in the JSON format of the outbox relay
+   * (`jobs.relay()`).
+   */
   readonly read?: (delivery: never) => Message;
-  /** Returns the ordering key of a delivery, or null for none. @default the `key` that the relay sent */
+  /** Returns the ordering key of a delivery, or null for none. @default the `key` that the outbox relay sent */
   readonly key?: (delivery: never) => string | null;
   /** RabbitMQ only: how many deliveries are fetched ahead. @default 2 × `concurrency` */
   readonly prefetch?: number;
@@ -25,7 +31,8 @@ type ConsumerMethod = (unit: Unit<never>, message: Message) => Promise<void> | v
 
 /**
  * Registers a method of a provider or controller as the consumer of a queue. It handles each message once, in one
- * transaction with everything that it writes and stages. Messages come from the `broker` of `JobsModule`.
+ * transaction with the rows that it writes and the jobs that it enqueues. Messages come from the `broker` of
+ * `JobsModule`.
  */
 export function ConsumeMessage({ contextName, ...options }: ConsumeMessageOptions) {
   return <M extends ConsumerMethod>(

@@ -3,8 +3,9 @@ import { ContextIdFactory, type ContextId } from '@nestjs/core';
 /**
  * The DI context of a job or message, from the application's `ContextIdStrategy` if it has one.
  *
- * A strategy that was written for HTTP requests only either throws, or finds none of the properties that it reads. In the second case it
- * would put the jobs of all tenants into one durable subtree. In both cases the job gets a context of its own.
+ * A strategy that was written for HTTP requests only either throws, or finds none of the properties that it reads. In
+ * the second case it would put the jobs of all tenants into one durable DI subtree, where they would share provider
+ * instances. In both cases the job gets a context of its own.
  */
 export function contextIdFor(request: object): ContextId {
   const wasFound: boolean[] = [];
@@ -25,7 +26,10 @@ export function contextIdFor(request: object): ContextId {
   }
 }
 
-/** What `@Inject(REQUEST)` provides. As for HTTP, a durable provider gets the strategy's payload, and others get it merged in. */
+/**
+ * What `@Inject(REQUEST)` provides. As for HTTP, a durable provider gets the strategy's payload, and others get it
+ * merged in.
+ */
 export function requestValueFor(request: object, { payload }: ContextId, isDurable: boolean): unknown {
   if (payload === undefined) {
     return request;

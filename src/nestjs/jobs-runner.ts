@@ -33,7 +33,10 @@ export interface HasProviders {
   get(token: string, options: { strict: false }): unknown;
 }
 
-/** Owns the `Jobs` of one ORM, and runs its executors, relay and consumers from application bootstrap to shutdown. */
+/**
+ * Owns the `Jobs` of one ORM, and runs its executors (workers), outbox relay and message consumers from application
+ * bootstrap to shutdown.
+ */
 export class JobsRunner {
   readonly jobs: Jobs;
   /** Undefined: the default ORM. */

@@ -3,7 +3,10 @@ import { ModulesContainer } from '@nestjs/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobsRunner } from './jobs-runner.ts';
 
-/** Starts the runners after the rest of the application has started, and stops them before anything else stops. */
+/**
+ * Starts the runners (the background services of each ORM's `Jobs`) after the rest of the application has started, and
+ * stops them before anything else stops.
+ */
 export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   readonly #runners: JobsRunner[] = [];
 

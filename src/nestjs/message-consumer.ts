@@ -10,7 +10,8 @@ import type { Startable } from './retrying-start.ts';
 type Consume = (jobs: Jobs, options: object, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
 
 /**
- * How long `stop()` waits: as long as an executor waits for its handlers. A message still being handled is redelivered.
+ * How long `stop()` waits: as long as an executor (worker) waits for its job handlers. A message still being handled is
+ * redelivered.
  */
 const stopTimeoutMs = 25_000;
 

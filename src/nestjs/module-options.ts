@@ -23,7 +23,7 @@ export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm
    */
   readonly executor?: boolean | ModuleExecutorOptions | readonly ModuleExecutorOptions[];
   /**
-   * Whether executors, the relay and consumers start with the application. They also start in
+   * Whether executors, the outbox relay and message consumers start with the application. They also start in
    * `createApplicationContext()`, so set `false` in one-off commands, seeders and the REPL.
    * @default true; false in tests, where `NODE_ENV` is `test` or Node's test runner is in use
    */
