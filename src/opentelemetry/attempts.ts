@@ -65,7 +65,7 @@ export class Attempts {
     }
   }
 
-  /** If the payload was invalid, no handler ran, so the span is only started here. */
+  /** Ends an attempt whose outcome was stored. With an invalid payload no handler ran, so the span starts here too. */
   settled(event: JobsEvent<'attempt_settled'>): void {
     const { outcome, state, failureReason, error, runMs } = event;
     const attempt = this.#running.get(keyOf(event));
@@ -77,7 +77,10 @@ export class Attempts {
     }
   }
 
-  /** Ends an attempt that stored no outcome itself. Attempts of other processes are ignored: any span is theirs. */
+  /**
+   * Ends an attempt that stored no outcome itself. Attempts of other processes are ignored, because their spans aren't
+   * in this process.
+   */
   endUnsettled(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
     const attempt = this.#running.get(keyOf(event));
     if (attempt !== undefined) {

@@ -1,4 +1,4 @@
-/** Tracks the concurrency limits of the executors of one `Jobs`. */
+/** Tracks the concurrency limits of the executors (workers) of one `Jobs`. */
 export class ExecutorLimits {
   readonly #byExecutor = new Map<string, number>();
   /** The old ids of executors that lost their lease and registered again. No event announces their new id. */

@@ -7,7 +7,7 @@ export interface Load {
   readonly messageLagS: number;
 }
 
-/** A source of gauge values: a `Jobs` that has executors, consumers or a relay. */
+/** A source of gauge values: a `Jobs` that has executors (workers), message consumers or an outbox relay. */
 export interface GaugeSource {
   readonly isActive: boolean;
   /** The number of running handlers. */
@@ -16,7 +16,7 @@ export interface GaugeSource {
   readonly limit: number;
   /** Null if the load is unknown. A stopped instance reports no backlog. */
   load(): Promise<Load | null>;
-  /** By code: 1 while `health()` reports it, then 0. */
+  /** A value for each problem code: 1 while `jobs.health()` reports that problem, then 0. */
   problems(): Promise<ReadonlyMap<string, number>>;
 }
 

@@ -19,7 +19,7 @@ export class LoadReader {
     this.#jobs = jobs;
   }
 
-  /** Returns null if the query fails or times out. `health()` reports an unavailable database. */
+  /** Returns null if the query fails or times out. Reporting an unavailable database is left to `jobs.health()`. */
   async read(): Promise<Load | null> {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {

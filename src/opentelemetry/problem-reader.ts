@@ -3,7 +3,10 @@ import type { MeasuredJobs } from '../index.ts';
 import { minReadIntervalMs } from './load-reader.ts';
 import { untraced } from './trace-context.ts';
 
-/** Reads the problem codes of a `Jobs` for a gauge: 1 for a current problem, 0 for one that has ended. */
+/**
+ * Reads the codes of the problems that `jobs.health()` reports, for a gauge: 1 for a current problem, 0 for one that
+ * has ended.
+ */
 export class ProblemReader {
   readonly #jobs: MeasuredJobs;
   /** SDKs keep reporting the last value of a series, so a code that was seen must return to 0. */
