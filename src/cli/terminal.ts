@@ -23,9 +23,6 @@ export interface Output {
   /** The terminal's width. Null if the stream isn't a terminal, in which case nothing is truncated. */
   readonly columns: number | null;
   readonly hasColors: boolean;
-  /**
-   * Whether the reader has closed the pipe, as `
-   *  head` does.
-   */
+  /** Whether the reader has closed the pipe, as `| head` does. */
   readonly isClosed: () => boolean;
 }

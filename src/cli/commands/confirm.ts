@@ -3,14 +3,17 @@ import type { Invocation } from './command.ts';
 import { shellQuote } from '../output/shell-quote.ts';
 
 /**
- * The impact of a command. `one`: one job or message. `settings`: a queue or a recurring job, and so all its jobs. `many`:
- * everything that matches a filter. `delete`: permanent deletion.
+ * The impact of a command. `one`: one job or message. `settings`: a queue or a recurring job, and so all its jobs.
+ * `many`: everything that matches a filter. `delete`: permanent deletion.
  */
 export type Impact = 'one' | 'settings' | 'many' | 'delete';
 
 type Prompt = 'none' | 'y' | 'name';
 
-/** The confirmation that each impact requires. It is weaker on a private database, where a mistake costs little. */
+/**
+ * The confirmation that each impact requires. It is weaker on a database that nobody else uses, where a mistake costs
+ * little.
+ */
 const prompts: Readonly<Record<Impact, { readonly private: Prompt; readonly shared: Prompt }>> = {
   one: { private: 'none', shared: 'y' },
   settings: { private: 'none', shared: 'name' },
@@ -47,7 +50,8 @@ export async function confirm(invocation: Invocation, impact: Impact): Promise<v
 
 /**
  * Whether other people use the database. Its address isn't enough to tell, because production looks local through a
- * tunnel. So it also counts as shared if executors on other hosts used it in the last week, even if all are down.
+ * tunnel. So it also counts as shared if executors (workers) on other hosts used it in the last week, even if all are
+ * down.
  */
 export async function isSharedDatabase({ database, jobs, terminal }: Invocation): Promise<boolean> {
   return !database.isLocal || (await jobs.admin.executors({ all: true })).some(({ host }) => host !== terminal.host);

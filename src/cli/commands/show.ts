@@ -154,7 +154,7 @@ function printDependencies({ stdout }: Invocation, { jobs, edges }: DependencyGr
   );
 }
 
-/** The API calls that the library's advice mentions, with the equivalent CLI commands. */
+/** The API calls that `whyWaiting().text` recommends, with the equivalent CLI commands. */
 const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `jobs.queues.resume()`', 'use `resume`'],
   ['with `jobs.queues.limit()`', 'with `limit`'],

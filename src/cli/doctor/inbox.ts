@@ -3,11 +3,14 @@ import { formatCount } from '../output/format-count.ts';
 import { formatDuration } from '../output/format-time.ts';
 import type { Check, Finding } from './check.ts';
 
-/** A running consumer takes over an expired lease much sooner. */
+/** A running consumer takes over a message whose lease has expired much sooner than this. */
 const staleAfterMs = 300_000;
 const maxCounted = 1000;
 
-/** Reads the whole inbox, unlike `health()`: no index covers unfinished receipts. */
+/**
+ * Finds incoming messages whose receipt (their row in the inbox table) is stuck in `processing`. Unlike `health()`, it
+ * scans the whole table, because no index covers unfinished receipts.
+ */
 export const staleReceipts: Check = {
   name: 'no stale inbox receipt',
   run: async ({ orm, terminal }) => {

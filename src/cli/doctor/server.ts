@@ -2,7 +2,7 @@ import type { Invocation } from '../commands/command.ts';
 import { formatDuration } from '../output/format-time.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 
-/** The executors' default clock skew tolerance. */
+/** The default clock skew tolerance of executors (workers). */
 const clockSkewMs = 5000;
 /** The connections that an executor uses beyond one per handler, including the one for LISTEN. */
 const extraConnections = 3;
@@ -48,7 +48,10 @@ export const clock: Check = {
   },
 };
 
-/** Reads the settings as the application sees them: on the writable connection, which has no CLI overrides. */
+/**
+ * Reads the settings as the application sees them: on the writable connection, because the CLI changes settings on its
+ * read-only one.
+ */
 export const settings: Check = {
   name: 'settings of the database',
   on: 'postgresql',

@@ -125,7 +125,10 @@ export const privileges: Check = {
   },
 };
 
-/** Without a policy, reads return no rows and no error, so a relay would start and send nothing. */
+/**
+ * With row-level security but no policy, reads return no rows and no error, so the outbox relay would start and send
+ * nothing.
+ */
 export const rowSecurity: Check = {
   name: 'row-level security',
   on: 'postgresql',

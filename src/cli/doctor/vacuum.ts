@@ -2,7 +2,7 @@ import { formatDuration } from '../output/format-time.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 import { isLibraryTable } from './tables.ts';
 
-/** Dead rows that vacuum can't remove make every claim slower. */
+/** Dead rows that vacuum can't remove slow down the query with which workers claim jobs. */
 export const vacuum: Check = {
   name: 'nothing holds back vacuum',
   on: 'postgresql',

@@ -6,7 +6,10 @@ export function libraryEntities() {
   return { entities: [...jobEntities], entitiesTs: [...jobEntities] };
 }
 
-/** Overrides of the application's options: none of its entities, hooks or caches, no implicit writes and no console output. */
+/**
+ * Overrides of the application's options: none of its entities, hooks or caches, no implicit writes and no console
+ * output.
+ */
 export function cliOverrides(): Partial<Options> {
   return {
     ...libraryEntities(),

@@ -55,7 +55,10 @@ export async function connect(
   };
 }
 
-/** PGlite doesn't lock its data directory, so the CLI can neither detect the application nor keep it from starting later. */
+/**
+ * PGlite doesn't lock its data directory, so the CLI can neither detect the application nor keep it from starting
+ * later.
+ */
 function rejectPglite(configuration: Configuration): void {
   if (configuration.getDriver().getDependencies().includes('@electric-sql/pglite')) {
     throw noDatabase(
@@ -75,6 +78,6 @@ function optionsOf(configuration: Configuration): Options {
     configuration.getDriver().getConnection().getConnectionOptions();
   }
 
-  // The environment is merged already, and must not replace the overrides.
+  // The `MIKRO_ORM_*` variables are merged already, and must not replace the CLI's overrides.
   return { ...configuration.getAll(), ...cliOverrides(), preferEnvVars: false } as Options;
 }

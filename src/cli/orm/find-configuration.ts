@@ -47,7 +47,10 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
   }
 }
 
-/** Leaves it to `MikroORM.init()` to merge `MIKRO_ORM_*` variables and `.env`, whose precedence differs between the majors. */
+/**
+ * Leaves it to `MikroORM.init()` to merge `MIKRO_ORM_*` variables and `.env`, whose precedence differs between the
+ * majors.
+ */
 async function resolved(options: object): Promise<Configuration> {
   return (await MikroORM.init({ ...options, ...cliOverrides() } as Options)).config;
 }

@@ -63,7 +63,10 @@ function serverOptions(configuration: Configuration, startup = ''): Partial<Opti
   };
 }
 
-/** What the application passes to the `pg` client. Null if that can't be extended: a function, a string, a client or a dialect. */
+/**
+ * What the application passes to the `pg` client. Null if that can't be extended: a function, a string, a client or a
+ * dialect.
+ */
 function clientOptionsOf(configuration: Configuration): ClientOptions | null {
   const driverOptions: unknown = configuration.get('driverOptions');
   const clientOptions =

@@ -26,7 +26,7 @@ export async function openSqlite(
   const { location, server } = sqliteLocationOf(configuration);
   const isFile = server === null && location !== '' && location !== ':memory:' && !/^\w{2,}:/.test(location);
   if (isFile && !fs.existsSync(location)) {
-    // SQLite would create an empty one.
+    // Opening a missing file would create an empty database.
     throw noDatabase(`Database file ${location} not found.`);
   }
 

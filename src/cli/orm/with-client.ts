@@ -19,7 +19,10 @@ interface Connection6 {
   };
 }
 
-/** Borrows a `pg` client from the pool. Returns null if the driver exposes none: MikroORM 7.0 and 7.1, or a custom dialect. */
+/**
+ * Borrows a `pg` client from the pool. Returns null if the driver exposes none: MikroORM 7.0 and 7.1, or a custom
+ * dialect.
+ */
 export async function withClient<T>(orm: MikroORM, work: (client: Client) => Promise<T>): Promise<T | null> {
   const connection = orm.em.getConnection() as unknown as Connection6 & { getNativeClient?(): Promise<Pool7> };
   if (connection.getKnex !== undefined) {

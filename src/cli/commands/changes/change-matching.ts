@@ -82,7 +82,10 @@ function filterOf({ values }: Invocation, { name, states, defaultStates = states
   return filter;
 }
 
-/** Limits a filter to the jobs that match at `now`. A job that fails while the command runs wasn't confirmed. */
+/**
+ * Limits a filter to the jobs that match at `now`. A job that fails later wasn't in the preview that the user
+ * confirmed.
+ */
 function asOf(now: number, filter: JobFilter): JobFilter {
   const next = new Date(now + 1);
   const isFinished = filter.states!.every(state => !(activeStates as readonly JobState[]).includes(state));
