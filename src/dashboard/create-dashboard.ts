@@ -17,8 +17,8 @@ export interface Dashboard {
    */
   fetch(request: Request, access: DashboardAccess | null): Promise<Response>;
   /**
-   * Handles a `node:http`, Express or Fastify request. With Fastify, pass `request` and `reply` instead of `.raw`, so that its hooks run.
-   * Never rejects.
+   * Handles a `node:http`, Express or Fastify request. With Fastify, pass `request` and `reply` instead of `.raw`, so
+   * that its hooks run. Never rejects.
    *
    * @param access the user's permissions; `null` denies access
    */
@@ -26,8 +26,8 @@ export interface Dashboard {
 }
 
 /**
- * Creates the web dashboard. It has no authentication of its own: your application authenticates each request and passes the
- * user's permissions.
+ * Creates the web dashboard. It has no authentication of its own: your application authenticates each request and
+ * passes the user's permissions.
  *
  * ```ts
  * const dashboard = createDashboard({ jobs });

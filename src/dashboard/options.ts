@@ -12,27 +12,37 @@ import type { DashboardJobs } from './access/authorized-jobs.ts';
 export interface DashboardOptions {
   /** The `Jobs` instance to display. */
   readonly jobs: DashboardJobs;
-  /** Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition. @default none */
+  /**
+   * Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition.
+   * @default none
+   */
   readonly definitions?: readonly AnyDefinition[];
   /** The title in the header of every page, for example `'shop · production'`. @default 'Jobs' */
   readonly title?: string;
-  /** Returns links for a job's detail page, such as to an order or a trace. URLs must be relative, http or https. @default none */
+  /**
+   * Returns links for a job's detail page, such as to an order or a trace. URLs must be relative, http or https.
+   * @default none
+   */
   readonly links?: (job: JobDetails) => readonly DashboardLink[];
   /**
-   * Which payload values are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token` or `card`,
-   * `'all'` hides whole payloads, and `'none'` hides nothing. A function is called for each value, with a path such as `/card/number`.
+   * Which payload values are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token`
+   * or `card`, `'all'` hides whole payloads, and `'none'` hides nothing. A function is called for each value, with a
+   * path such as `/card/number`.
    *
    * @default 'secrets'
    */
   readonly redact?: 'secrets' | 'all' | 'none' | Redact;
   /**
-   * Additional origins that may submit forms, such as `'https://admin.example.org'`. Required only if browsers connect over plain
-   * HTTP through a proxy that rewrites the `Host` header.
+   * Additional origins that may submit forms, such as `'https://admin.example.org'`. Required only if browsers connect
+   * over plain HTTP through a proxy that rewrites the `Host` header.
    *
    * @default the dashboard's own origin
    */
   readonly origins?: readonly string[];
-  /** The maximum acceptable queue lag, as in `jobs.health()`. @default any lag is accepted while executors are working */
+  /**
+   * The maximum acceptable queue lag, as in `jobs.health()`.
+   * @default any lag is accepted while executors are working
+   */
   readonly maxLag?: HealthOptions['maxLag'];
   /** The custom clock of your `Jobs` instance, if it has one. @default the system clock */
   readonly clock?: Clock;

@@ -14,11 +14,14 @@ export interface DashboardAccess {
   /** The user's name, up to 255 characters. It is recorded in the audit log with every change. */
   readonly actor: string;
   /**
-   * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair` covers
-   * editing a job's payload, queue and priority; `retry` also covers "Run now".
+   * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair`
+   * covers editing a job's payload, queue and priority; `retry` also covers "Run now".
    */
   readonly may: 'read' | 'act' | readonly Permission[];
-  /** The scopes whose jobs the user can access. Queues, executors and messages have no scope, so they require `'all'`. */
+  /**
+   * The scopes (such as tenants) whose jobs the user can access. Queues, executors and messages have no scope, so they
+   * require `'all'`.
+   */
   readonly scopes: 'all' | readonly string[];
   /** Hidden fields added to every form, such as your application's CSRF token. @default none */
   readonly formFields?: Readonly<Record<string, string>>;

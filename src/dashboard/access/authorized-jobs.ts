@@ -31,8 +31,8 @@ export interface DashboardJobs {
 }
 
 /**
- * The jobs API, restricted to the scopes that a user may see. Pages and actions access jobs only through this class, so
- * none can forget the scope check.
+ * The jobs API, restricted to the scopes (such as tenants) that a user may see. Pages and actions access jobs only
+ * through this class, so none can forget the scope check.
  */
 export class AuthorizedJobs {
   readonly #jobs: DashboardJobs;
@@ -121,5 +121,5 @@ export const jobAuditActions: readonly AuditAction[] = [
   'repair',
 ];
 
-/** The limit for counting the jobs of a dead-letter group. */
+/** The limit for counting the jobs of a dead-letter group (failed jobs with the same kind of error). */
 const maxGroupCount = 1000;

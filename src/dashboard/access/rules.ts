@@ -2,8 +2,8 @@
  * The authorization rule of every page. Page and action names are derived from these tables, so one without a rule
  * doesn't compile.
  *
- * `scopes`: open to users who may see only some scopes, and limited to those. `all`: requires access to all scopes,
- * because it shows or changes resources that have no scope.
+ * `scopes`: open to users who may see only some scopes (such as tenants), and limited to those. `all`: requires access
+ * to all scopes, because it shows or changes resources that have no scope.
  */
 export const pageRules = {
   overview: 'all',

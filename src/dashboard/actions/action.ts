@@ -5,7 +5,7 @@ import type { Notice } from '../components/notice.ts';
 
 /** Handles a submitted form. The form's `action` field selects the action. */
 export interface Action {
-  /** @throws Refusal */
+  /** @throws HttpError */
   run(context: Context, form: URLSearchParams): Promise<ActionResult | View>;
   /** The notice to show afterwards, by result code. */
   readonly notices: Readonly<Record<string, ResultNotice>>;

@@ -24,7 +24,7 @@ export async function countsOf(context: Context, { name, targets }: BulkPlan): P
 
 /**
  * Counts the jobs that the action would change: exactly, or at least up to one batch. The count query stops early when
- * few of very many jobs match. The action doesn't, and must never change more jobs than the preview showed.
+ * few of very many jobs match. The action doesn't stop early, and must never change more jobs than the preview showed.
  */
 async function countOf(context: Context, name: BulkName, target: BulkTarget): Promise<BoundedCount> {
   const counted = await context.authorized.count(target.scope, target.filter);

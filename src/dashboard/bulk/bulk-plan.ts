@@ -51,9 +51,11 @@ export async function planForList(context: Context, name: BulkName, until: Date)
     );
   }
   const wholeList = { name, list, targets: [target], until };
-  // The database's text search also matches redacted values, and the list doesn't show those jobs.
+  // The database's text search also matches redacted values. The list hides those jobs, so the action must name its
+  // jobs individually.
   const mayMatchRedacted = target.filter.text !== undefined && context.options.redact !== 'none';
-  // No timestamp records when a job was requeued or started, so a cancel lists its jobs individually if they fit.
+  // No timestamp records when a job was requeued or started, so `until` can't exclude jobs that begin to match after
+  // the preview. A cancel therefore names its jobs individually, if they fit in the form.
   const listsJobs =
     mayMatchRedacted ||
     (name === 'bulk-cancel' &&

@@ -29,7 +29,10 @@ export class BadRequestError extends HttpError {
 
 const maxQuotedLength = 40;
 
-/** Names a field, its value and the fix. The value is truncated, so that a crafted link can't put a message of its own on the page. */
+/**
+ * Names a field, its value and the fix. The value is truncated, so that a crafted link can't put a message of its own
+ * on the page.
+ */
 export function invalidValue(field: string, value: string, fix: string): BadRequestError {
   const quoted = value.length > maxQuotedLength ? `${value.slice(0, maxQuotedLength)}…` : value;
 

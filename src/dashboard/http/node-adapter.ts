@@ -67,7 +67,10 @@ function bodyOf(incoming: IncomingMessage, parsed: unknown): string | ReadableSt
   return streamOf(incoming);
 }
 
-/** Reads on demand. On cancellation it discards the rest, because destroying the request could cost the client its response. */
+/**
+ * Reads on demand. On cancellation it discards the rest, because destroying the request could close the socket before
+ * the response is sent.
+ */
 function streamOf(incoming: IncomingMessage): ReadableStream<Uint8Array> {
   const chunks = incoming.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
 

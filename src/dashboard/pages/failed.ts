@@ -12,7 +12,7 @@ import { table } from '../components/table.ts';
 import { age, time } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 
-/** Lists dead letters, with one row per kind of error. */
+/** Lists dead letters (failed and interrupted jobs), with one row per kind of error. */
 export const failedPage: Page = {
   menu: 'Failed jobs',
   description: 'Dead letters, grouped by error',
@@ -44,7 +44,8 @@ export const failedPage: Page = {
 };
 
 function pager({ query }: Context, found: number, searchedTo: Date | null, before: Date | undefined): Html {
-  // The search stopped partway through that millisecond, so the next page repeats it, unless it filled this whole page.
+  // The search stopped partway through the millisecond `searchedTo`, so the next page includes it again. If this whole
+  // page was within that millisecond, the next one starts before it, so that paging advances.
   const next = searchedTo && new Date(Math.min(searchedTo.getTime() + 1, (before?.getTime() ?? Infinity) - 1));
 
   return html`<nav class="pager row" aria-label="Earlier jobs">

@@ -27,7 +27,7 @@ export interface Page {
   /**
    * Renders the page. It never writes, and runs its queries sequentially to use only one connection.
    *
-   * @throws Refusal
+   * @throws HttpError
    */
   show(context: Context): Promise<View | Redirect>;
 }

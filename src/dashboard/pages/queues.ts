@@ -68,7 +68,10 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
   </div>`;
 }
 
-/** Pauses a queue by name. The list can't be complete, because an executor that processes all queues names none. */
+/**
+ * Pauses a queue by name. The list can't be complete, because an executor (worker) that processes all queues registers
+ * no queue names.
+ */
 function pauseByName({ access }: Context) {
   const name = field({
     label: 'Queue name',

@@ -96,7 +96,10 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
   };
 }
 
-/** The selected scope, or null for all. An empty `scope` field means all, so the scope `''` has its own field. */
+/**
+ * The selected scope, or null for all. An empty `scope` field means all, so the scope `''` (jobs without a scope) is
+ * selected by the `unscoped` field.
+ */
 export function scopeIn({ query, access }: Pick<Context, 'query' | 'access'>): string | null {
   if (access.scopes !== 'all') {
     return query.get('scope') ?? access.scopes[0]!;
@@ -110,7 +113,10 @@ export function scopeFields(scope: string | null): { readonly scope: string | nu
   return { scope, unscoped: scope === '' ? 'yes' : null };
 }
 
-/** The fields to search. A number skips errors: stack traces are full of numbers, and 77 likely means an order id. */
+/**
+ * The fields to search. A search for a number skips the jobs' errors: stack traces are full of numbers, and 77 likely
+ * means an order id.
+ */
 function searchFields(text: string, { redact }: Context['options']): NonNullable<JobFilter['textIn']> {
   const isExcluded = (field: string) =>
     (field === 'error' && /^\d+$/.test(text)) || (field === 'payload' && redact === 'all');

@@ -12,7 +12,7 @@ export interface QueueRow {
   readonly running: number;
   readonly scheduled: number;
   readonly hasMoreScheduled: boolean;
-  /** The names of the queued jobs that no executor handles. */
+  /** The names of the queued jobs that no executor (worker) handles. */
   readonly unserved: readonly string[];
   /** Null if the queue was never paused or given a concurrency limit. */
   readonly settings: QueueSettings | null;

@@ -38,8 +38,8 @@ export function sharedQuery<T>(
 }
 
 /**
- * Only auto-refresh sends `since`. `told` means that the user just made a change, which a query in flight may have
- * missed.
+ * Only auto-refresh sends the URL parameter `since`. The parameter `told` (an action's result code) means that the user
+ * just made a change, which a query in flight may have missed.
  */
 function isFreshFor({ query, now, receivedAt }: Context, { at, endedAt }: CacheEntry<unknown>): boolean {
   return now.getTime() - at < ttlMs && (query.has('since') || (receivedAt < endedAt && !query.has('told')));

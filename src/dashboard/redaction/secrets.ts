@@ -103,7 +103,9 @@ export function createRedactor(
   return text => maskAssignments(values.reduce((rest, value) => rest.replaceAll(value, mask), text));
 }
 
-/** Examines every key, because a value, masked or not, may itself be the key of a secret: `credentials: password: abc`. */
+/**
+ * Examines every key, because a value, masked or not, may itself be the key of a secret: `credentials: password: abc`.
+ */
 function maskAssignments(text: string): string {
   const parts: string[] = [];
   let offset = 0;
@@ -140,13 +142,15 @@ const assignedKey = /([\w-]{3,64})(?:\\?["'])?\s*[:=]\s*/g;
 const assignedValue =
   /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
 
-/** Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders. */
+/**
+ * Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders.
+ */
 const maxExamined = 20_000_000;
 const maxPaths = 4_000_000;
 
 /**
- * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's length, so a
- * payload beyond the limits is hidden whole.
+ * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
+ * length, so a payload beyond the limits is hidden whole.
  */
 function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly JsonValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];

@@ -6,7 +6,10 @@ import type { CheckedOptions } from '../../options.ts';
 import { withoutSecrets } from '../../redaction/secrets.ts';
 import { reasonText } from './job-summary.ts';
 
-/** Describes a dead-letter group by its error pattern, or else by its failure reason. */
+/**
+ * Describes a dead-letter group (failed jobs with the same kind of error) by its error pattern, or else by its failure
+ * reason.
+ */
 export function groupText({ pattern, reason }: DeadLetterGroup, options: CheckedOptions): Html {
   return pattern === null
     ? html`${reasonText(reason) ?? 'No error recorded'}`

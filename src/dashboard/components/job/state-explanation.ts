@@ -51,7 +51,10 @@ export function stateExplanation(
   }
 }
 
-/** For a job that was cancelled by its parents, links to those parents, because they need to be fixed first. */
+/**
+ * For a job that was cancelled because its parent jobs didn't succeed, links to those parents, because they need to be
+ * fixed first.
+ */
 function deadParentsText(job: JobDetails, family: JobFamily): Content {
   const { scope, failureReason } = job;
   const parents = deadParents(job, family);
