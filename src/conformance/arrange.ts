@@ -25,7 +25,7 @@ import type { Handle } from './harness.ts';
 
 type On = Pick<Handle, 'store'>;
 
-/** A definition for jobs that a test must not claim: by default, `aClaim()` requests another one. */
+/** A definition for jobs that a test must not claim: by default, `aClaim()` requests only `mail.send` jobs. */
 export const background = defineJob<unknown>()({ name: 'conformance.background' });
 
 export async function submitted({ store }: On, given: SubmissionGiven = {}): Promise<Submission> {
@@ -95,7 +95,10 @@ export async function storedRecurring(
   return job;
 }
 
-/** A settlement builder for each outcome. Those that requeue the job make it due immediately. */
+/**
+ * A builder for each outcome of a settlement (the write that ends an attempt). Those that requeue the job make it due
+ * immediately.
+ */
 export const settlements: Readonly<Record<Settlement['outcome'], (attempt: Attempt) => Settlement>> = {
   succeeded: attempt => succeeded(attempt),
   failed: attempt => failed(attempt),

@@ -9,12 +9,12 @@ import type { Micros } from '../core/basics/time.ts';
 
 // Builders with defaults for a store's inputs, so that a conformance test specifies only the fields that matter.
 
-/** The job definition that most facts use. */
+/** The job definition that most facts (conformance tests) use. */
 export const sendMail = defineJob<unknown>()({ name: 'mail.send' });
 /** A second job definition, with version 2. */
 export const buildReport = defineJob<unknown>()({ name: 'report.build', version: '2' });
 
-/** The id of the executor that is registered for every fact. It has no lease. */
+/** The id of the executor (worker) that is registered for every fact. It has no lease. */
 export const theExecutor = 'executor-1';
 
 /** Overrides for `aSubmission()`. */
@@ -60,7 +60,7 @@ interface SettlementGiven {
   readonly progress?: Progress | null;
 }
 
-/** Builds a `succeeded` settlement. The default result reference is `mail/1`. */
+/** Builds a `succeeded` settlement (the write that ends an attempt). The default result reference is `mail/1`. */
 export function succeeded(
   attempt: AttemptRef,
   { progress = null, resultRef = 'mail/1' }: SettlementGiven & { readonly resultRef?: string | null } = {},

@@ -10,11 +10,11 @@ export interface Fact {
   readonly title: string;
   /** The abilities that a harness needs to run this fact. */
   readonly needs: readonly Ability[];
-  /** Runs the fact on a new subject of the harness. Rejects with an `AssertionError` if it fails. */
+  /** Runs the fact on a new store from `harness.create()`. Rejects with an `AssertionError` if it fails. */
   readonly run: (harness: Harness) => Promise<void>;
 }
 
-/** Facts about one subject. */
+/** Facts about one topic. */
 export interface FactGroup {
   readonly subject: string;
   readonly facts: readonly Fact[];
@@ -57,7 +57,7 @@ export function fact(
   });
 }
 
-/** Groups facts about one subject. Nested arrays are flattened. */
+/** Groups facts about one topic. Nested arrays are flattened. */
 export function group(subject: string, facts: ReadonlyArray<Fact | readonly Fact[]>): FactGroup {
   return Object.freeze({ subject, facts: Object.freeze(facts.flat()) });
 }

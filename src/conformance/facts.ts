@@ -57,7 +57,7 @@ import { uniqueKeys } from './facts/unique-keys.ts';
 import { retriesWithParents } from './facts/retries-with-parents.ts';
 import { nextClaimTime } from './facts/next-claim-time.ts';
 
-/** All facts (conformance tests), grouped by subject, in the order of a job's lifecycle. */
+/** All facts (conformance tests), grouped by topic, in the order of a job's lifecycle. */
 export const factGroups: readonly FactGroup[] = Object.freeze([
   submitting,
   identity,

@@ -12,7 +12,10 @@ import type { ManualClock } from './manual-clock.ts';
 export interface Harness {
   /** For reports, for example `'redis 8'`. */
   readonly name: string;
-  /** The optional abilities of its subjects. Facts that need others are skipped, and reported as `left out`. */
+  /**
+   * The optional abilities of the stores that it creates. Facts (conformance tests) that need others are skipped, and
+   * reported as `left out`.
+   */
   readonly abilities: readonly Ability[];
   /** Creates a store on empty storage: no jobs, executors, queue settings or recurring jobs. Called once per fact. */
   create(): Promise<Subject>;

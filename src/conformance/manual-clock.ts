@@ -1,7 +1,7 @@
 import type { Clock } from '../core/basics/clock.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../core/basics/time.ts';
 
-/** A fake clock that moves only when it is told to. Every store of a harness reads the time from one. */
+/** A fake clock that moves only when it is told to. Every store under test reads the time from one. */
 export class ManualClock implements Clock {
   #now: Micros;
 

@@ -6,7 +6,10 @@ import type { Fact } from './fact.ts';
 import { facts as allFacts } from './facts.ts';
 import type { Ability, Harness } from './harness.ts';
 
-/** A fact bound to one harness. Pass `title` and `run` to the test function of any test runner. */
+/**
+ * A fact (conformance test) bound to one harness, which creates the store under test. Pass `title` and `run` to the
+ * test function of any test runner.
+ */
 export interface BoundFact {
   readonly title: string;
   /** Why this fact must be skipped with this harness, or null if it can run. */
@@ -17,7 +20,7 @@ export interface BoundFact {
 export interface FactsOptions {
   /**
    * The timeout of one fact, from 1 ms to 24 days. If a store call never resolves, that fact fails and the others still
-   * run. The pending call isn't cancelled, and its subject isn't closed.
+   * run. The pending call isn't cancelled, and its store isn't closed.
    * @default '30s'
    */
   readonly timeLimit?: Duration;
@@ -60,8 +63,8 @@ export interface RunOptions extends FactsOptions {
 }
 
 /**
- * Tests a store without a test runner: runs the facts one at a time, each on a new subject. A failing fact doesn't
- * reject the promise.
+ * Tests a store without a test runner: runs the facts one at a time, each on a new store. A failing fact doesn't reject
+ * the promise.
  *
  * @throws InvalidOptionError if `only` matches no title, or `timeLimit` is invalid
  */

@@ -53,8 +53,8 @@ export const parentRaces = group('Parents and children at once', [
 ]);
 
 /**
- * Races child submissions against the parent's settlement. After at most one `resolve()`, which executors call
- * periodically, no child may still await a finished parent.
+ * Races child submissions against the write that finishes the parent. After at most one `resolve()`, which executors
+ * call periodically, no child may still await a finished parent.
  */
 async function raceWithParent(
   on: FactContext,

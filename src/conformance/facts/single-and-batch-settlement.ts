@@ -20,7 +20,7 @@ const variants: readonly Variant[] = [
   { progress: { value: 90, message: 'page 9' }, error: null },
 ];
 
-/** A store may use different code paths for a single settlement and for a batch. */
+/** A store may use different code paths for a single settlement (the write that ends an attempt) and for a batch. */
 export const singleAndBatchSettlement = group('Settling alone and in a group', [
   outcomes.map(outcome =>
     fact(`a settlement as ${outcome} does alone what it does in a group`, async on => {
