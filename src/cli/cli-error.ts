@@ -18,7 +18,6 @@ export class CliError extends Error {
   }
 }
 
-/** Creates a usage error. */
 export function usageError(message: string): CliError {
   return new CliError('WRONG_USE', exitCodes.refused, message);
 }

@@ -113,7 +113,7 @@ export function aRecurringJob(nextFireAt: Micros | null, given: RecurringGiven =
   };
 }
 
-/** Builds the firing of one occurrence of an hourly recurring job. */
+/** Builds the argument of `RecurringStore.fire()`: enqueue the job for `occurrence`, and be due again an hour later. */
 export function aFiring(job: JobKey, occurrence: Micros): Firing {
   return { key: keyOf(job), expected: occurrence, next: occurrence + 3_600_000_000, occurrences: [occurrence] };
 }
@@ -128,7 +128,9 @@ export function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef {
   return { scope, id, attempt, token };
 }
 
-/** Converts a started attempt to the `RunningAttempt` that recovery works with. */
+/**
+ * Converts a started attempt to a `RunningAttempt`, the form in which a store lists attempts that are still running.
+ */
 export function runningOf(attempt: Attempt, executorId: string, onInterrupt: OnInterrupt): RunningAttempt {
   const { name, version, queue } = attempt;
   return { ...refOf(attempt), name, version, queue, executorId, onInterrupt };

@@ -8,7 +8,7 @@ import type { ManualClock } from './manual-clock.ts';
 /** A conformance test: a statement that is true of every correct store, and the code that checks it. */
 export interface Fact {
   readonly title: string;
-  /** The abilities that a harness needs to run this fact. */
+  /** The optional abilities, such as `severalHandles`, that the store's `Harness` must declare to run this fact. */
   readonly needs: readonly Ability[];
   /** Runs the fact on a new store from `harness.create()`. Rejects with an `AssertionError` if it fails. */
   readonly run: (harness: Harness) => Promise<void>;
@@ -20,11 +20,17 @@ export interface FactGroup {
   readonly facts: readonly Fact[];
 }
 
-/** The context that a fact receives. The executor `executor-1` is already registered, without a lease. */
+/**
+ * The argument of a fact's body: the store under test, its clock and helpers. The executor (worker) `executor-1` is
+ * already registered, without a lease.
+ */
 export interface FactContext extends Handle {
   readonly clock: ManualClock;
   open(clock?: Clock): Promise<Handle>;
-  /** Returns `count` handles on the storage: separate ones with `severalHandles`, otherwise the same one repeated. */
+  /**
+   * Returns `count` store instances on the same storage, to simulate several processes. If the harness lacks the
+   * ability `severalHandles`, they are all the same instance.
+   */
   handles(count: number): Promise<Handle[]>;
   deleteAttempt(attempt: AttemptRef): Promise<void>;
   deleteJob(key: JobKey): Promise<void>;

@@ -10,7 +10,7 @@ import type { ManualClock } from './manual-clock.ts';
 
 /** Connects the conformance kit to a store. Write one for each custom store. */
 export interface Harness {
-  /** For reports, for example `'redis 8'`. */
+  /** The store's name in the output of `report()`, for example `'redis 8'`. */
   readonly name: string;
   /**
    * The optional abilities of the stores that it creates. Facts (conformance tests) that need others are skipped, and

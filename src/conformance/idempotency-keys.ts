@@ -26,7 +26,7 @@ export function claim(
   return idempotency.claimKey(attempt, key, expiresAt);
 }
 
-/** Completes the key `charge`. */
+/** Stores `value` as the result of the idempotency key `charge`. */
 export function complete(
   { idempotency, clock }: On,
   attempt: AttemptRef,
@@ -36,7 +36,6 @@ export function complete(
   return idempotency.completeKey(attempt, 'charge', value, expiresAt);
 }
 
-/** Maps the items sequentially. */
 export async function mapSequentially<T, R>(
   items: readonly T[],
   call: (item: T, index: number) => Promise<R>,

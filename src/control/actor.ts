@@ -1,7 +1,10 @@
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedText } from '../core/job/option-checks.ts';
 
-/** Names who performs an action, for the audit trail and `changedBy`. `actor` has up to 255 characters. */
+/**
+ * Names who performs an action, in up to 255 characters. It is stored in the audit trail, and as `changedBy` of the
+ * changed job or queue.
+ */
 export interface ActorOption {
   readonly actor?: string;
 }

@@ -14,7 +14,8 @@ export interface AuditPage {
   /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
   /**
-   * The time that the scan reached, if it stopped after thousands of entries with the page not full; otherwise null.
+   * The time of the last entry scanned, if the scan stopped after thousands of entries without filling the page;
+   * otherwise null. Continue with `next`.
    */
   readonly searchedTo: Date | null;
 }

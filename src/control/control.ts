@@ -61,8 +61,9 @@ export interface Control extends JobControl, JobsById {
 
   /**
    * Deletes matching finished jobs of this scope, in any final state, with their attempts and errors, for example to
-   * erase personal data. The same request then creates a new job. It skips unfinished jobs, parents that an `awaiting`
-   * job still waits for, and jobs that are being changed concurrently, so `affected` can be less than `matched`.
+   * erase personal data. Submitting the same job id again then creates a new job. It skips unfinished jobs, parents
+   * that an `awaiting` job still waits for, and jobs that are being changed concurrently, so `affected` can be less
+   * than `matched`.
    */
   purge(filter: Omit<JobFilter, 'scope'>, options: BulkOptions): Promise<BulkAnswer>;
 

@@ -21,7 +21,7 @@ export function positionOf(cursor: string): ListPosition {
   throw refused(cursor);
 }
 
-/** Like `cursorOf`, for lists that are sorted by key. */
+/** Like `cursorOf`, for lists whose position is only a scope and an id, such as `admin.recurring()`. */
 export function keyCursorOf({ scope, id }: JobKey): string {
   return encoded([scope, id]);
 }

@@ -9,7 +9,7 @@ import type { WithStores } from './with-stores.ts';
 import type { Store } from '../core/contracts/store.ts';
 import { type ActorOption, checkedActor } from './actor.ts';
 
-/** The number of unfinished jobs in a queue. If all are 0, check the queue name for a typo. */
+/** The number of unfinished jobs in a queue, by state. If all are 0, check the queue name for a typo. */
 export interface QueueLoad {
   readonly awaiting: number;
   readonly queued: number;

@@ -12,14 +12,14 @@ export interface Command {
   readonly args?: string;
   readonly summary: string;
   readonly options: Options;
-  /** Without `npx mikro-orm-jobs`. */
+  /** Sample command lines for `--help`, without the leading `npx mikro-orm-jobs`. */
   readonly examples: readonly string[];
   /** Whether the command only reads. If so, it gets a read-only connection. */
   readonly isReadOnly: boolean;
   readonly run: (invocation: Invocation) => Promise<ExitCode>;
 }
 
-/** One invocation of a command, with its arguments and dependencies. */
+/** What a command's `run` receives: its parsed arguments, the open database connection and the output streams. */
 export interface Invocation extends Connected {
   readonly args: readonly string[];
   readonly values: OptionValues;

@@ -22,7 +22,7 @@ export function withMaskedError<J extends JobSnapshot>(job: J, hidden: readonly 
   return { ...job, lastError: mask(job.lastError), lastErrorMessage: mask(job.lastErrorMessage ?? null) };
 }
 
-/** `report.build@2`. Version 1 is omitted. */
+/** Formats a job's name and version as `report.build@2`. Version 1 is omitted. */
 export function nameOf({ name, version }: { readonly name: string; readonly version: string }): string {
   return version === '1' ? name : `${name}@${version}`;
 }
@@ -40,7 +40,7 @@ export function stateOf(state: JobState): Span {
   return style === undefined ? state : styled(style, state);
 }
 
-/** When the job finished, is due, or was created. */
+/** The TIME column: the finish time of a finished job, the due time of a queued one, otherwise the creation time. */
 function whenOf({ finishedAt, state, nextRunAt, createdAt }: JobSnapshot): Date {
   return finishedAt ?? (state === 'queued' ? nextRunAt : createdAt);
 }

@@ -3,7 +3,10 @@ import type { JobFilter, JobOrder, JobPage, Jobs, JobSnapshot } from '../../inde
 export type Matching = JobPage;
 
 const pageSize = 200;
-/** Bounds the search time. Each search query scans about 10,000 jobs, or 2,000 on SQLite. */
+/**
+ * Bounds the search time: gives up after this many `admin.list()` calls that hit their scan limit (10,000 jobs, or
+ * 2,000 on SQLite) before filling a page.
+ */
 const maxSearches = 10;
 
 /** Collects up to `limit` matching jobs into one page. */

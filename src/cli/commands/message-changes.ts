@@ -81,7 +81,7 @@ async function changeMessages(
   return total.affected === 0 ? exitCodes.problemFound : exitCodes.ok;
 }
 
-/** The message for each result of a replay. */
+/** The text that follows the message id, for each result of `inbox.replay()`. A leading `✓` means success. */
 const replayTexts = {
   resent: '✓ will be resent and handled as a new message',
   waits_for_delivery: '✓ will be handled as a new message when your broker redelivers it',

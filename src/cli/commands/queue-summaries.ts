@@ -4,7 +4,7 @@ import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
 import { formatDuration } from '../output/format-time.ts';
 
-/** A queue's current load and settings. */
+/** A queue's job counts, lag and settings: one row of the queue table. */
 export interface QueueSummary {
   readonly queue: string;
   readonly due: number;

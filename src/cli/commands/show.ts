@@ -69,7 +69,8 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Job
     job: {
       ...withMaskedError(job, [...hidden.values()]),
       payload,
-      // `payload` holds the repaired payload too: the original would reveal values that are hidden in it.
+      // If an operator replaced (repaired) the payload, both fields hold the redacted replacement: the original could
+      // reveal values that were redacted from it.
       repairedPayload: job.repairedPayload === null ? null : payload,
     },
     attempts: attempts.map(attempt => ({
@@ -80,7 +81,7 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Job
   };
 }
 
-/** A payload that would be longer with indentation is printed as it is stored. */
+/** A payload whose indented JSON would exceed this many characters is printed as it is stored. */
 const maxIndentedLength = 4_000_000;
 
 function printReport(invocation: Invocation, { job, why, attempts, family, audit }: JobReport): void {

@@ -70,7 +70,7 @@ interface EventList {
   readonly isTruncated: boolean;
 }
 
-/** One list for each kind of event that the filter allows. */
+/** Reads one list for each kind of event that the filter allows: created jobs, finished jobs and audit entries. */
 async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date): Promise<readonly EventList[]> {
   const { states, scope, ...others } = filter;
   const hasJobFilter = states !== undefined || Object.keys(others).length > 0;

@@ -3,7 +3,7 @@ import { formatCount } from '../output/format-count.ts';
 import { formatDuration } from '../output/format-time.ts';
 import type { Check, Finding } from './check.ts';
 
-/** A running consumer takes over a message whose lease has expired much sooner than this. */
+/** A message is reported when its lease has been expired this long. A running consumer takes it over much sooner. */
 const staleAfterMs = 300_000;
 const maxCounted = 1000;
 

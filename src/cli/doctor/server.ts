@@ -2,9 +2,9 @@ import type { Invocation } from '../commands/command.ts';
 import { formatDuration } from '../output/format-time.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 
-/** The default clock skew tolerance of executors (workers). */
+/** The default `clockSkew` of executors (workers): how much difference between clocks they tolerate. */
 const clockSkewMs = 5000;
-/** The connections that an executor uses beyond one per handler, including the one for LISTEN. */
+/** The database connections that an executor uses beyond one per concurrent job, including the one for LISTEN. */
 const extraConnections = 3;
 const defaultConcurrency = 8;
 

@@ -161,7 +161,7 @@ export const rowSecurity: Check = {
 export function isLibraryTable(orm: MikroORM): string {
   const names = libraryTables({ orm }).map(name => `'${name.replaceAll("'", "''")}'`);
   const schema = orm.config.get('schema');
-  // Statements don't name the default schema, so `search_path` decides.
+  // The library's SQL doesn't qualify tables in the default schema, so `search_path` decides which are meant.
   const isInSchema =
     schema && schema !== 'public'
       ? `t.relnamespace = (select oid from pg_namespace where nspname = '${schema.replaceAll("'", "''")}')`

@@ -43,7 +43,7 @@ function vacuumBlocker(problem: string, remedy: string): Finding {
   return { level: 'risky', problem: `${problem} It prevents vacuum from removing dead rows.`, remedy: [remedy] };
 }
 
-/** Up to this many dead rows are normal. */
+/** A table is reported only if its dead rows exceed both this number and its live rows. */
 const maxNormalDeadRows = 10_000;
 
 export const deadRows: Check = {

@@ -20,7 +20,7 @@ export interface Connected {
 }
 
 export interface ConnectOptions extends OrmSelector {
-  /** Read-only commands get a read-only connection. */
+  /** Whether to open a read-only connection, for a command that changes nothing. */
   readonly isReadOnly: boolean;
   readonly logger: Logger;
 }
@@ -56,8 +56,8 @@ export async function connect(
 }
 
 /**
- * PGlite doesn't lock its data directory, so the CLI can neither detect the application nor keep it from starting
- * later.
+ * Refuses PGlite, where a second process on the data directory makes the application lose commits. PGlite doesn't lock
+ * that directory, so the CLI can neither detect a running application nor keep one from starting later.
  */
 function rejectPglite(configuration: Configuration): void {
   if (configuration.getDriver().getDependencies().includes('@electric-sql/pglite')) {
@@ -78,6 +78,7 @@ function optionsOf(configuration: Configuration): Options {
     configuration.getDriver().getConnection().getConnectionOptions();
   }
 
-  // The `MIKRO_ORM_*` variables are merged already, and must not replace the CLI's overrides.
+  // `configuration` already includes the `MIKRO_ORM_*` environment variables. Applied again, they would replace the
+  // CLI's overrides.
   return { ...configuration.getAll(), ...cliOverrides(), preferEnvVars: false } as Options;
 }

@@ -28,7 +28,7 @@ export function sqliteDatabaseOf(orm: MikroORM, ownHost: string): Database {
   return { name: path.basename(name), host: server.hostname, isLocal: isThisMachine(server.hostname, ownHost) };
 }
 
-/** Asks the connection, because `driverOptions` override the ORM's `dbName` and `host`. */
+/** Reads the database name and host from the `pg` client, because `driverOptions` override `dbName` and `host`. */
 export async function postgresqlDatabaseOf(orm: MikroORM, ownHost: string): Promise<Database> {
   const clientAddress = await withClient(orm, async ({ database, host }): Promise<Address> => ({ database, host }));
   const { database: name, host } = clientAddress ?? (await addressWithoutClient(orm));

@@ -18,7 +18,7 @@ interface MikroOrmCli {
   };
   /** MikroORM 7. Registers the project's TypeScript loader. */
   readonly configure?: () => Promise<unknown>;
-  /** MikroORM 6. */
+  /** MikroORM 6's equivalent of `configure`. */
   readonly CLIConfigurator?: { configure(): unknown };
 }
 
@@ -48,8 +48,8 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
 }
 
 /**
- * Leaves it to `MikroORM.init()` to merge `MIKRO_ORM_*` variables and `.env`, whose precedence differs between the
- * majors.
+ * Lets `MikroORM.init()` merge the `MIKRO_ORM_*` variables and `.env` into the options, because their precedence
+ * differs between MikroORM 6 and 7.
  */
 async function resolved(options: object): Promise<Configuration> {
   return (await MikroORM.init({ ...options, ...cliOverrides() } as Options)).config;

@@ -64,8 +64,8 @@ function serverOptions(configuration: Configuration, startup = ''): Partial<Opti
 }
 
 /**
- * What the application passes to the `pg` client. Null if that can't be extended: a function, a string, a client or a
- * dialect.
+ * The options that the application passes to the `pg` client. Null if they aren't a plain object that the CLI can add
+ * to, but a function, a connection string, a Kysely instance or a dialect.
  */
 function clientOptionsOf(configuration: Configuration): ClientOptions | null {
   const driverOptions: unknown = configuration.get('driverOptions');

@@ -6,7 +6,7 @@ export type Cell = Span | readonly Span[];
 
 export interface Column {
   readonly title: string;
-  /** For numbers. @default left */
+  /** Right-aligns the cells, as for numbers. @default left */
   readonly align?: 'right';
 }
 
@@ -76,7 +76,8 @@ const columnGap = '  ';
 const minColumnWidth = 8;
 
 /**
- * Fits a table to the terminal by shrinking the widest columns, not by cutting off the last ones, which hold advice.
+ * Fits a table to the terminal by shrinking the widest columns. Cutting off the end of each row instead would lose the
+ * last column, where `status` prints the command to run next.
  */
 function fittedTo<C extends { readonly width: number }>(columns: number | null, all: readonly C[]): readonly C[] {
   const total = all.reduce((sum, { width }) => sum + width + columnGap.length, -columnGap.length);

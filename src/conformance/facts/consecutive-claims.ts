@@ -4,7 +4,10 @@ import { idsOf, only, submitted } from '../arrange.ts';
 import { aClaim, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-/** A store may cache where a claim found a full batch, but later claims must still respect changes made since. */
+/**
+ * After a claim that returned its full `limit` of jobs, a store may cache where it found them. Later claims must still
+ * respect changes made since, such as a pause.
+ */
 export const consecutiveClaims = group('Claims in a row', [
   fact('a pause holds for an executor whose last claim came back full', async on => {
     await fullClaim(on);

@@ -18,7 +18,7 @@ import { fact, group } from '../fact.ts';
 
 const notBefore = new Date('2030-03-01T00:00:00Z');
 
-/** Pairs of submissions that differ in one field, which makes them different requests. */
+/** Pairs of submissions that differ in one field, so that submitting both under one id is a conflict. */
 const differences: ReadonlyArray<readonly [field: string, first: SubmissionGiven, second: SubmissionGiven]> = [
   ['name', {}, { definition: buildReport }],
   [

@@ -10,7 +10,10 @@ function aLane(given: Partial<DueLane> = {}): DueLane {
   return { queue: 'mails', name, version, priority: 0, count: 3, ...given };
 }
 
-/** A notification may be late or refer to jobs that are gone. It tells a claim where to look, never what to start. */
+/**
+ * A claim's `lanes` come from notifications about new jobs, which may be late or refer to jobs that are gone. So they
+ * only tell the claim where to look: it must still check that each job may start.
+ */
 export const notifiedClaims = group('Claims that are told where jobs are', [
   fact('a claim gives what is due where it was told, the most urgent first', async ({ store }) => {
     const [low, high, report] = [

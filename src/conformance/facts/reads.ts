@@ -26,7 +26,9 @@ import {
 } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
-/** One write of each kind, each on a job that it applies to. */
+/**
+ * Each kind of write that must increment a job's `revision`. Returns the job's key and its revision before and after.
+ */
 const writes: ReadonlyArray<
   readonly [what: string, write: (on: FactContext) => Promise<readonly [JobKey, number, number]>]
 > = [

@@ -8,7 +8,7 @@ const hour = 3_600_000_000;
 export const restoringRecurringJobs = group('Putting recurring jobs back', [
   fact('an occurrence that was fired too early stays the last one until its time has come', async on => {
     const { clock, recurring } = on;
-    if (recurring.putBack === undefined) return; // only `putBack()` can move a job before its last occurrence
+    if (recurring.putBack === undefined) return; // only `putBack()` rewinds `nextFireAt` to before `lastFireAt`
     const job = await storedRecurring(on, clock.now());
     await recurring.fire({
       ...aFiring(job, clock.now()),

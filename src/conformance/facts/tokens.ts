@@ -160,7 +160,9 @@ async function assertFenced(on: FactContext, stale: AttemptRef): Promise<void> {
 interface Pair {
   readonly stale: Attempt;
   readonly owner: Attempt;
-  /** Reorders `[stale, owner]` into batch order. Applying it again restores the original order. */
+  /**
+   * Puts `[stale, owner]` in the order in which this test sends them. Applying it to the results restores the order.
+   */
   readonly inOrder: <T>(pair: T[]) => T[];
 }
 

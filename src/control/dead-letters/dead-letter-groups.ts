@@ -45,7 +45,10 @@ export type DeadState = (typeof deadStates)[number];
 
 const maxExamples = 5;
 const scanBatchSize = 250;
-/** Equals the default `newest` of `groups()`, so that a group's first page scans all the jobs that it counted. */
+/**
+ * The most jobs scanned for one page of a group. It equals the number that `deadLetters.groups()` examines by default,
+ * so that a group's first page scans all the jobs that it counted.
+ */
 const pageScanLimit = 1000;
 
 /** What the jobs of a group have in common. */
@@ -100,7 +103,10 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   return Object.freeze(groups.sort((a, b) => b.count - a.count));
 }
 
-/** Selects the dead letters of one group: a filter, and a store wrapper for the conditions that it can't express. */
+/**
+ * Selects the dead letters of one group. `filter` can't express the version or the error pattern, so `in` wraps a store
+ * to drop the jobs that differ in those.
+ */
 export interface GroupedJobs {
   readonly filter: JobFilter;
   readonly pattern: string | null;
@@ -216,7 +222,7 @@ function parsed(id: string): [traits: string, last: number] {
   throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);
 }
 
-/** The number of leading characters of a message that are compared. */
+/** Only this many leading characters of an error message count for grouping. */
 const comparedLength = 300;
 
 const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
@@ -226,7 +232,10 @@ const wordWithDigits = /[\p{L}\p{N}]*\p{N}[\p{L}\p{N}]*/gu;
 /** Matches adjacent placeholders, so that `10.0.0.7:5432` counts as one number. */
 const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
 
-/** A word up to this length with a single number in it counts as a name, such as `S3Error`. */
+/**
+ * A word up to this length with one run of digits is a name, not an id, and keeps its letters: `S3Error` becomes
+ * `S…Error`.
+ */
 const longestName = 15;
 
 /** Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. */

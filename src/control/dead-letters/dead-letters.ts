@@ -78,8 +78,8 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
   /** Like `retry`, with a fresh set of attempts. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */
   resurrect(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
   /**
-   * Permanently deletes dead letters and their attempts. The same request then creates a new job. Parents of awaiting
-   * jobs aren't deleted.
+   * Permanently deletes dead letters and their attempts. Submitting the same job id again then creates a new job.
+   * Parents of awaiting jobs aren't deleted.
    */
   purge(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
 }
@@ -151,9 +151,9 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
   });
 }
 
-/** The stores and filter that a dead-letter call uses. */
+/** What each method of `DeadLetters` needs to read, change and audit the jobs that its filter selects. */
 interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
-  /** The queries that list its jobs, restricted to the group if there is one. */
+  /** The store's list and search queries. If the filter has a `group`, they return only the jobs of that group. */
   readonly lister: JobLister;
   /** The filter to record in the audit trail. */
   readonly auditFilter: object;

@@ -9,8 +9,10 @@ import type { Store } from '../../core/contracts/store.ts';
 export type BulkActor = () => Promise<DoneBy>;
 
 /**
+ * Creates the `BulkActor` of one bulk call, such as `cancelAll()`.
+ *
  * @param given the filter of the bulk call
- * @param options read only when the call begins to change something, because they aren't validated until then
+ * @param options read only before the first batch, because the bulk call validates them after creating this
  */
 export function bulkActor(
   store: Pick<Store, 'noteCall'>,

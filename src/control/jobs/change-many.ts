@@ -15,7 +15,7 @@ import {
 } from '../../core/events/emit-job-events.ts';
 import type { Store } from '../../core/contracts/store.ts';
 
-/** Changes those of the jobs that can be changed and still match the filter. */
+/** Applies a bulk action to one batch: changes the jobs in `keys` that allow it and still match `onlyIf`. */
 export type ChangeMany = (
   keys: readonly JobKey[],
   onlyIf: JobFilter,
@@ -65,6 +65,8 @@ export function resurrectMany(store: Store, events: EventEmitter, getActor: Bulk
 /**
  * Requeues jobs with the descendants that were cancelled because of them, one job at a time. Jobs without such children
  * are requeued in one batch.
+ *
+ * @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does
  */
 export function requeueManyWithDescendants(
   store: Store,

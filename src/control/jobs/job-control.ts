@@ -37,7 +37,7 @@ import type { ControlStores, WithStores } from '../with-stores.ts';
 
 /** Reads and controls single jobs by id. */
 export interface SingleJobs {
-  /** Returns the job with its payload and remaining fields, or null if there is none. */
+  /** Returns the job with its payload and the other fields of `JobDetails`, or null if there is none. */
   get(id: string, options: { readonly payload: true }): Promise<JobDetails | null>;
   /** Returns the job, or null if there is none. */
   get(id: string): Promise<JobSnapshot | null>;
@@ -100,8 +100,8 @@ export interface JobControl extends SingleJobs {
 }
 
 /**
- * A condition for the calls that have no bulk form. Code that loops over a job list passes the list's filter, so that
- * it can't change a job that has stopped matching since the list was read.
+ * A condition for `markSucceeded()` and `runNow()`, which have no bulk form. Code that loops over a job list passes the
+ * list's filter, so that it can't change a job that has stopped matching since the list was read.
  */
 interface OnlyIfOption {
   /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
@@ -141,7 +141,7 @@ export interface RepairOptions extends ActorOption {
   readonly queue?: string;
 }
 
-/** The stores that calls on single jobs use. */
+/** What the methods of `SingleJobs` need: the job store and the event emitter. */
 type JobStores = Pick<ControlStores, 'jobs' | 'events'>;
 
 export function jobControlOf(scope: string, withStores: WithStores<JobStores>): JobControl {

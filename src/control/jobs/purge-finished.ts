@@ -9,7 +9,7 @@ import type { ControlStores } from '../with-stores.ts';
 import type { JobLister } from '../../core/contracts/store.ts';
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
-  /** The queries that list the jobs. @default jobs */
+  /** Lists the jobs to delete; `deadLetters.purge()` passes one that is restricted to an error group. @default jobs */
   readonly lister?: JobLister;
   /** The filter to record in the audit trail. @default the filter */
   readonly auditFilter?: object;

@@ -6,9 +6,8 @@ export function undefinedKeysOf(filter: object): string[] {
 }
 
 /**
- * Warns when the filter of a call that changes rows has an `undefined` value: an unset variable, as in
- * `{ scope: user.tenantId }`, widens the call. It isn't an error because released programs pass optional conditions
- * this way.
+ * Warns when the filter of a call that changes rows has an `undefined` value: an unset variable, as in `{ scope:
+ * user.tenantId }`, widens the call. It isn't an error because existing applications pass optional conditions this way.
  */
 export function warnOfUndefined(logger: Logger, operation: string, filter: object): void {
   const keys = undefinedKeysOf(filter);

@@ -6,7 +6,7 @@ import type { MessagePosition } from '../../core/contracts/messages/message-posi
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { PageOptions } from '../jobs/job-page.ts';
 
-/** Pagination of a list whose order is fixed. */
+/** Pagination of `outbox.list()`, `inbox.list()` and `admin.audit()`, which have no `order` option. */
 export type MessagePageOptions = Pick<PageOptions, 'cursor' | 'limit'>;
 
 const defaultLimit = 50;

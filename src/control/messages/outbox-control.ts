@@ -31,15 +31,15 @@ export interface OutboxPage {
  * guaranteed order, and return how many matched and how many they changed.
  */
 export interface OutboxControl {
-  /** Lists messages without their content. Without `states`, it lists those that wait for an operator. */
+  /** Lists messages without their content. Without `states`, it lists those in `review`, which wait for an operator. */
   list(filter?: OutboxFilter, page?: MessagePageOptions): Promise<OutboxPage>;
   /** Returns a message with its content, or null if there is none. */
   get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
   /** Counts the unsent messages. */
   counts(): Promise<OutboxCounts>;
   /**
-   * Resends messages in the state `review` (they wait for an operator), with the same id and content. Messages with a
-   * key keep their position.
+   * Resends messages in the state `review` (they wait for an operator), with the same id and content. A message with an
+   * ordering `key` keeps its position among the messages with that key.
    */
   resend(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
   /**

@@ -20,7 +20,7 @@ export interface HealthOptions extends Pick<OverviewOptions, 'maxLag' | 'maxMess
   readonly timeout?: Duration;
 }
 
-/** A plain object that a health endpoint can serialize directly. */
+/** The result of `jobs.health()`: a plain object that a health endpoint can serialize directly. */
 export interface Health {
   /** The worst status of the checks. */
   readonly status: HealthStatus;
@@ -120,7 +120,10 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
   };
 }
 
-/** The summaries contain no names or errors, because the NestJS health indicator exposes them publicly. */
+/**
+ * For each problem code: the check that it degrades, and the text to report (`%n` is the number of such problems). The
+ * texts contain no names or errors, because the NestJS health indicator exposes them publicly.
+ */
 const summaries: Readonly<
   Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
 > = {

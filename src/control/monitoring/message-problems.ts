@@ -49,7 +49,10 @@ export function messageProblems(facts: MessageFacts, { maxMessageLagMs }: Messag
   return found.filter(problem => problem !== false).map(problem => ({ ...problem, affectsHealth: true }));
 }
 
-/** One entry for each distinct problem, because a broker's outage affects every process alike. */
+/**
+ * Returns the problems that message consumers and outbox relays report, merged by code and text, because a broker's
+ * outage affects every process alike.
+ */
 function unhealthy({ executors, reported }: MessageFacts) {
   const published = executors.flatMap(({ problems = [] }) => problems.filter(isMessagingProblem));
   const distinct = new Map([...reported, ...published].map(problem => [keyOf(problem), problem]));

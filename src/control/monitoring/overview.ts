@@ -43,7 +43,7 @@ export interface Overview {
   readonly settings: readonly QueueSettings[];
 }
 
-/** An overview with the figures that `health()` reports beside it. */
+/** An overview plus the lag of each queue and of the outbox, which `health()` also reports. */
 export interface Assessment extends Overview {
   readonly lag: readonly QueueLag[];
   readonly messageLagMs: number;
@@ -186,7 +186,7 @@ async function justFinishedIn(jobs: Store, nowMs: number): Promise<readonly JobS
 
 const deadStates = ['failed', 'interrupted'] as const;
 
-/** The most serious first. */
+/** Each rule finds one kind of problem. Their order, most serious first, is the order of `Overview.problems`. */
 const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
   expiredLeases,
   unhealthyExecutors,

@@ -58,6 +58,6 @@ export function countOf(found: number): Count {
 
 interface Count {
   readonly count: number;
-  /** Whether counting stopped early. */
+  /** Whether there are more than `count`, which is at most 100. */
   readonly isMore: boolean;
 }

@@ -42,7 +42,10 @@ export type WaitingReason =
     }
   /** At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted. */
   | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
-  /** No executor that handles it has a free slot, and either it is next or all of them report `slots_stalled`. */
+  /**
+   * No executor that handles it has a free concurrency slot, and either it is next or all of them report that their
+   * slots are stuck (`slots_stalled`).
+   */
   | ({ readonly reason: 'executors_busy'; readonly executors: number; readonly running: number } & Hindrances)
   /** It is next, and an executor has a free slot. */
   | ({ readonly reason: 'about_to_start' } & Hindrances);
@@ -51,7 +54,10 @@ export type WaitingReason =
 export interface Hindrances {
   /** The problems of its executors that keep them from starting jobs, such as `claim_failed`; one for each code. */
   readonly problems?: readonly ExecutorProblem[];
-  /** Its process died during its previous attempt, so it may be the cause. A process runs such jobs one at a time. */
+  /**
+   * Its process died during its previous attempt, and either it was interrupted before or it has only one attempt left.
+   * It may be what crashes the process, so each process runs such jobs one at a time.
+   */
   readonly isCrashSuspect?: true;
 }
 

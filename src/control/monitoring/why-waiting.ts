@@ -21,7 +21,7 @@ export type WhyWaiting = WaitingReason & {
 
 type Stores = Pick<ControlStores, 'jobs' | 'queues'>;
 
-/** Counting stops here, because the exact size of a larger backlog isn't useful. */
+/** The jobs ahead of a job are counted up to this number, because the exact size of a larger backlog isn't useful. */
 const maxCount = 10_000;
 
 export async function whyWaiting(stores: Stores, key: JobKey, clock: Clock): Promise<WhyWaiting> {

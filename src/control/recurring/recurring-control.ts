@@ -26,8 +26,8 @@ export interface RecurringOptions {
   /** The IANA time zone of the expression. The machine's time zone is never used. @default 'UTC' */
   readonly timeZone?: string;
   /**
-   * How to handle occurrences that no executor checked for within a minute. `'one'`: one job for the latest. `'none'`:
-   * no job. `{ upTo }`: one job for each of the latest occurrences, up to that number.
+   * How to handle missed occurrences: those that no executor fired within a minute of their time. `'one'`: one job for
+   * the latest. `'none'`: no job. `{ upTo }`: one job for each of the latest occurrences, up to that number.
    * @default 'one'
    */
   readonly missed?: Missed;

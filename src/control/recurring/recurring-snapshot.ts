@@ -5,7 +5,7 @@ import { Schedule } from '../../core/recurring/schedule.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
 
-/** A snapshot of a recurring job. */
+/** A recurring (cron) job as it was when read: its schedule, the job that it creates, and its last and next runs. */
 export interface RecurringSnapshot {
   readonly scope: string;
   readonly id: string;

@@ -30,7 +30,7 @@ function withChildren(values: OptionValues) {
   return values.has('children') ? { children: true } : {};
 }
 
-/** Narrows a job filter to a dead-letter filter. The states have already been validated. */
+/** Narrows a job filter to one for `jobs.deadLetters`. `changeMatching()` has already set and validated `states`. */
 function deadFilter(filter: JobFilter) {
   return { ...filter, states: filter.states! };
 }

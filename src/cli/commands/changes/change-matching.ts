@@ -93,7 +93,7 @@ function asOf(now: number, filter: JobFilter): JobFilter {
   return { ...filter, createdBefore: next, ...(isFinished && { finishedBefore: next }) };
 }
 
-/** `failed or interrupted` */
+/** Formats the states for the preview line: `failed or interrupted`, or `unfinished` for all active states. */
 function statesText(states: readonly JobState[]): string {
   return states.length === activeStates.length && activeStates.every(state => states.includes(state))
     ? 'unfinished'

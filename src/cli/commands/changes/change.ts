@@ -14,7 +14,7 @@ export interface Change {
   readonly states: readonly JobState[];
   /** The subset of `states` that is used without `--state`. @default all */
   readonly defaultStates?: readonly JobState[];
-  /** The phrase for the preview, such as `would be retried`. */
+  /** Follows the job count in the line that is printed before confirmation, such as `would be retried`. */
   readonly previewText: string;
   /** Changes one job, and returns a key of `resultTexts`. */
   readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
@@ -27,9 +27,9 @@ export interface Change {
     options: BulkOptions,
     values: OptionValues,
   ) => Promise<BulkAnswer>;
-  /** The phrase for the summary, such as `queued`. */
+  /** Follows the number of changed jobs in the last line of output, such as `queued`. */
   readonly doneText: string;
-  /** The phrase for matching jobs that are skipped. @default nothing is printed */
+  /** Follows the number of matching jobs that can't be changed, in the preview. @default nothing is printed */
   readonly skippedText?: string;
 }
 

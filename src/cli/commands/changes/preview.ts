@@ -3,7 +3,7 @@ import type { Invocation } from '../command.ts';
 import type { Change } from './change.ts';
 import { runUntilStopped } from './run-until-stopped.ts';
 
-/** The preview examines this many jobs individually. Beyond that, it only counts them. */
+/** The dry run of the change stops after this many jobs. Beyond that, the preview only counts the matching jobs. */
 const maxExamined = 1000;
 
 export interface Preview {
@@ -17,7 +17,7 @@ export interface Preview {
   readonly examined: number | null;
 }
 
-/** Counts the jobs that would be changed. It takes as long for a million jobs as for a thousand. */
+/** Counts the jobs that would be changed. Its cost is bounded: `admin.count()` stops at 10,000 jobs. */
 export async function previewOf(
   { jobs, values }: Invocation,
   change: Change,

@@ -1,7 +1,7 @@
 import type { BulkAnswer } from '../../../index.ts';
 
 export interface BulkRun {
-  /** The counts up to the point where the call ended. */
+  /** How many jobs were matched and changed until the bulk call finished or was stopped. */
   readonly result: BulkAnswer;
   readonly isStopped: boolean;
 }
