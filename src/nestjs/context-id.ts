@@ -27,8 +27,8 @@ export function contextIdFor(request: object): ContextId {
 }
 
 /**
- * What `@Inject(REQUEST)` provides. As for HTTP, a durable provider gets the strategy's payload, and others get it
- * merged in.
+ * What `@Inject(REQUEST)` provides. As for HTTP, a durable provider (`durable: true`) gets the `payload` of the
+ * `ContextIdStrategy`, and other providers get the job or message with that payload merged in.
  */
 export function requestValueFor(request: object, { payload }: ContextId, isDurable: boolean): unknown {
   if (payload === undefined) {
@@ -38,7 +38,7 @@ export function requestValueFor(request: object, { payload }: ContextId, isDurab
     return payload;
   }
 
-  // Descriptors, because a job is frozen and its `em` is a lazy getter.
+  // Copy the property descriptors: a job is frozen, and spreading it would evaluate its lazy `em` getter.
   const properties = {
     ...Object.getOwnPropertyDescriptors(request),
     ...Object.getOwnPropertyDescriptors(payload ?? {}),

@@ -7,10 +7,13 @@ type Wrapper = ReturnType<NestModule['controllers']['get']> & object;
 
 /** A decorated method of one of the application's providers or controllers. */
 export interface DiscoveredMethod<N extends MethodMetadata = MethodMetadata> {
-  /** The name for messages, such as `Billing.charge`. */
+  /** The method's name in errors and logs, such as `Billing.charge (BillingModule)`. */
   readonly name: string;
   readonly metadata: N;
-  /** Calls the method. A request-scoped or transient provider is instantiated for `request` first. */
+  /**
+   * Calls the method. A request-scoped or transient provider is first instantiated with `request` (the job or message)
+   * as its `REQUEST`.
+   */
   readonly call: (request: object, ...args: readonly unknown[]) => unknown;
 }
 
@@ -44,7 +47,8 @@ function prototypeOf(wrapper: Wrapper): object | null {
     return Object.getPrototypeOf(wrapper.instance) as object | null;
   }
 
-  // A request-scoped or transient factory has no instance yet, so only a class as its token tells what it returns.
+  // A request-scoped or transient factory has no instance yet, so the class that it returns is known only if its
+  // injection token is that class.
   const { token } = wrapper;
   return typeof token === 'function' && !isSingleton(wrapper)
     ? ((token.prototype as object | undefined) ?? null)

@@ -8,7 +8,10 @@ export interface JobsHealthResult {
   readonly problem?: string;
 }
 
-/** A health indicator for `@nestjs/terminus` 11 or later. For an additional ORM, use `new JobsHealth(auditJobs)`. */
+/**
+ * A health indicator for `@nestjs/terminus` 11 or later. The injected one checks the default ORM. For another ORM, pass
+ * its `Jobs` to `new JobsHealth()`.
+ */
 export class JobsHealth {
   readonly #jobs: Pick<Jobs, 'health'>;
 

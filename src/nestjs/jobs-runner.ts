@@ -39,13 +39,16 @@ export interface HasProviders {
  */
 export class JobsRunner {
   readonly jobs: Jobs;
-  /** Undefined: the default ORM. */
+  /** The ORM's `contextName` in `MikroOrmModule`; undefined for the default ORM. */
   readonly contextName: string | undefined;
   readonly #options: ReturnType<typeof resolveModuleOptions>;
   readonly #modules: ModulesContainer;
   readonly #logger: Logger;
   readonly #em: EntityManager;
-  /** The EntityManagers of the application's other ORMs. Filled once all providers are instantiated. */
+  /**
+   * The EntityManagers of the application's other ORMs, which `Jobs` adds to each handler's request context. Filled
+   * once all providers are instantiated.
+   */
   readonly #context: EntityManager[] = [];
   #handlers: ReadonlyArray<RegisteredHandler<EntityManager>> | undefined;
   #startables: readonly Startable[] = [];
@@ -69,13 +72,13 @@ export class JobsRunner {
     this.jobs = new Jobs({ ...jobsOptions, orm, logger, context: this.#context });
   }
 
-  /** @throws InvalidOptionError if a definition has two handlers, or a required one has none */
+  /** @throws InvalidOptionError if a definition has two handlers, or one in the `definitions` option has none */
   get handlers(): ReadonlyArray<RegisteredHandler<EntityManager>> {
     this.#handlers ??= this.#findHandlers();
     return this.#handlers;
   }
 
-  /** The options for a dashboard of these jobs. */
+  /** The options that a `JobsDashboard` controller passes to `createDashboard()`, unless it overrides them. */
   get dashboardOptions() {
     const handled = this.handlers.map(({ definition }) => definition);
     const { definitions, jobsOptions } = this.#options;

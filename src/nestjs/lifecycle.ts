@@ -43,9 +43,9 @@ export class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModule
 }
 
 /**
- * Nest calls module hooks by distance from the root, most distant first. Nest 10 uses the same order at shutdown, while
- * Nest 11 and 12 reverse it. So there is one module at each end of the order, and whichever is destroyed first stops
- * the runners.
+ * Nest calls startup hooks in order of each module's `distance` (its import depth from the root module), largest first.
+ * Nest 10 uses the same order at shutdown, while Nest 11 and 12 reverse it. So there is one module at each end of the
+ * order, and whichever is destroyed first stops the runners.
  */
 export class JobsStartModule {}
 export class JobsStopModule {}

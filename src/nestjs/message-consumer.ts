@@ -10,8 +10,8 @@ import type { Startable } from './retrying-start.ts';
 type Consume = (jobs: Jobs, options: object, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
 
 /**
- * How long `stop()` waits: as long as an executor (worker) waits for its job handlers. A message still being handled is
- * redelivered.
+ * How long `stop()` waits: as long as an executor (worker) of `JobsModule` waits for its job handlers by default
+ * (`drainTimeout` of 20 s plus `abortGrace` of 5 s). A message still being handled after that is redelivered.
  */
 const stopTimeoutMs = 25_000;
 

@@ -1,7 +1,7 @@
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 
-/** The metadata that a decorator records for a method. */
+/** The metadata that `@HandleJob` or `@ConsumeMessage` records for a method. */
 export type MethodMetadata = JobMethodMetadata | ConsumerMethodMetadata;
 
 export interface JobMethodMetadata {

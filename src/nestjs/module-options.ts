@@ -85,7 +85,10 @@ function executorsOf(executor: NonNullable<JobsModuleOptions['executor']>): Modu
   return [executor].flat().map(withDefaultDrainTimeout);
 }
 
-/** Containers get a 30-second grace period, and stopping may take seven seconds longer than `drainTimeout`. */
+/**
+ * Lowers the executor's default `drainTimeout` of 30 s. Kubernetes kills a container 30 s after SIGTERM by default, and
+ * stopping may take 7 s longer than `drainTimeout`: 5 s of `abortGrace`, and 2 s for the final writes.
+ */
 function withDefaultDrainTimeout(options: ModuleExecutorOptions): ModuleExecutorOptions {
   return { drainTimeout: '20s', ...options };
 }

@@ -2,7 +2,7 @@ import { isJobsError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
-/** A background service, which may depend on a server that is unavailable. */
+/** An executor (worker), outbox relay or message consumer. Its start may fail while its database or broker is down. */
 export interface Startable {
   /** Leaves nothing running if it rejects. */
   start(): Promise<void>;
@@ -29,7 +29,8 @@ export class RetryingStart implements Startable {
   }
 
   /**
-   * Resolves once the service has started, or its start continues in the background.
+   * Resolves once the service has started, or once the first try has failed or taken five seconds, in which case the
+   * start continues in the background.
    *
    * @throws errors that a retry can't fix, such as an invalid option
    */

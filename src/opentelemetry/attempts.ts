@@ -9,7 +9,7 @@ import { guardSdkCall } from './guard-sdk-call.ts';
 import { withSpan } from './spans.ts';
 import { spanContextOf } from './trace-context.ts';
 
-/** An attempt from its start until its outcome is stored. */
+/** One run of a job, tracked from its `attempt_started` event until its outcome is stored in the database. */
 interface RunningAttempt {
   readonly identity: EventAttempt;
   readonly executorId: string;
@@ -78,8 +78,8 @@ export class Attempts {
   }
 
   /**
-   * Ends an attempt that stored no outcome itself. Attempts of other processes are ignored, because their spans aren't
-   * in this process.
+   * Ends an attempt that stored no outcome itself: it was `interrupted` by a crash or shutdown, `lost` ownership of its
+   * job, or its row is `missing`. Attempts of other processes are ignored, because their spans aren't in this process.
    */
   endUnsettled(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
     const attempt = this.#running.get(keyOf(event));
@@ -88,7 +88,10 @@ export class Attempts {
     }
   }
 
-  /** Ends the executor's remaining attempts. No event is ever emitted for an outcome that it couldn't write. */
+  /**
+   * Ends the attempts that a stopped executor (worker) left open. If it couldn't write an attempt's outcome, no event
+   * would ever end that span.
+   */
   executorStopped(executorId: string): void {
     for (const attempt of [...this.#running.values()].filter(each => each.executorId === executorId)) {
       this.#endUnsettled(attempt, 'unsettled', 'unsettled');

@@ -13,7 +13,7 @@ export function currentBaggage(): string | undefined {
   return members?.join(',') || undefined;
 }
 
-/** Adds the members of a valid header to a context's baggage. Members that can't be decoded are skipped. */
+/** Adds the entries of a W3C `baggage` header to a context's baggage. Entries that can't be decoded are skipped. */
 export function withBaggage(parent: Context, header: string | null | undefined): Context {
   if (!header) {
     return parent;

@@ -39,7 +39,8 @@ export const metricNames = {
 } as const;
 
 /**
- * Histogram boundaries in seconds: those of the conventions, plus longer ones, as a job may run or wait for an hour.
+ * Histogram boundaries in seconds: those that the semantic conventions recommend (up to 10), plus longer ones, as a job
+ * may run or wait for an hour.
  */
 export const durationBuckets = [
   0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10, 30, 60, 300, 1800, 3600,

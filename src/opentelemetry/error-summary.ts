@@ -46,7 +46,10 @@ function isDatabaseError(error: unknown, code: unknown): boolean {
   );
 }
 
-/** Node's codes such as `EPIPE` look like a SQLSTATE. Only a custom SQLSTATE starts with E, and it has a `severity`. */
+/**
+ * Node's codes such as `EPIPE` look like a SQLSTATE. A SQLSTATE starts with E only if it is user-defined, and then the
+ * error has PostgreSQL's `severity` field, which Node's errors lack.
+ */
 function isSqlState(error: unknown, code: string): boolean {
   return /^[0-9A-Z]{5}$/.test(code) && (!code.startsWith('E') || 'severity' in (error as object));
 }

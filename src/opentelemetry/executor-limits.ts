@@ -1,7 +1,10 @@
 /** Tracks the concurrency limits of the executors (workers) of one `Jobs`. */
 export class ExecutorLimits {
   readonly #byExecutor = new Map<string, number>();
-  /** The old ids of executors that lost their lease and registered again. No event announces their new id. */
+  /**
+   * The old ids of executors that lost their lease and registered again. No event announces their new id, so
+   * `stopped()` removes the earliest of these when it gets an unknown id.
+   */
   readonly #renamed: string[] = [];
 
   get count(): number {

@@ -1,7 +1,7 @@
 import type { Meter } from '@opentelemetry/api';
 import { attributes, metricNames } from './conventions.ts';
 
-/** The backlog of each queue and the outbox lag, for one database. */
+/** One database's due jobs per queue, and how many seconds the oldest due job and outbox message have waited. */
 export interface Load {
   readonly backlog: ReadonlyMap<string, { readonly due: number; readonly lagS: number }>;
   readonly messageLagS: number;
@@ -12,11 +12,11 @@ export interface GaugeSource {
   readonly isActive: boolean;
   /** The number of running handlers. */
   readonly running: number;
-  /** The total concurrency limit. */
+  /** The sum of the concurrency limits of its executors. */
   readonly limit: number;
-  /** Null if the load is unknown. A stopped instance reports no backlog. */
+  /** Null if the query failed or timed out. Once `isActive` is false, it reports zeros. */
   load(): Promise<Load | null>;
-  /** A value for each problem code: 1 while `jobs.health()` reports that problem, then 0. */
+  /** A value for each problem code: 1 while `jobs.health()` reports that problem, and 0 after it has ended. */
   problems(): Promise<ReadonlyMap<string, number>>;
 }
 
@@ -28,7 +28,7 @@ export function addGaugeSource(source: GaugeSource): void {
   sources.add(source);
 }
 
-/** Reads only when metrics are collected, so there is no timer. */
+/** Creates the gauges. The sources are read only when the SDK collects metrics, so there is no timer. */
 export function observeGauges(meter: Meter): void {
   const gauge = (name: string, unit: string, description: string) => {
     return meter.createObservableGauge(name, { unit, description });

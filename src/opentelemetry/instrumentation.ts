@@ -26,7 +26,7 @@ import { measureSending, rejectionsIn } from './sending.ts';
 import { withSpan } from './spans.ts';
 import { currentTrace, linksTo, untraced } from './trace-context.ts';
 
-/** Spans and metrics of one `Jobs`. */
+/** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
 export class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #jobs: MeasuredJobs;
   readonly #attempts: Attempts;
@@ -124,7 +124,10 @@ export class Instrumentation implements JobsTelemetry, GaugeSource {
     return this.#attempts.handle(job, next);
   };
 
-  /** Suppresses tracing in the transport: a broker's instrumentation would overwrite each message's trace context. */
+  /**
+   * Wraps the publishing of a batch of outbox messages. Tracing is suppressed inside the transport, because the
+   * instrumentation of a broker's client would overwrite each message's trace context.
+   */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T> {
     return measureSending(
       {
@@ -141,7 +144,10 @@ export class Instrumentation implements JobsTelemetry, GaugeSource {
     );
   }
 
-  /** If a broker's instrumentation has started a span for the delivery, this span becomes its child. */
+  /**
+   * Runs the handling of an incoming message in a `process` span. If the instrumentation of a broker's client has
+   * started a span for the delivery, that span is the parent.
+   */
   async receive<T extends { readonly outcome: string }>(
     { message, consumer, trace, baggage }: ReceivedMessage,
     next: () => Promise<T>,

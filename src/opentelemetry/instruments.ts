@@ -13,7 +13,8 @@ export interface Instruments {
 const byProvider = new WeakMap<MeterProvider, Instruments>();
 
 /**
- * The instruments of the currently registered provider. A meter obtained before the SDK is registered stays a no-op.
+ * The instruments of the current global `MeterProvider`. It is looked up on every call, because a meter obtained before
+ * the SDK is registered stays a no-op.
  */
 export function instruments(): Instruments {
   const provider = metrics.getMeterProvider();

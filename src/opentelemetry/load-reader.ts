@@ -35,7 +35,8 @@ export class LoadReader {
   }
 
   /**
-   * Returns a zero load once this process stops serving the queues, so that its last values aren't reported forever.
+   * Returns a zero load once the executors (workers), consumers and outbox relay of the `Jobs` have all stopped,
+   * because the SDK would otherwise report the last values forever.
    */
   reset(): Load {
     this.#readAt = -Infinity;
@@ -47,7 +48,7 @@ export class LoadReader {
     return this.#loadOf(await this.#jobs.backlog(), await this.#jobs.messageLagMs());
   }
 
-  /** A queue that has become empty reports zero once. Otherwise its last value would persist. */
+  /** A queue that has become empty reports zero once. Otherwise the SDK would keep reporting its last value. */
   #loadOf(queues: Awaited<ReturnType<MeasuredJobs['backlog']>>, messageLagMs: number): Load {
     const backlog = new Map(this.#previousQueues.map(queue => [queue, { due: 0, lagS: 0 }]));
     queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));

@@ -18,7 +18,7 @@ export class ProblemReader {
     this.#jobs = jobs;
   }
 
-  /** Resolves within the timeout of `health()`. */
+  /** Calls `health()` at most every 30 s (`minReadIntervalMs`). Needs no timeout, because `health()` has one of 5 s. */
   async read(): Promise<ReadonlyMap<string, number>> {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {
@@ -29,7 +29,7 @@ export class ProblemReader {
     return this.#valuesOf(await this.#codes);
   }
 
-  /** Makes the next collection read again. */
+  /** Makes the next `read()` call `health()` again, instead of returning the cached codes. */
   expire(): void {
     this.#readAt = -Infinity;
   }

@@ -15,7 +15,7 @@ export interface Processing {
   readonly startTime?: number;
 }
 
-/** The result of an attempt or a delivery. */
+/** How a job attempt or the handling of an incoming message ended, for its span and the duration metric. */
 export interface ProcessingResult {
   readonly outcome: string;
   /** Null if there was no error. */

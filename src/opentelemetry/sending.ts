@@ -8,19 +8,19 @@ import { beginSpan, endSpan, withSpan, type SpanError } from './spans.ts';
 export interface Sending {
   readonly name: 'stage' | 'submit' | 'send';
   readonly kind: SpanKind;
-  /** The destination of each job or message. */
+  /** One entry per job or message: the job's name, or the message's destination (its name if it has none). */
   readonly destinations: readonly string[];
   /** Span attributes that are set only if there is exactly one job or message. */
   readonly singleMessageAttributes: Attributes;
   readonly links?: Link[];
   readonly parent: Context;
-  /** The context in which `next` runs, with the new span added. */
+  /** The context in which `measureSending()` runs the operation (`next`), with the new span added. */
   readonly activeContext: Context;
   /** Extracts each message's rejection from the result of `next`; null if it was sent. @default all were sent */
   readonly rejectionsIn?: (result: unknown) => ReadonlyArray<SpanError | null>;
 }
 
-/** Records one span and the send metrics for a whole batch. */
+/** Records one span and the send metrics for `next`, which enqueues jobs or publishes a batch of outbox messages. */
 export async function measureSending<T>(sending: Sending, next: () => Promise<T>): Promise<T> {
   const { name, kind, destinations, singleMessageAttributes, links = [], parent, activeContext } = sending;
   const extraAttributes =
@@ -47,7 +47,10 @@ export async function measureSending<T>(sending: Sending, next: () => Promise<T>
   }
 }
 
-/** A transport rejects a single message by returning an error in its position, not by throwing. */
+/**
+ * Reads the result of a transport's `publish()`: an array with one entry per message, which is an error if that message
+ * was rejected.
+ */
 export function rejectionsIn(results: unknown): ReadonlyArray<SpanError | null> {
   return (Array.isArray(results) ? (results as unknown[]) : []).map(value => {
     return value === undefined || typeof value === 'string' ? null : toSpanError(value);

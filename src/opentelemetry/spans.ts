@@ -15,12 +15,12 @@ import { guardSdkCall } from './guard-sdk-call.ts';
 export interface Operation extends Pick<SpanOptions, 'kind' | 'links' | 'startTime'> {
   readonly name: string;
   readonly type: 'send' | 'process';
-  /** Undefined if there are several destinations. */
+  /** The job name, message destination or consumer name. Undefined for a batch with several different ones. */
   readonly destination: string | undefined;
   readonly attributes: Attributes;
 }
 
-/** An error: a low-cardinality type and a one-line summary. */
+/** A span's failure: a low-cardinality `error.type` attribute, and a one-line summary for the status message. */
 export interface SpanError {
   readonly type: string;
   readonly summary: string | undefined;

@@ -16,7 +16,7 @@ const suppressed = createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRAC
 /** A context in which nothing is traced, including a driver's queries. */
 export const untraced = ROOT_CONTEXT.setValue(suppressed, true);
 
-/** The active span's trace context in its stored (W3C) format, or undefined if there is none. */
+/** The active span's trace context in the W3C format that jobs and messages store, or undefined if there is none. */
 export function currentTrace(): TraceContext | undefined {
   const current = trace.getSpanContext(context.active());
   if (current === undefined || !isSpanContextValid(current)) {

@@ -78,7 +78,11 @@ export class AuthorizedJobs {
     return scope === null ? this.allScopes().admin.list(filter, page) : this.in(scope).list(filter, page);
   }
 
-  /** Counts up to 10,000. @param scope null: all scopes */
+  /**
+   * Counts the matching jobs, up to 10,000, or up to `maxGroupCount` with a `group` filter.
+   *
+   * @param scope null: all scopes
+   */
   async count(scope: string | null, filter: ListFilter): Promise<BoundedCount> {
     if (filter.group !== undefined) {
       const options = { limit: maxGroupCount, preview: true };

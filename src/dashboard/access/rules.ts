@@ -45,7 +45,7 @@ export type ScopeAccess = 'scopes' | 'all';
 export type PageName = keyof typeof pageRules;
 export type ActionName = keyof typeof actionRules;
 
-/** The permissions that `may` accepts. */
+/** The permissions that an application can grant to a user in `DashboardAccess.may`. */
 export const permissions = [
   'retry',
   'cancel',

@@ -7,7 +7,7 @@ import type { Notice } from '../components/notice.ts';
 export interface Action {
   /** @throws HttpError */
   run(context: Context, form: URLSearchParams): Promise<ActionResult | View>;
-  /** The notice to show afterwards, by result code. */
+  /** The notices for the page after the redirect, keyed by the part of `ActionResult.code` after the dot. */
   readonly notices: Readonly<Record<string, ResultNotice>>;
 }
 
@@ -22,7 +22,7 @@ export interface ResultNotice extends Notice {
 export interface ActionResult {
   /** The redirect target. */
   readonly to: Query;
-  /** `<action name>.<key in its notices>`. */
+  /** Selects the notice to show: `<action name>.<key in Action.notices>`, such as `cancel.requested`. */
   readonly code: string;
   readonly n?: number;
   readonly left?: BoundedCount;

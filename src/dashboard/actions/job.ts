@@ -17,7 +17,7 @@ const requeueNotices = {
   not_found: notFound,
 } as const;
 
-/** Retries a job with new attempts, or with its remaining attempts. */
+/** Retries a job with a new set of attempts, or with only its unused ones if the form sends `budget=rest`. */
 export const retry = jobAction('retry', {
   notices: {
     ...requeueNotices,

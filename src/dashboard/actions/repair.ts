@@ -14,7 +14,7 @@ import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
-/** Edits the payload, queue or priority of a waiting job, or retries a finished job with those changes. */
+/** Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes. */
 export const repair: Action = {
   notices: {
     queued: successNotice('Changes saved. The job was requeued.'),
@@ -106,7 +106,9 @@ function checkJson(text: string): void {
   }
 }
 
-/** Converts a validation error to a field error. Redacts it, because a schema error may quote a hidden value. */
+/**
+ * Converts a validation error to a field error. Redacts it, because a schema error may quote a secret from the payload.
+ */
 function toFieldError(error: unknown, { options }: Context, job: JobDetails): FieldError {
   const { hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
   const redactText = (text: string) => withoutSecrets(text, options, hidden.values());

@@ -23,8 +23,9 @@ export async function countsOf(context: Context, { name, targets }: BulkPlan): P
 }
 
 /**
- * Counts the jobs that the action would change: exactly, or at least up to one batch. The count query stops early when
- * few of very many jobs match. The action doesn't stop early, and must never change more jobs than the preview showed.
+ * Counts the jobs that the action would change: exactly, or at least up to `maxBatchSize` (1,000). `authorized.count()`
+ * scans a limited number of rows, so it stops early when few of very many jobs match. The action doesn't stop early,
+ * and must never change more jobs than the confirmation page showed, so in that case a dry run counts the jobs.
  */
 async function countOf(context: Context, name: BulkName, target: BulkTarget): Promise<BoundedCount> {
   const counted = await context.authorized.count(target.scope, target.filter);

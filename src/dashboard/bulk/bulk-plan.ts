@@ -16,7 +16,7 @@ export interface BulkTarget {
 /** The maximum number of jobs that one request changes. */
 export const maxBatchSize = 1000;
 
-/** The states that an action can change. */
+/** The states that a job must be in for each bulk action to apply to it. */
 const eligibleStates: Readonly<Record<BulkName, readonly JobState[]>> = {
   'bulk-retry': ['failed', 'interrupted', 'cancelled'],
   'bulk-cancel': activeStates,
@@ -29,11 +29,13 @@ export interface BulkPlan {
   readonly targets: readonly BulkTarget[];
   /** The filtered list that the jobs come from. Absent if the user selected them with checkboxes. */
   readonly list?: JobList;
-  /** The time of the preview. Jobs that are created or finish later are excluded. */
+  /**
+   * When the user was shown the preview. A cancel skips jobs created later; a retry or purge, jobs that finish later.
+   */
   readonly until: Date;
   /** The individual jobs, encoded by `encodeJobKey()`. Absent if the action applies to the whole list. */
   readonly selected?: readonly string[];
-  /** The cursor from which the list may contain further jobs, beyond `selected`. */
+  /** The cursor at which the search continues if `selected` covers only the first `maxPages` pages of the list. */
   readonly next?: string | null;
 }
 
@@ -51,11 +53,11 @@ export async function planForList(context: Context, name: BulkName, until: Date)
     );
   }
   const wholeList = { name, list, targets: [target], until };
-  // The database's text search also matches redacted values. The list hides those jobs, so the action must name its
-  // jobs individually.
+  // The database's text search also matches redacted values. The job list hides jobs that match only there, so the
+  // action must name its jobs individually.
   const mayMatchRedacted = target.filter.text !== undefined && context.options.redact !== 'none';
   // No timestamp records when a job was requeued or started, so `until` can't exclude jobs that begin to match after
-  // the preview. A cancel therefore names its jobs individually, if they fit in the form.
+  // the preview. A cancel therefore names its jobs individually, if the confirmation form can hold them (500).
   const listsJobs =
     mayMatchRedacted ||
     (name === 'bulk-cancel' &&
@@ -71,7 +73,10 @@ export async function planForList(context: Context, name: BulkName, until: Date)
 }
 
 const pageSize = 100;
-/** Each job is one form field, and the Express body parser accepts at most 1,000 fields and 100 KB. */
+/**
+ * Limits the confirmation form to 500 jobs: each job is one field, and the Express body parser accepts at most 1,000
+ * fields and 100 KB.
+ */
 const maxPages = 5;
 
 async function listJobKeys(context: Context, { view: { order } }: JobList, { scope, filter }: BulkTarget) {

@@ -3,7 +3,7 @@ import { html, type Content, type Html } from '../html.ts';
 export interface Empty {
   readonly title: string;
   readonly text: Content;
-  /** A code sample that would create the missing entries. */
+  /** A code sample that shows how to create the table's first entry, such as enqueuing a job. */
   readonly code?: string;
 }
 

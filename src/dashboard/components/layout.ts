@@ -16,7 +16,7 @@ export interface Frame {
   readonly menu: readonly MenuEntry[];
   /** The Content Security Policy nonce, which allows only the dashboard's own script and styles. */
   readonly nonce: string;
-  /** The result of the last action. */
+  /** The banner with the result of the form that the user just submitted; null if there was none. */
   readonly resultNotice: Notice | null;
 }
 

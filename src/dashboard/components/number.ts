@@ -1,4 +1,4 @@
-/** `1,204`, or `10,000+` if counting stopped early. */
+/** Formats a count: `1,204`, or `10,000+` if it is only a lower bound (`isMore`). */
 export function numberText(count: number, isMore = false): string {
   return `${count.toLocaleString('en')}${isMore ? '+' : ''}`;
 }

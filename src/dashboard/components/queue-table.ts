@@ -7,7 +7,7 @@ import { numberText } from './number.ts';
 import { table, type Column } from './table.ts';
 import { age, duration } from './time.ts';
 
-/** The table of queues with their load. */
+/** The table of queues, with the numbers of due, running and scheduled jobs in each. */
 export function queueTable(
   { now }: Pick<Context, 'now'>,
   rows: readonly QueueRow[],

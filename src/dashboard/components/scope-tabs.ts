@@ -2,7 +2,7 @@ import { html, untrustedText, type Content } from '../html.ts';
 import { linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 
-/** Scope tabs for a user who may see several scopes, but not all. A page then shows one scope at a time. */
+/** Tabs for a user who may see several scopes (such as tenants), but not all. Pages then show one scope at a time. */
 export function scopeTabs({ access: { scopes }, query }: Context, current: string | null): Content {
   return (
     scopes !== 'all' &&

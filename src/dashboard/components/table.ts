@@ -1,12 +1,12 @@
 import { html, type Content, type Html } from '../html.ts';
 
 export interface Column<Row> {
-  /** The column header. In the card layout, it precedes the value. */
+  /** The column header. On narrow screens, where each row becomes a card, it precedes the value. */
   readonly label: string;
   readonly cell: (row: Row) => Content;
   /**
-   * `number`: right-aligned. `wide`: fills the remaining width. `main`: the card's heading. `small`: as narrow as
-   * possible. `pick`: a checkbox. `actions`: buttons.
+   * `number`: right-aligned. `wide`: fills the remaining width. `main`: the heading of the row's card on narrow
+   * screens. `small`: as narrow as possible. `pick`: a checkbox. `actions`: buttons.
    */
   readonly kind?: 'number' | 'wide' | 'main' | 'small' | 'pick' | 'actions';
 }

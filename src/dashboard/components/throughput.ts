@@ -4,7 +4,7 @@ import { propertyList } from './property-list.ts';
 import { numberText } from './number.ts';
 import { clockTime, duration } from './time.ts';
 
-/** The throughput card for the last hours: started attempts, failed jobs, wait time and run time. */
+/** The throughput card for the last three hours: started attempts, failed jobs, wait time and run time. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {
   const bars = periods.map(({ since, started, failed }) => ({
     title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} attempts, ${numberText(failed)} failed`,
@@ -39,7 +39,7 @@ interface Bar {
   /** The bar's tooltip, including its numbers. */
   readonly title: string;
   readonly value: number;
-  /** The part of `value` that failed. */
+  /** The number of permanently failed jobs, drawn as the bottom part of the bar. */
   readonly failed: number;
 }
 

@@ -27,7 +27,10 @@ export function age(at: Date, now: Date, { takesFocus = true } = {}): Html {
   >`;
 }
 
-/** Formats a duration in one unit, or in two if the second is significant: `340 ms`, `12 s`, `2 h 5 min`, `3 d`. */
+/**
+ * Formats a duration in one unit. Below 10 minutes, hours or days, the next smaller unit is added:
+ * `340 ms`, `12 s`, `2 h 5 min`, `3 d`.
+ */
 export function duration(ms: number): string {
   if (ms < 1000) {
     return `${Math.round(ms)} ms`;

@@ -40,7 +40,8 @@ export async function send(response: Response, to: NodeResponse): Promise<void> 
     // Don't write to `raw`: that would skip the hooks in which plugins add their cookies and headers.
     to.code(response.status);
     response.headers.forEach((value, name) => void to.header(name, value));
-    // A reply is thenable. Fastify sends a second one if the route returns before the first is written.
+    // A reply is thenable. Await it, because Fastify sends a second response if the route returns before the first is
+    // written.
     await to.send(body.length === 0 ? undefined : body);
     return;
   }
@@ -68,8 +69,8 @@ function bodyOf(incoming: IncomingMessage, parsed: unknown): string | ReadableSt
 }
 
 /**
- * Reads on demand. On cancellation it discards the rest, because destroying the request could close the socket before
- * the response is sent.
+ * Wraps the request body in a web stream that reads only on demand. If the reader cancels, the rest of the body is read
+ * and discarded, because destroying the request could close the socket before the response is sent.
  */
 function streamOf(incoming: IncomingMessage): ReadableStream<Uint8Array> {
   const chunks = incoming.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;

@@ -3,11 +3,12 @@ import { BusyError } from './http-errors.ts';
 const concurrency = 2;
 const maxWaiting = 200;
 /**
- * A slot is released after this time. A query on a dead connection may never finish, and must not block the dashboard.
+ * A page gives up its semaphore slot after this time, even if it is still loading. A query on a dead connection may
+ * never finish, and must not block the dashboard.
  */
 const slotTimeoutMs = 15_000;
 
-/** A FIFO semaphore that lets two pages query at a time, leaving the rest of the pool to the application. */
+/** A FIFO semaphore that lets two pages query at a time, leaving the rest of the connection pool to the application. */
 export class PageSemaphore {
   readonly #waiting: Array<() => void> = [];
   #free = concurrency;

@@ -1,9 +1,9 @@
 import { BadRequestError } from './http-errors.ts';
 
-/** A payload has up to 1 MB, and URL encoding can triple that. */
+/** The edit form contains a job's payload, which has up to 1 MB, and URL encoding can triple that. */
 export const maxFormBytes = 4_000_000;
 
-/** Reads the form of a request, and stops reading at the limit. @throws BadRequestError */
+/** Reads the form of a request, and stops reading beyond `maxFormBytes`. @throws BadRequestError */
 export async function readForm({ body }: Request): Promise<URLSearchParams> {
   const chunks: Uint8Array[] = [];
   let length = 0;

@@ -40,7 +40,7 @@ interface RejectedForm {
   readonly fieldError?: FieldError;
 }
 
-/** @param rejected the rejected form and its error */
+/** @param rejected a submitted form that wasn't saved, to show again with the user's input and the error */
 export function editView(context: Context, job: JobDetails, rejected?: RejectedForm): View {
   const { scope, id } = job;
   const fieldValue = (name: string, stored: string | number) => rejected?.form.get(name) ?? String(stored);
@@ -141,7 +141,10 @@ const otherFieldsBytes = 10_000;
 /** The Express body parser, which Nest also uses, accepts 100 kB by default. */
 const defaultBodyLimitBytes = 100_000 - otherFieldsBytes;
 
-/** Replaces the payload field, so that the queue and priority can be saved whatever the body parser's limit. */
+/**
+ * Shown instead of the payload field for a payload above `defaultBodyLimitBytes`, so that the queue and priority can be
+ * saved whatever the body parser's limit.
+ */
 function largePayloadNotice({ scope, id }: JobDetails): Html {
   const text = html`The payload is large, so this form leaves it unchanged.
     <a href="${linkTo({ page: 'edit', scope, id, payload: 'edit' })}">Edit the payload too</a>: the application’s body

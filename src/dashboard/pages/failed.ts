@@ -44,8 +44,9 @@ export const failedPage: Page = {
 };
 
 function pager({ query }: Context, found: number, searchedTo: Date | null, before: Date | undefined): Html {
-  // The search stopped partway through the millisecond `searchedTo`, so the next page includes it again. If this whole
-  // page was within that millisecond, the next one starts before it, so that paging advances.
+  // The search runs from newer to older finish times, and stopped partway through the millisecond `searchedTo`, so the
+  // next page includes it again. If this whole page was within that millisecond, the next one starts before it, so that
+  // paging advances.
   const next = searchedTo && new Date(Math.min(searchedTo.getTime() + 1, (before?.getTime() ?? Infinity) - 1));
 
   return html`<nav class="pager row" aria-label="Earlier jobs">

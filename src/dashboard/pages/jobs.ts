@@ -15,7 +15,7 @@ import { age, time } from '../components/time.ts';
 import { visibleMatches } from '../redaction/visible-matches.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
 
-/** The job list. The view and all its filters are encoded in the URL. */
+/** The job list. The selected tab (`view`) and all filters are encoded in the URL. */
 export const jobsPage: Page = {
   menu: 'Jobs',
   description: 'Browse and filter jobs',
@@ -115,7 +115,7 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
   return table({ caption: 'Jobs', columns, rows: jobs, rowKey: ({ scope, id }) => `job ${scope} ${id}` });
 }
 
-/** @param within the scope of the list, which the row doesn't repeat */
+/** @param within the scope (such as a tenant) that the list is filtered by, which the row doesn't repeat */
 function nameOf({ scope, id, name, version, queue }: JobSnapshot, within: string | null): Html {
   return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
     <span class="sub"
@@ -128,7 +128,10 @@ function checkbox(job: JobSnapshot): Content {
   return html`<input type="checkbox" name="job" value="${encodeJobKey(job)}" aria-label="Select ${job.id}" />`;
 }
 
-/** A link with the number of jobs since the page was opened. Inserting them would shift the rows being read. */
+/**
+ * A refresh link with the number of jobs created or finished since the page was opened (`since`, sent by auto-refresh).
+ * Inserting their rows instead would shift the rows that the user is reading.
+ */
 function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content {
   const since = new Date(query.get('since') ?? '');
   const count = jobs.filter(({ createdAt, finishedAt }) => (finishedAt ?? createdAt) > since).length;

@@ -100,7 +100,7 @@ function firstLineOf(error: string): string {
   return error.split('\n')[0]!;
 }
 
-/** Resending can't help a message that missed its deadline or is damaged. */
+/** Resending can't help a message that missed its send deadline, or was modified in the database (`damaged`). */
 const resendable: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
 
 function buttonsFor({ access }: Context, { id, state, stopCode }: OutboxMessageSnapshot): Content {

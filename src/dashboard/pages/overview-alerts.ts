@@ -17,7 +17,7 @@ export interface Alert {
 
 const maxGroupsShown = 3;
 
-/** Renders the problems of an overview, preserving their order. */
+/** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
 export function alertsFor({ problems, executors }: Overview, options: CheckedOptions, now: Date): Alert[] {
   return problems.flatMap(problem => alertsForProblem(problem, executors, options, now));
 }

@@ -20,7 +20,7 @@ const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
   return { overview, rows, statistics: await statisticsIn(jobs, now) };
 });
 
-/** The page's heading states how many problems there are. */
+/** The start page: current problems, throughput and queues. Its heading is the number of problems. */
 export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',

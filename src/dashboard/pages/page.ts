@@ -10,10 +10,10 @@ export interface Context {
   readonly query: URLSearchParams;
   /** The user's permissions. They decide which buttons to show, and are checked again when a form is submitted. */
   readonly access: Access;
-  /** The jobs API, restricted to the scopes that the user may see. */
+  /** The jobs API, restricted to the scopes (such as tenants) that the user may see. */
   readonly authorized: AuthorizedJobs;
   readonly options: CheckedOptions;
-  /** One timestamp for the whole page. */
+  /** The current time, read once per request so that all relative times on the page agree. */
   readonly now: Date;
   /** When the request arrived, as `performance.now()`. */
   readonly receivedAt: number;
@@ -46,9 +46,12 @@ export interface View {
   readonly above?: Content;
   /** Buttons next to the heading. */
   readonly tools?: Content;
-  /** On auto-refresh, elements with `data-live="a-name"` are replaced with their counterparts from the same URL. */
+  /**
+   * On auto-refresh, elements with `data-live="a-name"` are replaced with those of the same name in a newly fetched
+   * copy of the page.
+   */
   readonly body: Html;
-  /** The menu entry to highlight, for a page without its own. */
+  /** The name of the page to highlight in the menu, such as `jobs`, if this page has no menu entry. */
   readonly within?: string;
   /** @default 200 */
   readonly status?: number;

@@ -9,7 +9,10 @@ import { sharedQuery } from '../queries/shared-query.ts';
 import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
-/** Includes idle queues, so that an operator can pause one before it gets jobs. */
+/**
+ * Reads the table's rows. They include idle queues that an executor (worker) lists or that ran jobs in the last three
+ * hours, so that an operator can pause one before it gets jobs.
+ */
 const read = sharedQuery(async (jobs, { now }) => {
   const loads = await queueLoads(jobs);
   const served = loads.executors.flatMap(({ queues }) => queues ?? []);

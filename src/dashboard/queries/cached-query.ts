@@ -1,6 +1,9 @@
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
 
-/** Caches a query's result for `ttlMsOf(result)` ms. All requests get the cached result, including page loads. */
+/**
+ * Caches a query's result for `ttlMsOf(result)` ms. Every request in that time gets the cached result, whether it is an
+ * auto-refresh or the user opening a page.
+ */
 export function cachedQuery<T>(
   read: (jobs: DashboardJobs) => Promise<T>,
   ttlMsOf: (result: T) => number,

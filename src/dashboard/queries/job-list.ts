@@ -5,7 +5,7 @@ import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 
 export interface JobView {
   readonly label: string;
-  /** An explanation for a label that isn't self-explanatory. */
+  /** A sentence shown below the tabs, if `label` alone doesn't say which jobs the view lists. */
   readonly about?: string;
   /** Undefined: all states. */
   readonly states?: readonly JobState[];
@@ -114,8 +114,8 @@ export function scopeFields(scope: string | null): { readonly scope: string | nu
 }
 
 /**
- * The fields to search. A search for a number skips the jobs' errors: stack traces are full of numbers, and 77 likely
- * means an order id.
+ * The job fields that a text search covers. A search for a number skips the jobs' errors: stack traces are full of
+ * numbers, and 77 likely means an order id.
  */
 function searchFields(text: string, { redact }: Context['options']): NonNullable<JobFilter['textIn']> {
   const isExcluded = (field: string) =>

@@ -2,7 +2,7 @@ import type { ExecutorSnapshot, JobCount, Lane, QueueSettings } from '../../inde
 import { cachedQuery } from './cached-query.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
 
-/** A queue's load, and the settings or missing handlers that hold it back. */
+/** A row of the queue table: job counts, and what may delay the jobs (a pause, a limit or a missing handler). */
 export interface QueueRow {
   readonly name: string;
   readonly due: number;
@@ -26,8 +26,9 @@ export interface QueueLoads {
 }
 
 /**
- * The job counts per lane (queue + name + version + priority). Counting thousands of jobs dominates a page's load time,
- * so large counts are cached for two seconds. Small counts aren't, so a single new job shows immediately.
+ * The counts of queued jobs per lane (queue + name + version + priority). Counting thousands of jobs dominates a page's
+ * load time, so the result is cached for two seconds if it totals 1,000 jobs or more. A smaller one isn't, so a single
+ * new job shows immediately.
  */
 export const lanesIn = cachedQuery(
   ({ admin }) => admin.lanes(),

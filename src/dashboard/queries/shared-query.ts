@@ -11,8 +11,9 @@ interface CacheEntry<T> {
 const ttlMs = 4000;
 
 /**
- * Shares a query among all users who may see all scopes. A page load only reuses a query that finished after its
- * request arrived. Auto-refreshes share a result for four seconds, so ten open pages cost as much as one.
+ * Shares a query among all users who may see all scopes (such as tenants). A page that the user opens only reuses a
+ * query that finished after its request arrived. Auto-refreshes share a result for four seconds, so ten open pages cost
+ * as much as one.
  */
 export function sharedQuery<T>(
   read: (jobs: DashboardJobs, context: Context) => Promise<T>,

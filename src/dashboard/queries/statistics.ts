@@ -3,9 +3,9 @@ import { cachedQuery } from './cached-query.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
 
 /**
- * The statistics of the last three hours, cached for 30 seconds: executors (workers) write theirs once a minute, and
- * for a large fleet this is the slowest query on a page. Null if there are none, for example before the migration that
- * creates their table, or with another store.
+ * The attempt counts and durations of the last three hours, cached for 30 seconds: executors (workers) write theirs
+ * once a minute, and with many executors this is the slowest query on a page. Null if there are none, for example
+ * before the migration that creates their table, or with a custom store that keeps none.
  */
 export const statisticsIn = cachedQuery(read, statistics => (statistics === null ? 0 : 30_000));
 

@@ -69,7 +69,8 @@ export function* valuesIn(text: string): Generator<JsonValue> {
 /**
  * Pretty-prints JSON, one value per line. Only whitespace between tokens changes.
  *
- * @param maxLength indentation can multiply the length by 80, so output stops at the first token beyond this length
+ * @param maxLength each line may gain up to 80 spaces of indentation, so output stops at the first token beyond this
+ * length
  */
 export function indented(text: string, maxLength = Infinity): string {
   let result = '';

@@ -104,7 +104,8 @@ export function createRedactor(
 }
 
 /**
- * Examines every key, because a value, masked or not, may itself be the key of a secret: `credentials: password: abc`.
+ * Masks the value after each secret key in free text, as in `token=abc`. Examines every key, because a value, masked or
+ * not, may itself be the key of a secret: `credentials: password: abc`.
  */
 function maskAssignments(text: string): string {
   const parts: string[] = [];
@@ -122,7 +123,10 @@ function maskAssignments(text: string): string {
   return parts.join('') + text.slice(offset);
 }
 
-/** Searching each string for more values than this would take seconds, so the whole string is hidden instead. */
+/**
+ * The most payload secrets that `createRedactor()` searches a string for. More would take seconds, so the whole string
+ * is masked instead.
+ */
 const maxValues = 2000;
 
 export function isSecretKey(key: string): boolean {
@@ -143,14 +147,15 @@ const assignedValue =
   /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
 
 /**
- * Limits in characters: of all paths and values that a `redact` function is given, and of all paths in placeholders.
+ * Limits per payload, in characters. `maxExamined`: all paths and values passed to a custom `redact` function.
+ * `maxPaths`: all paths in placeholders.
  */
 const maxExamined = 20_000_000;
 const maxPaths = 4_000_000;
 
 /**
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
- * length, so a payload beyond the limits is hidden whole.
+ * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
 function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly JsonValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
@@ -201,7 +206,7 @@ function pathOf(placeholder: string): string {
   return name === 'payload' ? '' : name;
 }
 
-/** The strings and numbers in a JSON string, except short ones, which could occur in any sentence. */
+/** The strings and numbers in a JSON string, except those under four characters, which could occur in any sentence. */
 function scalarsOf(stored: string): string[] {
   const scalars: string[] = [];
   for (const { start, end } of valuesIn(stored)) {

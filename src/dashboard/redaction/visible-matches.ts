@@ -5,7 +5,7 @@ import { redacted, withoutSecrets } from './secrets.ts';
 
 /**
  * Removes jobs that match the search text only in redacted values. Otherwise a user could guess a secret character by
- * character. Few jobs match only in their payload, so few payloads are loaded.
+ * character. A payload is loaded only for the few jobs that match in no other field.
  */
 export async function visibleMatches(
   { authorized, options }: Pick<Context, 'authorized' | 'options'>,

@@ -4,7 +4,7 @@ import { createDashboard, type Dashboard, type DashboardAccess, type DashboardOp
 import type { NodeRequest, NodeResponse } from '../../dashboard/http/node-adapter.ts';
 import { runnerIn } from '../jobs-runner.ts';
 
-/** The options of `createDashboard()`. The application supplies `jobs`, the definitions, the clock and the logger. */
+/** The options of `createDashboard()`. `JobsModule` supplies `jobs`, the definitions, the clock and the logger. */
 export interface JobsDashboardOptions extends Partial<Omit<DashboardOptions, 'jobs' | 'clock'>> {
   /** The `contextName` of the ORM whose jobs the dashboard shows. @default the default ORM */
   readonly contextName?: string;

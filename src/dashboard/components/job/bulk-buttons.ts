@@ -14,7 +14,7 @@ export const bulkLabels: Readonly<Record<BulkName, (jobs: string) => string>> = 
   'bulk-purge': jobs => `Delete ${jobs}`,
 };
 
-/** The bulk actions that each view offers. */
+/** The bulk actions that each view (tab) of the job list offers for the whole list. */
 const actionsByView: Readonly<Record<JobViewName, readonly BulkName[]>> = {
   all: [],
   waiting: ['bulk-cancel'],
@@ -51,7 +51,7 @@ export function selectionButtons({ access }: Context, { name }: JobList, rows: H
 /** Links to the bulk actions on the whole list, including the jobs on other pages. */
 export function wholeListLinks({ access, query }: Context, { name, scope }: JobList): Content {
   const listParams = Object.fromEntries(listFields.map(field => [field, query.get(field)]));
-  // Succeeded jobs can only be deleted one scope at a time.
+  // The API deletes succeeded jobs only one scope (such as a tenant) at a time, so the list must be filtered by one.
   const possible = actionsByView[name].filter(
     action => name !== 'succeeded' || (action === 'bulk-purge' && scope !== null),
   );

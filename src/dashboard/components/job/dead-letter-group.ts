@@ -20,7 +20,7 @@ export function groupText({ pattern, reason }: DeadLetterGroup, options: Checked
  * Links to the jobs of a dead-letter group.
  *
  * @param scope null: all scopes
- * @param within the time range in which the jobs were counted; null: all time
+ * @param within the time range in which the group's jobs were counted, such as `24h`; null: all time
  */
 export function linkToGroup({ id, state }: DeadLetterGroup, scope: string | null, within: string | null): string {
   return linkTo({ page: 'jobs', view: state, ...scopeFields(scope), group: id, within });

@@ -12,7 +12,8 @@ export function jobButtons({ access, now }: Context, job: JobDetails, family: Jo
   const { scope, id, state, nextRunAt } = job;
   const reasons = unavailableReasons(job, family);
   const isOffered = (action: keyof typeof reasons) => access.mayDo(action) && !(action in reasons);
-  // For an interrupted job, `completionPrompt()` renders the retry and mark-as-succeeded buttons instead.
+  // For an interrupted job, `completionPrompt()` in `pages/job.ts` renders the retry and mark-as-succeeded buttons
+  // instead.
   const hasCompletionPrompt = state === 'interrupted';
   const [parent] = state === 'cancelled' ? deadParents(job, family) : [];
   const edit = html`<a class="button" href="${linkTo({ page: 'edit', scope, id })}">Edit…</a>`;

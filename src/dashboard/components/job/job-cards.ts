@@ -12,7 +12,7 @@ import { numberText } from '../number.ts';
 import { table } from '../table.ts';
 import { duration, time } from '../time.ts';
 
-/** Renders a string from a job with its secrets redacted. */
+/** Renders a job's free text, such as an error or a cancellation reason, as HTML with secrets masked. */
 export type RenderRedacted = (text: string) => Html;
 
 export function errorCard(error: string, renderRedacted: RenderRedacted): Html {

@@ -2,7 +2,7 @@ import type { JobEdge, JobFamily, JobSnapshot } from '../../../index.ts';
 import { html, untrustedPlainText, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 
-/** One box in the graph: a job, or several jobs that differ only in their ids. */
+/** One box in the graph: a job, or several jobs with the same name, state, parents and children. */
 interface Node {
   readonly jobs: readonly JobSnapshot[];
   readonly ids: ReadonlySet<string>;

@@ -10,7 +10,7 @@ import { age } from '../time.ts';
 /**
  * Explains why a job isn't running and how to fix that, with links to the relevant pages.
  *
- * @param found null if the job isn't waiting
+ * @param found the result of `whyWaiting()`; null unless the job is queued or awaiting its parents
  */
 export function stateExplanation(
   found: WhyWaiting | null,
