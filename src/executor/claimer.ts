@@ -27,7 +27,7 @@ interface ClaimerParts<Em> {
   readonly logger: Logger;
 }
 
-/** Decides which jobs an executor asks the store for. The poller decides when, and how many. */
+/** Decides which jobs an executor asks the store for. `Poller`, the claim loop, decides when, and how many. */
 export class Claimer<Em> {
   readonly abandoned: AbandonedHandlers;
   readonly isolation: CrashIsolation;

@@ -31,6 +31,9 @@ export interface ExecutorHost<Em> {
 export type RunningHost<Em> = ExecutorHost<Em> &
   Required<Pick<ExecutorHost<Em>, 'events'>> & {
     readonly messagingProblems?: MessagingProblems;
-    /** Divides the pool's connections among handlers and message callbacks. @default one for this executor alone */
+    /**
+     * Divides the pool's connections among handlers and message callbacks.
+     * @default a budget for this executor alone
+     */
     readonly budget?: ConnectionBudget;
   };

@@ -29,10 +29,10 @@ import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
 import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 
-/** How long a shutdown waits for its final database writes after the shutdown deadline. */
+/** How long a shutdown waits for its final database writes after `drainTimeout` + `abortGrace`. */
 export const finalWritesMs = 2000;
 
-/** One run of an executor, from start to stop: its registration, its poller and its attempts. */
+/** One run of an executor, from start to stop: its row in the executor table, its claim loop and its attempts. */
 export class StartedExecutor<Em> {
   readonly #host: RunningHost<Em>;
   readonly #options: ResolvedExecutorOptions;
@@ -55,7 +55,7 @@ export class StartedExecutor<Em> {
   readonly #stopping = new AbortController();
   /** Aborted when the executor holds no more jobs. Lease renewals continue until then. */
   readonly #released = new AbortController();
-  /** Aborted at the shutdown deadline, which ends the retries of pending writes. */
+  /** Aborted at the shutdown deadline (`drainTimeout` + `abortGrace`), which ends the retries of pending writes. */
   readonly #shutdownDeadline = new AbortController();
   readonly #lease: LeaseKeeper;
   readonly #unknown: UnknownAttempts;
@@ -160,7 +160,8 @@ export class StartedExecutor<Em> {
 
     try {
       await this.#lease.open();
-      // List the other executors before declaring any dead: live ones soon register again, which exposes clock skew.
+      // List the other executors before `recoverOrphans` declares any dead. If one then registers again, it was alive,
+      // and `ClockCheck` can tell from its new row whether this process's clock is ahead.
       await this.#background.clockCheck.trustedTime();
       const recovered = await recoverOrphans(this.#host, leaseMs !== null);
       const { executorId } = this.#lease;
@@ -170,7 +171,7 @@ export class StartedExecutor<Em> {
       throw error;
     }
 
-    // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
+    // Notifications arrive in the async context of the code that committed. Leave it, to stay out of its transaction.
     const targets = {
       poller: this.#poller,
       scheduler: this.#background.scheduler,

@@ -1,6 +1,7 @@
 /**
- * The messages of a call that timed out may have been delivered, and are resent as duplicates. To keep such calls rare,
- * the size falls in few, large steps.
+ * The factor by which the batch size falls after a `transport.publish()` call was too slow. The messages of a call that
+ * timed out may have been delivered, and are resent as duplicates. To keep such calls rare, the size falls in few,
+ * large steps.
  */
 export const timeoutDivisor = 8;
 

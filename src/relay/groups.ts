@@ -1,6 +1,9 @@
 import { slicesOf } from '../core/basics/slices.ts';
 
-/** Each failure divides the group size by this factor. After four, a message is sent alone at any batch size. */
+/**
+ * Each failure divides the group size by this factor. After four (6^4 = 1,296), a message is sent alone, because the
+ * relay's `batchSize` option is at most 1,000.
+ */
 const shrinkage = 6;
 
 /**

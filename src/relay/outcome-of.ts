@@ -31,7 +31,8 @@ export function outcomeOf(message: StoredMessage, delivery: Delivery, context: O
       return failed(message, delivery.error, context);
     case 'unknown':
     case 'unsent':
-      // Keep the message's position in the outbox. `createdAt` may come from a clock that was ahead, so cap it at now.
+      // Due again as of its creation, so that it keeps its position in the outbox. `createdAt` may come from a clock
+      // that was ahead, so cap it at now.
       return {
         id,
         state: 'pending',

@@ -16,7 +16,7 @@ export type Delivery =
 
 export interface Published {
   readonly deliveries: ReadonlyMap<string, Delivery>;
-  /** The cause of an outage; null if there is none. */
+  /** The error of the call that showed the transport to be down; null if it isn't. */
   readonly outage: { readonly error: unknown } | null;
 }
 
@@ -28,15 +28,17 @@ export interface Rejection {
 }
 
 export interface BatchParts {
-  /** One call of the transport. Never rejects. */
+  /** Calls `transport.publish()` once. Never rejects. */
   readonly call: (
     messages: readonly OutgoingMessage[],
   ) => Promise<{ readonly answers: readonly PublishAnswer[]; readonly elapsedMs: number } | Rejection>;
-  /** Whether there is time for another call. */
+  /**
+   * Whether another call may start: the relay isn't stopping, and the call would end within its lease on the messages.
+   */
   readonly mayCall: () => boolean;
   /** Whether a rejected single-message call counts against the message even without proof that the transport works. */
   readonly isOwnFailure: (error: unknown) => boolean;
-  /** Whether the transport returns refusals as results, so that a rejection means that a destination is down. */
+  /** Whether `publish()` returns an error result for a bad message, and so rejects only if a destination is down. */
   readonly rejectsOnlyInOutage: boolean;
   readonly rejections: Rejections;
   readonly size: BatchSize;
@@ -81,8 +83,8 @@ class Batch {
 
       // A bad message can break a connection, but two broken connections in a row are an outage.
       const isDisconnected = !wasWorking && isConnectionError(rejection.error);
-      // If only other destinations have worked, this one doesn't count as down: its messages must fail and back off, or
-      // they would delay the others.
+      // If the last successful call delivered only to other destinations, this one doesn't count as down: its messages
+      // must fail and back off, or they would delay the others.
       const isDown = isDisconnected || (!wasWorking && rejectsOnlyInOutage && rejections.hasJustWorked(group));
       const isSuspect = !isDown && group.every(message => rejections.isSuspect(message));
 
@@ -105,7 +107,7 @@ class Batch {
     return null;
   }
 
-  /** The batch size may have fallen since the group was queued. */
+  /** Takes the next group, cut to the current batch size, which may have fallen since the group was queued. */
   #next(): Group {
     const group = this.#queue.shift()!;
     const { current } = this.#parts.size;
@@ -134,7 +136,10 @@ class Batch {
     return null;
   }
 
-  /** The parts go last, so that groups that haven't failed don't wait for them. */
+  /**
+   * Splits a rejected group. Its parts go to the end of the queue, so that groups that haven't failed don't wait for
+   * them.
+   */
   #split(group: Group, { isSlow }: Rejection, callSize = group.length): void {
     const partSize = Math.ceil(group.length / (isSlow ? timeoutDivisor : 2));
     if (isSlow) {
@@ -166,8 +171,9 @@ class Batch {
 }
 
 /**
- * One message at random. A lasting outage may really be a batch of mostly bad messages, so a thorough probe adds two
- * that are unlike the first: one with another name or destination, and the smallest.
+ * Picks the messages to send alone as probes: normally one, at random. A lasting outage may really be a batch of mostly
+ * bad messages, so a thorough probe adds two that are unlike the first: one with another name or destination, and the
+ * smallest.
  */
 function probesOf(group: Group, isThorough: boolean, random: () => number): Set<OutgoingMessage> {
   const oneOf = (messages: Group) => messages[Math.floor(random() * messages.length)]!;

@@ -13,7 +13,7 @@ interface Entry {
  */
 export class Rejections {
   readonly #entries = new Map<string, Entry>();
-  /** Up to two ids that were rejected since the last successful call. */
+  /** The ids of up to two messages that were rejected since the last successful call. */
   readonly #recent = new Set<string>();
   #successes = 0;
   #workingDestinations = new Set<string>();
@@ -68,7 +68,10 @@ export class Rejections {
     return (this.#entries.get(id)?.successes ?? Infinity) < this.#successes;
   }
 
-  /** Resets the evidence after a failure was counted, so that a later outage doesn't count against this message. */
+  /**
+   * Call when a failure was counted against this message. `isSuspect()` is then false until another call succeeds, so
+   * that a later outage doesn't count against it too.
+   */
   blamed({ id }: Identified): void {
     this.#entries.set(id, { successes: this.#successes, maxGroup: 1 });
   }

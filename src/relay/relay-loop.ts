@@ -34,7 +34,7 @@ export class RelayLoop {
   readonly #onRowRefused: OnRowRefused = (id, error) => this.#status.rowRefused(id, error);
   /** Messages with and without an ordering key take turns, so that neither kind starves the other. */
   #isOrderedNext = false;
-  /** Set when a statement has timed out, because one with as many rows would time out again. */
+  /** Caps the claim size for ten minutes after a statement timeout, because as many rows would time out again. */
   #rowLimit: { readonly rows: number; readonly until: Micros } | null = null;
 
   constructor(host: RelayHost, options: ResolvedRelayOptions, status: RelayStatus) {
@@ -104,7 +104,10 @@ export class RelayLoop {
     return this.#rowLimit !== null && uptime.now() < this.#rowLimit.until ? Math.min(size, this.#rowLimit.rows) : size;
   }
 
-  /** Polls with a single read, whereas a claim takes two: for messages with and without a key. */
+  /**
+   * Waits until a message may be due. Polls with `isAnyDue()`, which is one query, whereas claiming takes two: for
+   * messages with and without an ordering key.
+   */
   async #waitUntilDue(stopping: AbortSignal): Promise<void> {
     if (this.#skipped.ids.size > 0) {
       return this.#woken.wait(Math.min(this.#options.pollIntervalMs, this.#skipped.retryInMs), stopping);
@@ -165,9 +168,9 @@ export class RelayLoop {
   }
 
   /**
-   * Stores the outcomes. Retries while the database is down, even after the lease: the claim's fencing token makes a
-   * late write harmless, whereas giving up would resend the messages and count a failure for each. A shutdown allows
-   * two more seconds.
+   * Stores the outcomes. Retries while the database is down, even after the lease on the messages has expired: the
+   * claim's fencing token makes a late write harmless, whereas giving up would resend the messages and count a failure
+   * for each. A shutdown allows two more seconds.
    */
   async #write(
     { token, leaseUntil }: ClaimedMessages,
@@ -207,7 +210,7 @@ export class RelayLoop {
     );
   }
 
-  /** Keeps relays from all retrying at once. */
+  /** A random factor for retry delays, which keeps relays from all retrying at once. */
   #jitter(): number {
     return 0.8 + 0.4 * this.#host.random();
   }

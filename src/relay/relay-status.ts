@@ -16,7 +16,7 @@ const silentAfterMs = 30_000;
 export class RelayStatus {
   readonly #host: RelayHost;
   readonly #parts: Record<Part, { readonly health: LoopHealth; readonly problems: ProblemReporter }>;
-  /** Separate from the transport's health, so that an outage that follows a refusal is logged too. */
+  /** Separate from the transport's health, so that an outage is logged even if it follows a refused message. */
   readonly #refusals: LoopHealth;
   readonly #loggedCauses = new Set<string>();
   #windowStart = uptime.now();
@@ -78,7 +78,7 @@ export class RelayStatus {
     }
   }
 
-  /** Clears the transport's problem, because no message is waiting for it. */
+  /** Call when no message is due. Clears the transport's failure from `health()`, because it delays nothing now. */
   idle(): void {
     this.#parts.transport.problems.clear('relay_failing');
   }
@@ -126,7 +126,10 @@ export class RelayStatus {
     Object.values(this.#parts).forEach(({ problems }) => problems.close());
   }
 
-  /** Each cause is logged once a minute. Their number is limited too, because an error may contain the message's id. */
+  /**
+   * Whether to log this error. Each cause (the error's first line) is logged once a minute, and at most ten causes a
+   * minute, because an error that contains the message's id differs for every message.
+   */
   #isNew(error: string): boolean {
     if (msBetween(this.#windowStart, uptime.now()) >= logWindowMs) {
       this.#windowStart = uptime.now();

@@ -13,7 +13,10 @@ import { RelayStatus } from './relay-status.ts';
 
 const day: Micros = 86_400_000_000;
 const pruneEveryMs = 600_000;
-/** The shutdown time after the last call: two seconds to write the outcomes, and the rest to close the transport. */
+/**
+ * How long `stop()` waits beyond the `timeout` of the last `publish()` call: two seconds to write the outcomes, and the
+ * rest to close the transport.
+ */
 const shutdownMs = 5000;
 
 /**
@@ -153,7 +156,7 @@ class StartedRelay {
     this.#options = options;
     this.#status = new RelayStatus(host);
     const loop = new RelayLoop(host, options, this.#status);
-    // Notifications arrive in the committer's async context. Leave it, so as not to join the application's transaction.
+    // Notifications arrive in the async context of the code that committed. Leave it, to stay out of its transaction.
     this.#unsubscribe = host.store.subscribe(({ kind }) => {
       if (kind === 'message' || kind === 'missed') {
         runDetached(() => loop.wake());

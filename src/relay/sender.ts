@@ -20,7 +20,7 @@ export interface Sent {
   readonly outcomes: readonly MessageOutcome[];
   /** The outcomes of messages that are due again at once, without a failure. */
   readonly released: readonly MessageOutcome[];
-  /** Whether any call resolved. */
+  /** Whether any `transport.publish()` call resolved. */
   readonly hasSucceeded: boolean;
   readonly outage: Published['outage'];
 }
@@ -48,12 +48,18 @@ export class Sender {
     return groupsOf(messages, this.#options.batchSize, this.#host.random, maxGroupOf);
   }
 
-  /** Whether another call would end within the lease. */
+  /**
+   * Whether another `publish()` call, taking its whole `timeout`, would end before the lease on the messages expires.
+   */
   hasTime({ leaseUntil }: ClaimedMessages): boolean {
     return this.#host.clock.now() <= leaseUntil - microsOfMs(this.#options.timeoutMs);
   }
 
-  /** Messages that can't be sent within the lease are released. Never rejects. @param mayCall asked before each call */
+  /**
+   * Sends the messages. Those that can't be sent within the lease become due again, without a failure. Never rejects.
+   *
+   * @param mayCall asked before each `publish()` call
+   */
   async send(claimed: ClaimedMessages, mayCall: () => boolean): Promise<Sent> {
     const { clock, random } = this.#host;
     const stopped = claimed.messages.map(message => this.#stopBefore(message));
@@ -78,7 +84,8 @@ export class Sender {
       random,
     });
     if (outage !== null) {
-      // With small batches, messages that hang would be mistaken for an outage forever.
+      // Return to the full batch size: a small batch may hold only messages that hang, which would be mistaken for an
+      // outage forever.
       this.#size.reset();
     }
 
@@ -89,7 +96,10 @@ export class Sender {
     return { outcomes: [...unsendable, ...outcomes], released, hasSucceeded, outage };
   }
 
-  /** A custom transport may refuse a message by throwing, which looks like an outage while no other message is sent. */
+  /**
+   * Whether a rejected single-message call counts as a failure of that message. A custom transport may refuse a message
+   * by throwing, which looks like an outage while no other message is sent.
+   */
   #isOwnFailure(error: unknown): boolean {
     if (classify(error, this.#host.clock.now()).kind !== 'transient') {
       return true;
@@ -120,7 +130,7 @@ export class Sender {
     try {
       return { answers: await this.#traced(messages), elapsedMs: performance.now() - startedAt };
     } catch (error) {
-      // Half of `timeout` counts as slow, because the client's own timeout may be shorter than the relay's.
+      // Half of `timeout` counts as slow, because the broker client's own timeout may be shorter than the relay's.
       return { error, isSlow: performance.now() - startedAt >= this.#options.timeoutMs / 2 };
     }
   }

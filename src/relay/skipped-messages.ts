@@ -4,14 +4,14 @@ import { Backoff } from '../core/loops/backoff.ts';
 
 const firstDelayMs = 1000;
 const longestDelayMs = 60_000;
-/** How long messages that haven't been tried wait in an outage. */
+/** The longest pause between claims in an outage while messages are skipped, so that those behind them get a try. */
 const longestUntriedDelayMs = 5000;
 const maxIds = 10_000;
 
 /**
  * The messages that the outbox relay claimed but couldn't send, because no `transport.publish()` call succeeded. They
- * keep their position in the outbox, so that its lag stays accurate, and would fill every batch again. The relay
- * therefore claims the messages behind them first.
+ * keep their position in the outbox, so that its reported lag (how long the first due message has waited) stays
+ * accurate, and would fill every batch again. The relay therefore claims the messages behind them first.
  */
 export class SkippedMessages {
   readonly ids = new Set<string>();

@@ -51,7 +51,7 @@ export interface RunningConsumer {
 
 /** A connection that ends sooner counts as a failed connect, so the backoff continues. */
 const stableMs = 5000;
-/** How long a stop waits while no callback runs that could still commit. */
+/** How long `stop()` waits once no running callback holds the lease on its message, which it needs to commit. */
 const idleStopSeconds = 30;
 
 /** @throws InvalidOptionError */
@@ -130,7 +130,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
   async #run(first: Promise<Link>): Promise<void> {
     const { signal } = this.#stopping;
-    // Synchronously, so that no callback starts after stop() was called.
+    // Drain synchronously in the abort listener, so that no callback starts after `stop()` was called.
     const drained = new Promise(resolve => signal.addEventListener('abort', () => resolve(this.#drain())));
     let link = await first.catch(() => null);
 
@@ -160,7 +160,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#status.stopIncomplete();
   }
 
-  /** Resolves when the connection has ended, or with false when the consumer stops first. */
+  /** Resolves with true when the connection has ended, or with false when the consumer stops first. */
   async #waitForDisconnect({ deliveries, replaced }: Link): Promise<boolean> {
     const { signal } = this.#stopping;
     const since = performance.now();
@@ -270,7 +270,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
     return {
       message,
-      // A header may be a Buffer, which would be compared by identity.
+      // The `key` option may return a header that is a Buffer, which would be compared by identity.
       key: key === null ? null : String(key),
       attempt: () => this.#inbox.attempt(message, work, trace),
     };
@@ -279,6 +279,6 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
 interface Link {
   readonly deliveries: Deliveries;
-  /** Resolves when the source asks for a new connection. */
+  /** Resolves when the broker-specific code (`Source`) calls `reconnect()`. */
   readonly replaced: Promise<'replaced'>;
 }

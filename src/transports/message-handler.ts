@@ -3,7 +3,7 @@ import type { Message } from '../core/messages/message.ts';
 import type { UnitOfWork } from '../unit-of-work/unit-of-work.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
 
-/** The part of `Jobs` that handles messages. */
+/** What a broker's `consume()` needs from its `jobs` argument: `jobs.unitOfWork.consume()`. */
 export interface HandlesMessages<Em extends EntityManager> {
   readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'>;
 }

@@ -2,7 +2,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import type { Connection } from './lazy-connection.ts';
 
-/** The broker-specific half of a consumer. */
+/** The part of a message consumer that is specific to its broker (RabbitMQ or NATS): connecting and reading headers. */
 export interface Source<Delivery> {
   readonly broker: string;
   readonly queue: string;
@@ -14,7 +14,7 @@ export interface Source<Delivery> {
   readonly open: (intake: Intake<Delivery>) => Promise<Deliveries>;
 }
 
-/** The consumer's interface for one broker connection. */
+/** What the consumer gives each broker connection: a way to hand over deliveries, and to ask how many to fetch. */
 export interface Intake<Delivery> {
   readonly concurrency: number;
   /** Aborted when the consumer stops. */
@@ -32,7 +32,10 @@ export interface Intake<Delivery> {
   isIdle(): boolean;
   /** Sets the one listener that is called, often, when `freeCapacity()` or `isPaused()` may have changed. */
   onChange(listener: () => void): void;
-  /** Never throws. A delivery that is taken during a stop stays unanswered, and is passed to `requeueAndClose()`. */
+  /**
+   * Hands a delivery to the consumer. Never throws. A delivery that is taken during a stop stays unanswered, and is
+   * passed to `requeueAndClose()`.
+   */
   take(delivery: Delivery, handle: DeliveryHandle): void;
   /** Reports that a limit of the broker stops deliveries (`consumer_full`), or with null that it no longer does. */
   setFull(reason: string | null): void;
@@ -41,7 +44,7 @@ export interface Intake<Delivery> {
    * orders by the latest delivery would otherwise return it behind them when the consumer ends.
    */
   release(handle: DeliveryHandle): void;
-  /** Pauses the consumer unless the inbox answers in time. Never rejects. */
+  /** Pauses the consumer unless a test write to the inbox succeeds within 30 seconds. Never rejects. */
   checkInbox(): Promise<void>;
   /** Ends this connection with `end()` and `requeueAndClose([])`, and opens another once the consumer isn't paused. */
   reconnect(): void;
@@ -49,7 +52,9 @@ export interface Intake<Delivery> {
 
 /** A connection that receives deliveries. */
 export interface Deliveries extends Connection {
-  /** The first step of a stop, while callbacks still run. Never rejects. */
+  /**
+   * The first step of a stop, while callbacks still run: stops asking the broker for more deliveries. Never rejects.
+   */
   end(): Promise<void>;
   /** The last step: returns the unanswered deliveries, given in order of arrival, and closes. Never rejects. */
   requeueAndClose(handles: readonly DeliveryHandle[]): Promise<void>;
@@ -62,7 +67,10 @@ export interface DeliveryHandle {
   readonly isRedelivery: boolean;
   /** Whether the broker honours `afterMs`. Otherwise the consumer waits, and requeues when the retry is due. */
   readonly canDelay: boolean;
-  /** Whether the broker may discard the message soon, even if the consumer only holds it. */
+  /**
+   * Whether the message is near the queue's delivery limit, so that the broker may discard it soon, even if the
+   * consumer only holds it.
+   */
   readonly isNearLimit: boolean;
   /** Whether the broker discards the message if this delivery is requeued. */
   readonly isLast: boolean;

@@ -14,8 +14,8 @@ interface AbandonedHandlersParts {
 
 /**
  * Counts the handlers that are still running after the executor abandoned them, `abortGrace` after their timeout. Each
- * keeps its memory and sockets, so no jobs are claimed for a definition that reaches the limit until half of them have
- * ended. Other definitions keep running.
+ * keeps its memory and sockets, so no jobs are claimed for a definition that reaches `#limit` (at least 100) until half
+ * of them have ended. Other definitions keep running.
  */
 export class AbandonedHandlers {
   readonly #parts: AbandonedHandlersParts;

@@ -222,7 +222,10 @@ export class AttemptRunner<Em> {
   }
 }
 
-/** Avoids `await`, which creates two promises: each has a cost while an `AsyncLocalStorage` is in use. */
+/**
+ * Runs `work` with the handler's EntityManager, and returns whether it returned or threw. Avoids `await`, which creates
+ * two promises: each has a cost while an `AsyncLocalStorage` is in use.
+ */
 function endingIn<Em>(
   environment: ExecutorEnvironment<Em>,
   work: (lazy: LazyEm<Em>) => Promise<unknown>,

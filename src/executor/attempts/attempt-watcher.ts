@@ -48,7 +48,7 @@ export class AttemptWatcher {
     this.#statusHealth = new LoopHealth('status', events, problems);
   }
 
-  /** To be called when an attempt begins. */
+  /** Starts the loop unless it is running. Call it when an attempt begins. */
   watch(): void {
     if (this.#mayBeginCancelled) {
       this.#mayBeginCancelled = false;
@@ -82,7 +82,7 @@ export class AttemptWatcher {
     }
   }
 
-  /** Stops the loop and writes the last progress of attempts that won't be settled. */
+  /** Stops the loop and writes the last progress of attempts that the shutdown interrupted, which get no outcome. */
   async close(unsettled: readonly RunningAttempt[]): Promise<void> {
     this.#closing.abort();
     await this.#watching;
@@ -184,7 +184,7 @@ export class AttemptWatcher {
     }
   }
 
-  /** An attempt that has ended normally since the status query was sent isn't lost. */
+  /** Aborts an attempt that no longer owns its job, unless it has ended normally since the status query was sent. */
   #lose(run: RunningAttempt): void {
     if (!run.isOver && !run.isSettling && !run.wasAborted('lost')) {
       run.lose();

@@ -107,7 +107,7 @@ export class Completion<Em> {
     }
   }
 
-  /** Throws for everything but success, so that the transaction is rolled back. */
+  /** Stores the job's success in the transaction. Throws for any other outcome, so that the transaction rolls back. */
   async #settle(store: Pick<JobStore, 'settle'>, value: unknown, transactionAbort: AbortSignal): Promise<void> {
     transactionAbort.throwIfAborted();
     this.#run.beginSettling();

@@ -64,7 +64,10 @@ export class Once<Em> {
     }
   }
 
-  /** Loops at most twice, unless other attempts keep taking over an expired claim. */
+  /**
+   * Returns the key's stored result, running `work` if there is none. Claims the key again if the claim was lost before
+   * the result was stored, but never runs `work` twice.
+   */
   async #valueOf(
     key: string,
     { ttlMs, claimTtlMs }: ReturnType<typeof resolveOnce>,

@@ -69,9 +69,9 @@ export class RunningAttempt {
   }
 
   /**
-   * Aborts the signal. All reasons are recorded, because their precedence decides the outcome; the signal keeps the
-   * first. After the attempt is over, the signal still fires, as the handler may keep running after `transactional()`,
-   * but the reason isn't recorded.
+   * Aborts the signal. All reasons are recorded, because `verdictFor()` picks the outcome from them; the signal keeps
+   * the first. After the attempt is over, the signal still fires, as the handler may keep running after
+   * `transactional()`, but the reason isn't recorded.
    */
   abort(why: AbortWhy, cause?: JobsError): AttemptAbortedError {
     const { scope, id, attempt } = this.attempt;
@@ -96,7 +96,7 @@ export class RunningAttempt {
   }
 
   /**
-   * @param ms at most 2^31-1, as definitions and submissions guarantee
+   * @param ms the job's `timeout`, already validated to be at most 2^31-1, the longest delay of `setTimeout`
    * @returns a signal that fires when the handler is abandoned, because it is still running `graceMs` after the timeout
    */
   limitTime(ms: number, graceMs: number): AbortSignal {
@@ -133,7 +133,9 @@ export class RunningAttempt {
     return this.#transactionAbort.signal;
   }
 
-  /** From here on, the result of the settlement statement decides the outcome. */
+  /**
+   * Call before `job.transactional()` stores the job's success. From here on, that write's result decides the outcome.
+   */
   beginSettling(): void {
     this.#phase = 'settling';
   }

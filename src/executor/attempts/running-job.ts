@@ -14,7 +14,7 @@ interface JobParts<P, Em> {
   readonly payload: P;
   readonly lazy: LazyEm<Em>;
   readonly completion: Completion<Em>;
-  /** Creates the instance on the first call. */
+  /** Returns this attempt's implementation of `job.once()`, which is created on the first call. */
   readonly once: () => Once<Em>;
   readonly logger: Logger;
 }
@@ -54,7 +54,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   return Object.freeze(withGetters(Object.assign(fieldsOf(parts), writeMethods), parts));
 }
 
-/** Creates the `job` argument of middleware, which lacks the functions that write. */
+/** Creates the `job` argument of middleware, which lacks `progress()`, `transactional()` and `once()`. */
 export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, WriteMethod> {
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }

@@ -16,7 +16,7 @@ const firstDelayMs = 100;
 const longestDelayMs = 30_000;
 /** Kept short, because there is no notification when the transaction that locks a job ends. */
 const longestLockedDelayMs = 1000;
-/** With this many failures, an outcome has been failing for more than a second. */
+/** After this many failed writes of one outcome (over a second of backoff), `health()` reports `settle_failed`. */
 const persistentFailures = 5;
 
 interface Entry extends Ended {
@@ -45,7 +45,7 @@ export class Settler {
    */
   readonly #stuck = new Set<Entry>();
   readonly #settled = new WakeUp();
-  /** All outcomes that aren't stored yet, by token. */
+  /** All outcomes that aren't stored yet, by their attempt's fencing token. */
   readonly #entries = new Map<string, Entry>();
   /** The outcomes for the next batch. */
   readonly #due: Entry[] = [];
@@ -88,7 +88,8 @@ export class Settler {
   }
 
   /**
-   * Retries postponed outcomes now: the database is reachable again, and the executor's lease may be about to expire.
+   * Retries the outcomes that are in backoff now, as when the database is reachable again and the executor's lease may
+   * be about to expire.
    */
   sendPostponed(): void {
     for (const entry of this.#entries.values()) {
@@ -193,7 +194,7 @@ export class Settler {
       const fields = { event: 'settle_recovered', ...attemptFields(entry.settlement) };
       this.#logger.info(fields, 'stored a job outcome that had been delayed');
     }
-    // Emitted even without a listener, because a job's first failure is logged.
+    // Emitted even without a listener, because the event stream logs a job's first failure from this event.
     if (this.#events.hears(answer.state) || entry.settlement.outcome === 'rescheduled') {
       this.#events.emit(settledEvent(entry, answer.state));
     }

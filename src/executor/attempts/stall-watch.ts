@@ -37,7 +37,7 @@ interface Observation {
 /**
  * Reports handlers that the executor has to keep waiting for: those that ignore a cancel, and those that hold every
  * slot (unit of the executor's `concurrency`) while jobs are due. It has its own timer, because a hung handler may hold
- * the connection that the other loops wait for.
+ * the connection that the executor's other loops wait for.
  */
 export class StallWatch {
   readonly #parts: StallWatchParts;
@@ -51,7 +51,7 @@ export class StallWatch {
     this.#parts = parts;
   }
 
-  /** To be called when an attempt begins. */
+  /** Starts the periodic check unless it is running. Call it when an attempt begins. */
   watch(): void {
     this.#timer ??= setInterval(() => this.#tick(), this.#parts.options.progressIntervalMs).unref();
   }
@@ -155,7 +155,7 @@ export class StallWatch {
       `All ${running.size} slots have been held for over a minute without progress, and jobs are due. ` +
       'Give handlers that can hang a `timeout`; call `job.progress()` in long ones, or raise `concurrency`.';
     const jobs = [...running].slice(0, maxNamed).map(run => eventAttempt(run.attempt));
-    // A `timeout` says how long a handler may take, so long jobs with a backlog don't make `health()` degraded.
+    // Handlers that all have a `timeout` are within their allowed time, so only log: `health()` isn't degraded.
     if (![...running].every(run => run.hasTimeout)) {
       problems.report('slots_stalled', message);
     }

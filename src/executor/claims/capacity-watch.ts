@@ -10,7 +10,10 @@ export class CapacityWatch {
   readonly #wake: () => void;
   readonly #emptyPolls = new Backoff(10, 250);
   #isHeldBack = false;
-  /** A wake-up requested while no job was known to be blocked. The in-flight claim may still see the limit reached. */
+  /**
+   * A wake-up requested while no job was known to be blocked. It runs if the claim in flight then reports blocked jobs,
+   * because that claim may have counted the job that has just ended.
+   */
   #postponed: (() => void) | null = null;
   #pauseMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -35,8 +38,8 @@ export class CapacityWatch {
   }
 
   /**
-   * Call with the result of each full poll, but not of a claim limited to the lanes (queue + name + version + priority)
-   * that a notification has named.
+   * Call with the result of each claim that searched all of the executor's queues, but not of a claim limited to the
+   * lanes (queue + name + version + priority) that a notification has named.
    */
   claimed({ attempts, isHeldBack }: ClaimAnswer): void {
     this.#isHeldBack = isHeldBack;

@@ -53,7 +53,7 @@ export class ClaimPipeline {
   }
 
   /**
-   * Claims jobs for these slots. While another full batch fits, its claim is in flight as the handlers start. Resolves
+   * Claims up to `slots` jobs. While 500 more fit, their claim is in flight as the handlers start. Resolves
    * when no claim is in flight, and every claimed attempt has begun or, after `stopping`, has been released.
    */
   async run(slots: number, stopping: AbortSignal, deadline: AbortSignal): Promise<PipelineResult> {
@@ -89,8 +89,8 @@ export class ClaimPipeline {
   }
 
   /**
-   * Sends the next claim early only if a full batch fits. A smaller one waits until the claimed attempts have started,
-   * when many more slots may be free.
+   * Sends the next claim early only if a full batch of 500 fits. A smaller one waits until the claimed attempts have
+   * started, when many more slots may be free.
    */
   #sendNext(unbegun: number): Promise<ClaimResult> | null {
     const slots = this.#parts.freeSlots() - unbegun;
@@ -104,7 +104,7 @@ export class ClaimPipeline {
     try {
       const answer = await this.#parts.claim(limit, lanes);
       if (answer === null) {
-        // No query was sent, so the loop's health is unchanged.
+        // No query was sent, so this counts as neither a success nor a failure of the claim loop.
         return { kind: 'partial', answer: nothing, lanes };
       }
       this.#waiter.claimed(lanes, answer);

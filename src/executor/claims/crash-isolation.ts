@@ -42,7 +42,10 @@ interface RunningSuspect {
   readonly isOnProbation: () => boolean;
 }
 
-/** Running suspects, by token. Shared by all executors of the process, because a crash ends them all. */
+/**
+ * Running suspects, by their attempt's fencing token. Shared by all executors of the process, because a crash ends them
+ * all.
+ */
 const suspects = new Map<string, RunningSuspect>();
 /** In-flight claims of this process. They may hold suspects that they are about to release. */
 const undecided = new Set<Promise<unknown>>();
@@ -61,7 +64,10 @@ export class CrashIsolation {
   readonly #parts: CrashIsolationParts;
   /** When due suspects were first seen. */
   #foundAt: Micros | null = null;
-  /** Whether the next due job is probably a suspect, in which case a batch claim would release all jobs but one. */
+  /**
+   * Whether the next due job is probably a suspect, in which case a batch claim would return all jobs but one to the
+   * queue.
+   */
   #isSuspectNext = false;
   #skippingSince: Micros | null = null;
 
@@ -208,7 +214,10 @@ export class CrashIsolation {
     );
   }
 
-  /** False after the clock was set back, which would otherwise prolong the wait. */
+  /**
+   * Whether less than `ms` has passed since `since`. False after the clock was set back, which would otherwise prolong
+   * the wait.
+   */
   #isWithin(since: Micros, ms: number): boolean {
     const elapsed = this.#parts.clock.now() - since;
     return elapsed >= 0 && elapsed < ms * 1000;

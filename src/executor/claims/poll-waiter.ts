@@ -9,7 +9,9 @@ import { CapacityWatch } from './capacity-watch.ts';
 import { NotifiedLanes } from './notified-lanes.ts';
 
 export interface PollWaiterParts {
-  /** Called when claims repeatedly return nothing although a job is due: the store may be rejecting this executor. */
+  /**
+   * Called when claims repeatedly return nothing although a job is due: the store may have declared this executor dead.
+   */
   readonly onEmptyClaims: () => void;
   readonly pollIntervalMs: number;
   readonly clock: Clock;
@@ -91,7 +93,7 @@ export class PollWaiter {
     return this.#idleLeftMs > 0 ? notified : 'anywhere';
   }
 
-  /** The store has answered a claim. */
+  /** Call after each successful claim. Resets the error backoff, and notes whether a concurrency limit blocks jobs. */
   claimed(lanes: DueLanes, answer: ClaimAnswer): void {
     if (lanes === 'anywhere') {
       this.#capacity.claimed(answer);
@@ -148,8 +150,8 @@ export class PollWaiter {
   }
 
   /**
-   * Polls instead if the claim returned fewer jobs than were notified: another executor has them, or a concurrency
-   * limit or pause blocks them.
+   * Returns the remaining idle time in ms. Returns 0, to poll now, if the claim returned fewer jobs than were notified:
+   * another executor has them, or a concurrency limit or pause blocks them.
    */
   #resumeIdling(lanes: readonly DueLane[], { attempts }: ClaimAnswer): number {
     if (attempts.length < lanes.reduce((sum, { count }) => sum + count, 0)) {
@@ -159,7 +161,10 @@ export class PollWaiter {
     return this.#idleLeftMs;
   }
 
-  /** A clock that was set back must not prolong the idle time: only a poll finds jobs that become due. */
+  /**
+   * The remaining idle time. 0 if it exceeds the poll interval: the clock was then set back, which must not delay the
+   * next poll, because only a poll finds jobs that become due.
+   */
   get #idleLeftMs(): number {
     if (this.#state.kind === 'polling') {
       return 0;

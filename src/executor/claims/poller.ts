@@ -40,7 +40,7 @@ export class Poller {
     this.#waiter.wake(lanes);
   }
 
-  /** The store lists an attempt for this executor that it isn't running. */
+  /** Schedules `reconcile`. Call it when the store lists an attempt for this executor that it isn't running. */
   requestReconcile(): void {
     this.#reconciler.request();
     this.#waiter.wakeForSlot();

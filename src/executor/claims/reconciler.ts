@@ -17,7 +17,10 @@ const transitions: Readonly<Record<State, { readonly requested: State; readonly 
   late_commit_possible: { requested: 'claim_in_doubt', reconciled: 'late_commit_possible' },
 };
 
-/** Tracks when the executor's attempts must be compared with the store's, and whether a failed claim may be why. */
+/**
+ * Tracks when the executor must reconcile, that is, end the attempts that the store lists for it but that it isn't
+ * running, and whether a failed claim may have left them.
+ */
 export class Reconciler {
   readonly #reconcile: (hasClaimFailed: boolean) => Promise<unknown>;
   #state: State = 'in_sync';
@@ -35,7 +38,7 @@ export class Reconciler {
     this.#state = 'claim_in_doubt';
   }
 
-  /** The store lists an attempt for this executor that it isn't running. */
+  /** Sets `isPending`. Call it when the store lists a running attempt for this executor that has no handler here. */
   request(): void {
     this.#state = transitions[this.#state].requested;
   }

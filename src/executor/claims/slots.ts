@@ -26,7 +26,8 @@ export class Slots {
   readonly #parts: SlotsParts;
   #share: ExecutorShare | undefined;
   /**
-   * Slots of claims in flight, and of claimed attempts that haven't begun. Callbacks must not take their connections.
+   * Slots of claims in flight, and of claimed attempts that haven't begun. They count as in use, so that message
+   * callbacks don't take the connections that these handlers will need.
    */
   #claiming = 0;
   #hasBacklog = false;

@@ -65,7 +65,7 @@ export class AttemptStatistics {
     }
   }
 
-  /** Call with the store's result for each settlement. */
+  /** Counts an attempt's end, given the store's result of writing its outcome. */
   settled({ attempt, endedAt, settlement }: Ended, answer: SettleAnswer): void {
     if (answer.answer === 'settled') {
       this.#ended(attempt, endedAt, answer.state, settlement.outcome === 'rescheduled');
@@ -122,7 +122,7 @@ export class AttemptStatistics {
     }
   }
 
-  /** Counts in the current period, not that of the attempt's start, so that earlier periods stay final. */
+  /** Counts in the current five-minute period, not that of the attempt's start, so that earlier periods stay final. */
   #countsOf(attempt: CountedDefinition): DefinitionCounts {
     const period = this.#currentPeriod();
     if (period.last === null || !isSame(period.last.definition, attempt)) {

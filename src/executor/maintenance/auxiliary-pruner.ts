@@ -17,7 +17,10 @@ export interface AuxiliaryPrunerParts {
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
-/** Prunes idempotency keys, statistics and the audit trail. Each method returns whether it has finished. */
+/**
+ * Prunes idempotency keys, statistics and the audit trail. Each method returns false if rows may be left to prune, so
+ * that it should run again soon.
+ */
 export class AuxiliaryPruner {
   readonly #parts: AuxiliaryPrunerParts;
   readonly #keys = new PruneBatches();

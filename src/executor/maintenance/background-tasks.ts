@@ -38,7 +38,10 @@ export interface BackgroundTasksParts {
   readonly logger: Logger;
 }
 
-/** An executor's periodic work: the shared tasks (recovery, pruning, recurring jobs) and its own bookkeeping. */
+/**
+ * An executor's periodic work: tasks that any executor may do for all (recovery, pruning, firing recurring jobs), and
+ * its own, such as writing its statistics.
+ */
 export class BackgroundTasks {
   readonly clockCheck: ClockCheck;
   readonly scheduleRepair: ScheduleRepair;
@@ -82,7 +85,10 @@ export class BackgroundTasks {
     ];
   }
 
-  /** Also schedules the next run of the maintenance loop for the expiry of a lease that isn't being renewed. */
+  /**
+   * Recovers the jobs of executors whose lease has expired. If a lease that isn't being renewed expires before the next
+   * run of the maintenance loop, moves that run forward to the expiry.
+   */
   async #recoverLapsed(): Promise<void> {
     const { store, options, lease, clock, events } = this.#parts;
     // After a blocked event loop this executor would declare itself dead, ahead of the renewal that saves its jobs.

@@ -14,7 +14,7 @@ export interface ClockCheckParts {
   readonly leaseMs: number | null;
 }
 
-/** An instant that has certainly passed. */
+/** An instant that has passed even if the local clock is ahead. Pruning measures retention periods from it. */
 export interface TrustedTime {
   readonly at: Micros;
   /** False while the clock is unconfirmed: `at` is then an earlier instant, taken from other executors' clocks. */
@@ -44,7 +44,7 @@ export class ClockCheck {
   readonly #parts: ClockCheckParts;
   readonly #jumps: ClockJumpGuard;
   #waiting: Wait | null = null;
-  /** When the clock was last confirmed. */
+  /** When the local clock was last found not to be ahead of the other executors' clocks. */
   #confirmed: Moment | null = null;
   #isContradicted = false;
 
@@ -77,7 +77,7 @@ export class ClockCheck {
     return null;
   }
 
-  /** Whether the last confirmation still holds: the wall clock hasn't been set ahead since. */
+  /** Whether the last confirmation still holds: the wall clock hasn't been set ahead by a lease duration or more. */
   #isConfirmed({ now, up }: Moment): boolean {
     const { leaseMs } = this.#parts;
     const last = this.#confirmed;

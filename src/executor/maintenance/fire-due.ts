@@ -33,7 +33,7 @@ interface Due {
 /**
  * Fires the next batch of due recurring jobs, many per transaction. A failure of one doesn't block the others.
  *
- * @param pass reuse it for consecutive calls, as long as the result says that more jobs are due
+ * @param pass remembers the recurring jobs already tried. Reuse it while the result's `nextFireAt` isn't in the future
  */
 export async function fireDue(
   parts: FiringParts,

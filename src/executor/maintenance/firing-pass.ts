@@ -77,7 +77,11 @@ export class FiringPass {
     return schedule;
   }
 
-  /** Skips an unreadable recurring job. @returns whether this is the first time for its schedule */
+  /**
+   * Skips an unreadable recurring job.
+   *
+   * @returns true the first time for this job, cron expression and time zone, so that it is reported once
+   */
   skipBroken(job: RecurringJob): boolean {
     this.skip(job);
     this.#broken++;

@@ -17,9 +17,9 @@ import { WakeUp } from '../../core/loops/wake-up.ts';
 export interface LeaseKeeperParts {
   readonly store: Pick<JobStore, 'register' | 'renew' | 'retire'> & Partial<Pick<JobQueries, 'executors'>>;
   readonly options: ResolvedExecutorOptions;
-  /** Definitions, queues and concurrency, for the admin API. */
+  /** The executor's job definitions, queues and concurrency. Stored in its row, so that the admin API can show them. */
   readonly metadata: Readonly<Record<string, unknown>>;
-  /** The tokens of the running attempts. Read before a renewal, whose result can't include attempts claimed later. */
+  /** The running attempts' fencing tokens. Read before a renewal, whose result can't include attempts claimed later. */
   readonly runningTokens: () => string[];
   /** Receives the status of each attempt that was running when the renewal began; `ended` if it is no longer listed. */
   readonly handleStatus: (token: string, status: 'active' | 'cancel_requested' | 'ended') => void;
@@ -62,7 +62,7 @@ export class LeaseKeeper {
   constructor(parts: LeaseKeeperParts) {
     this.#parts = parts;
     this.#health = new LoopHealth('renew', parts.events);
-    // Several retries must fit into the reconnect window.
+    // Several retries must fit into `reconnectMs`, the time that the lease allows for reconnecting after an outage.
     this.#backOff = new Backoff(200, reconnectMs(parts.options) / 3);
     this.#term = new LeaseTerm({ ...parts, onExpired: () => this.#lose() });
     this.#pauseMs = this.#pauseAfter(uptime.now());
@@ -179,7 +179,7 @@ export class LeaseKeeper {
       this.#lose();
       return this.#registerAnew();
     }
-    // A later renewal has overtaken this one. A store that ignores `keepsLater` has just overwritten the later expiry
+    // A later renewal has overtaken this one. A store may ignore `keepsLater` and have overwritten the later expiry
     // with this earlier one, so renew again.
     if (ordinal < this.#lastAnswered) {
       return this.verifyNow();
@@ -234,7 +234,7 @@ export class LeaseKeeper {
     }
   }
 
-  /** Any executor may then recover the jobs left under this registration. */
+  /** Deregisters the current executor ID. Any executor may then recover the jobs left under it. */
   async #retire(): Promise<void> {
     liveExecutors.delete(this.#executorId);
     await this.#parts.store.retire(this.#executorId);

@@ -32,7 +32,10 @@ export class LeaseTerm {
   /** A separate timer, so that the lease expires even while a renewal hangs. */
   #expiry: NodeJS.Timeout | undefined;
   #stalls: EventLoopMonitor | null = null;
-  /** On the monotonic clock. Granted once per renewal, so that repeated stalls can't extend a lease forever. */
+  /**
+   * The end of `graceMs`, on the monotonic clock. Granted once per renewal, so that repeated stalls can't extend a
+   * lease forever.
+   */
   #graceUntil: Micros | null = null;
 
   constructor(parts: LeaseTermParts) {

@@ -33,7 +33,7 @@ export class ProblemPublisher {
     this.#health = new LoopHealth('problems', parts.events);
   }
 
-  /** The row may be out of date: the executor has registered again, or a failover has lost the last write. */
+  /** Writes the problems again. Call it when the executor has registered anew, or a failover may have lost a write. */
   republish(): void {
     if (this.#hasPublished) {
       this.#changed.notify();

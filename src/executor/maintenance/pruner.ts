@@ -8,7 +8,7 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck } from './clock-check.ts';
 
-/** After this many rows, or this long, pruning yields to the other maintenance tasks. */
+/** After this many rows, or after `maxTurnMs`, pruning yields to the other maintenance tasks. */
 const maxRowsPerTurn = 20_000;
 const maxTurnMs = 15_000;
 const pauseMs = 600_000;
@@ -87,7 +87,7 @@ export class Pruner {
   }
 }
 
-/** @returns a function that reports whether pruning that starts now still has time in this maintenance turn */
+/** @returns a function that reports whether less than `maxTurnMs` has passed since this call */
 export function turnBudget(): () => boolean {
   const began = uptime.now();
   return () => msBetween(began, uptime.now()) < maxTurnMs;

@@ -16,8 +16,8 @@ interface Parts {
 }
 
 /**
- * Recovers the attempts that a shutdown interrupted. Jobs locked by an open transaction are retried until `budget` is
- * aborted. Failures are logged.
+ * Ends the attempts that a shutdown interrupted, and applies each job's `onInterrupt` policy. Jobs locked by an open
+ * transaction are retried until `budget` is aborted. Failures are logged.
  *
  * @returns how many were recovered
  */

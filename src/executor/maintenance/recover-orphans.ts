@@ -13,8 +13,8 @@ export const liveExecutors = new Set<string>();
 const pageSize = 100;
 
 /**
- * Recovers the jobs that killed processes left running. Without a lease, no other process can be running jobs, so they
- * are recovered immediately. Otherwise, only jobs under an expired lease are.
+ * Recovers the jobs that killed processes left running. With `lease: false`, only one process at a time may run jobs,
+ * so they are recovered immediately. Otherwise, only jobs under an expired lease are.
  *
  * @returns how many attempts were recovered
  */

@@ -28,7 +28,7 @@ export class RefusedFirings {
     this.#refusals.delete(keyText(job));
   }
 
-  /** Forgets those that are no longer due: removed, paused, or fired by another process. */
+  /** Forgets the recurring jobs that are no longer due: removed, paused, or fired by another process. */
   keepOnly(stillDue: ReadonlyMap<string, unknown>): void {
     [...this.#refusals.keys()].filter(key => !stillDue.has(key)).forEach(key => this.#refusals.delete(key));
   }

@@ -14,8 +14,8 @@ export interface ScheduleRepairParts {
 }
 
 /**
- * An executor whose clock is ahead may keep firing for a few turns (iterations) of the maintenance loop after it was
- * noticed.
+ * How many turns (iterations) of the maintenance loop repeat the repair after `suspect()`. An executor whose clock is
+ * ahead may keep firing recurring jobs for a while after it was noticed.
  */
 const turnsToCheck = 5;
 

@@ -58,7 +58,8 @@ export class Scheduler {
       }
 
       this.#health.failed(errors[0]);
-      // Failed jobs stay due. Without a minimum delay, more than a batch of them would cause a busy loop.
+      // Failed jobs stay due. Without a minimum delay, more of them than one query returns (100) would cause a busy
+      // loop.
       return Math.min(Math.max(sleepMs, shortestAfterFailureMs), longestAfterFailureMs, intervalMs);
     } catch (error) {
       this.#health.failed(error);

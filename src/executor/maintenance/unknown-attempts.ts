@@ -10,7 +10,7 @@ import type { LeaseKeeper } from './lease-keeper.ts';
 import { recover } from './recover.ts';
 import { release } from './release.ts';
 
-/** How many tokens of begun attempts are remembered: under 1 MB. */
+/** How many fencing tokens of attempts whose handlers have begun are remembered. They take under 1 MB. */
 const maxRemembered = 10_000;
 
 export interface UnknownAttemptsParts {
@@ -35,7 +35,7 @@ export interface UnknownAttemptsParts {
  */
 export class UnknownAttempts {
   readonly #parts: UnknownAttemptsParts;
-  /** A ring buffer, as two arrays. */
+  /** A ring buffer of the attempts whose handlers began most recently, as two arrays: tokens and start times. */
   readonly #begunTokens: string[] = [];
   readonly #begunTimes: Micros[] = [];
   #begunCount = 0;
@@ -49,7 +49,9 @@ export class UnknownAttempts {
     this.#parts = parts;
   }
 
-  /** To be called for every attempt before its handler begins. */
+  /**
+   * Records the attempt as begun, so that it is never released. Call it for every attempt before its handler begins.
+   */
   begin({ token, startedAt }: Attempt): void {
     const index = this.#begunCount++ % maxRemembered;
     const dropped = this.#begunTimes[index];
@@ -62,7 +64,7 @@ export class UnknownAttempts {
 
   /**
    * Checks the attempts that the store lists as running. A token must be unknown twice in a row, because a claim or
-   * settlement in flight can explain the first time.
+   * outcome write in flight can explain the first time.
    */
   observe(attempts: ReadonlyArray<{ readonly token: string }>): void {
     const unknown = attempts.map(({ token }) => token).filter(token => this.#isUnknown(token));
@@ -81,8 +83,8 @@ export class UnknownAttempts {
   }
 
   /**
-   * Must not be called while a claim is in flight, whose attempts would be unknown. A settlement in flight is harmless:
-   * its token stays known until it is committed, and the store refuses the token from then on.
+   * Must not be called while a claim is in flight, whose attempts would be unknown. An outcome write in flight is
+   * harmless: its token stays known until it is committed, and the store refuses the token from then on.
    *
    * @param hasClaimFailed whether any claim of this executor may have been committed without a response
    */

@@ -9,7 +9,7 @@ interface Parts {
   readonly store: Partial<JobQueries>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How long other executors have to start, or to be replaced. */
+  /** The delay before a check, in which an executor that handles the jobs may start, as during a deployment. */
   readonly graceMs: number;
 }
 

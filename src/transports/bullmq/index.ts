@@ -52,7 +52,10 @@ export function bullmq(options: BullmqOptions): Transport {
   });
 }
 
-/** A call that times out leaves `waiting`, so that a long outage doesn't retain a batch for each call. */
+/**
+ * Resolves when the running `addBulk()` ends or the signal is aborted. A `publish()` call that times out is removed
+ * from `waiting`, so that a long outage doesn't retain a batch for each call.
+ */
 function woken(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
   return new Promise(resolve => {
     const wake = () => {

@@ -51,7 +51,8 @@ export class ConsumerStatus {
   }
 
   /**
-   * Reports only a pause that lasts: a flaky database causes many short pauses, and each report is a database write.
+   * Reports only a pause that lasts: a flaky database causes many short pauses, and each report is written to the
+   * executors' rows.
    */
   stillPaused(): void {
     this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
@@ -82,7 +83,9 @@ export class ConsumerStatus {
     );
   }
 
-  /** `reason` is null when that limit is no longer reached. */
+  /**
+   * Reports that a limit of the consumer or the broker stops new deliveries, or with a null `reason` that it doesn't.
+   */
   full(limitOf: 'consumer' | 'broker', reason: string | null, held: number): void {
     if (reason === (this.#fullReasons.get(limitOf) ?? null)) {
       return;

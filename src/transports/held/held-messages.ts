@@ -37,7 +37,7 @@ interface Held {
   timer: NodeJS.Timeout | undefined;
 }
 
-/** Equal to JetStream's default `max_ack_pending`. */
+/** The most deliveries that a consumer holds. Equal to NATS JetStream's default `max_ack_pending`. */
 const maxHeld = 1000;
 const maxHeldChars = 64 * 2 ** 20;
 
@@ -96,7 +96,10 @@ export class HeldMessages {
     return this.#onIdle !== null;
   }
 
-  /** How many more deliveries to fetch. Waiting messages count only against `maxHeld`, not against `window`. */
+  /**
+   * How many more deliveries to fetch, to have `window` messages running or ready for their first try. Messages that
+   * wait for a retry or for their key count only against `maxHeld`.
+   */
   freeCapacity(window = Infinity): number {
     const wanted = Math.min(window, 2 * this.#concurrency);
     const { firstTries } = this.#slots;
@@ -196,7 +199,7 @@ export class HeldMessages {
   }
 
   async #run(held: Held, isRetry: boolean): Promise<void> {
-    // The try may crash the process, so wait until the message is listed in `jobs.inbox`.
+    // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
     if (held.flagged !== null) await held.flagged;
     const result = await held.received.attempt();
     if (result.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
@@ -209,7 +212,7 @@ export class HeldMessages {
 
   #follow(held: Held, result: TryResult): void {
     const { id } = held.received.message;
-    // It has failed again although a pause has ended since, so the error is probably its own.
+    // Its previous try couldn't reach the inbox either, but that pause has ended, so the message is the likely cause.
     const isOwnError = held.wasUnavailable === true && !this.isPaused;
     held.wasUnavailable = result.outcome === 'unavailable';
     if (result.outcome === 'unavailable' && isOwnError) {
@@ -220,7 +223,7 @@ export class HeldMessages {
       this.#outage.tryFailed(id, result.error);
       return this.#slots.enqueue(held, true);
     }
-    // Neither of these has necessarily reached the database.
+    // An `invalid` or `aborted` try may not have reached the database, so it doesn't prove that an outage is over.
     if (result.outcome !== 'invalid' && result.outcome !== 'aborted') this.#outage.end();
     else this.#outage.tryInconclusive();
 
@@ -280,7 +283,7 @@ export class HeldMessages {
   #weigh(held: Held, weight: number): void {
     const { content } = held.received.message;
     this.#weight += weight - held.weight;
-    // The message isn't validated yet.
+    // The message isn't validated yet, so `content` may not be a string.
     this.#chars += (weight - held.weight) * (typeof content === 'string' ? content.length : 0);
     held.weight = weight;
   }

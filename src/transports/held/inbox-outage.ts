@@ -46,7 +46,10 @@ export class InboxOutage {
     this.#wantsMessage = false;
   }
 
-  /** Call when a try ended without testing the database. It may have been the only try, so the probe decides. */
+  /**
+   * Call when a try ended without testing the database. No other try may follow, so a successful probe is enough to end
+   * the pause.
+   */
   tryInconclusive(): void {
     if (this.#state === 'trying') this.end();
   }

@@ -6,7 +6,7 @@ import type { DeliveryHandle } from '../source.ts';
  * - `requeue`: return the message now, for the broker to redeliver after the delay.
  * - `wait_and_requeue`: hold it for the delay, then return it. The redelivery counts towards the queue's delivery
  *   limit.
- * - `wait`: hold it for the delay, then try it in place.
+ * - `wait`: hold it for the delay, then try it again without a redelivery.
  */
 export interface NextTry {
   readonly kind: 'requeue' | 'wait_and_requeue' | 'wait';

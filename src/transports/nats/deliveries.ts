@@ -15,7 +15,7 @@ export class JetStreamDeliveries implements Deliveries {
   readonly #puller: Puller;
   readonly #unanswered = new Set<JsMsg>();
   readonly #closing = new AbortController();
-  /** Counts first deliveries only: redeliveries also arrive at `max_ack_pending`. */
+  /** Counts first deliveries only: redeliveries keep arriving even when `max_ack_pending` blocks new messages. */
   #received = 0;
 
   constructor(open: OpenJetStream, durable: Durable, intake: Intake<JsMsg>) {
@@ -71,7 +71,10 @@ export class JetStreamDeliveries implements Deliveries {
     });
   }
 
-  /** Wakes at least once a second, so that a shortened `ack_wait` takes effect. */
+  /**
+   * Reports the unanswered messages as in progress three times per `ack_wait`, so that they aren't redelivered. Wakes
+   * at least once a second, so that a shortened `ack_wait` takes effect.
+   */
   async #reportProgress(): Promise<void> {
     const { signal } = this.#closing;
     let reportedAt = performance.now();

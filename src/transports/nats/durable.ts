@@ -1,7 +1,7 @@
 import type { Consumer, ConsumerConfig, ConsumerInfo, JetStreamClient } from '@nats-io/jetstream';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 
-/** The shortest pull request that the client sends. */
+/** The shortest expiry that the NATS client allows for a pull request, so `max_expires` must not be lower. */
 const shortestPullNs = 1e9;
 const defaultAckWaitNs = 30e9;
 
@@ -38,7 +38,7 @@ export class Durable {
   }
 
   /**
-   * Reads the consumer's state. Null: the server didn't answer, as during an election.
+   * Reads the consumer's state. Null: the server didn't answer, as during a leader election.
    *
    * @throws if the consumer can no longer be used
    */

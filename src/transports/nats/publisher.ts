@@ -12,7 +12,10 @@ interface Publishing extends OpenJetStream {
   readonly requests: PublishRequests;
 }
 
-/** Whether a stream matches a subject. `forbidden`: the user may not ask. `unknown`: JetStream didn't answer. */
+/**
+ * Whether a stream matches a subject. `forbidden`: the NATS user may not look streams up. `unknown`: JetStream didn't
+ * answer.
+ */
 type StreamLookup = 'found' | 'none' | 'forbidden' | 'unknown';
 type LookUpStream = (subject: string) => Promise<StreamLookup>;
 
@@ -24,7 +27,7 @@ const silenceMs = 1000;
 /** How long to wait for a confirmation if the user may not look streams up. */
 const blindSilenceMs = 3000;
 
-/** Not stored, because the subject's stream is down. */
+/** The message wasn't stored, because JetStream or the subject's stream is down. */
 class StreamUnavailableError extends Error {}
 
 /** Publishes to streams, which confirm each message. */
@@ -90,7 +93,7 @@ function send(open: Publishing, message: OutgoingMessage): PublishRequest | Perm
   }
 }
 
-/** Asks once per subject, and again only if JetStream didn't answer. */
+/** Looks up the stream of each subject once, and again only if JetStream didn't answer. */
 function cachedLookup({ jetstream }: OpenJetStream): LookUpStream {
   const lookups = new Map<string, Promise<StreamLookup>>();
   const ask: LookUpStream = async subject => {

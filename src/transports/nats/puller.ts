@@ -6,8 +6,8 @@ import type { Intake } from '../source.ts';
 import type { Durable } from './durable.ts';
 
 /**
- * A pull request is lost when the server that leads the JetStream consumer fails, and the client notices that only
- * after about this time.
+ * The longest expiry of a pull request. A request is lost when the server that leads the JetStream consumer fails, and
+ * the client notices that only after about this time.
  */
 const longestPullMs = 5000;
 /** A leader election fails a pull or two. Closing the connection at once would give up the unanswered deliveries. */
@@ -69,19 +69,20 @@ export class Puller {
    */
   async end(): Promise<void> {
     this.abort();
-    // With a backlog, the server is filling the request right now.
+    // With a backlog, the server is filling the open pull request right now, so wait briefly for it to complete.
     if (await settlesWithin(this.#pulling, lastPullMs)) {
       return;
     }
 
     await settlesWithin(this.#closeRequest(), roundTripMs);
-    // This makes the server drop the closed request, which would swallow the first message that is given back.
+    // Reading the consumer's state makes the server drop the closed pull request. Otherwise the first message that is
+    // requeued would be delivered to that request, where nobody receives it.
     await settlesWithin(this.#durable.refresh(), roundTripMs);
   }
 
   async #pull(freeCapacity: number): Promise<void> {
     const { max_batch: maxBatch, max_expires: maxExpiresNs } = this.#durable.config;
-    // The consumer's `max_bytes` limits only requests that name a size.
+    // The durable's `max_bytes` can be ignored: it limits only requests that ask for a number of bytes.
     this.#request = await this.#durable.consumer.fetch({
       max_messages: Math.min(freeCapacity, maxBatch || Infinity),
       expires: Math.min(longestPullMs, Math.floor((maxExpiresNs || Infinity) / 1e6)),

@@ -11,7 +11,7 @@ export interface Publication {
 
 interface PooledChannel {
   readonly channel: ConfirmChannel;
-  /** The errors of returned messages by message id, until their confirms. */
+  /** The errors of messages that the server returned as unroutable, by message id. Kept until they are confirmed. */
   readonly returned: Map<unknown, Error>;
   isClosed: boolean;
   /** Rejects the call that is using the channel. */
@@ -19,8 +19,8 @@ interface PooledChannel {
 }
 
 /**
- * The confirm channels of one connection. RabbitMQ refuses a message by closing its channel, so each running call has a
- * channel of its own, and the connection and other calls are unaffected.
+ * The confirm channels of one connection. RabbitMQ refuses a message by closing its channel, so each running
+ * `publish()` has a channel of its own, and the connection and other calls are unaffected.
  */
 export class ConfirmChannels implements Connection {
   readonly closed: Connection['closed'];

@@ -23,7 +23,10 @@ export interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage>
   readonly prefetch?: number;
 }
 
-/** RabbitMQ closes a channel whose delivery is unanswered for `consumer_timeout`, 30 minutes by default. */
+/**
+ * How long a delivery is held before it is requeued. RabbitMQ closes a channel whose delivery is unanswered for
+ * `consumer_timeout`, 30 minutes by default.
+ */
 const defaultHoldLimitMs = 600_000;
 const closeTimeoutMs = 3000;
 

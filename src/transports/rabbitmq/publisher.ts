@@ -8,10 +8,10 @@ import { openConnection } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 import { refusalOf } from './refusal.ts';
 
-/** The limit of an AMQP short string. */
+/** The limit of an AMQP short string, such as a routing key, message id or type. */
 const maxBytes = 255;
 
-/** Publishes with confirms. */
+/** Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms). */
 export class Publisher implements Transport {
   readonly #exchange: string;
   readonly #connection: LazyConnection<ConfirmChannels>;

@@ -4,7 +4,9 @@ import type { Publication } from './confirm-channels.ts';
 /** A channel error that is about particular messages, and says nothing about the others. */
 export interface Refusal {
   readonly error: Error;
-  /** May miss a refused message, because the server truncates its reply to 255 bytes. */
+  /**
+   * Whether the error is about this message. May miss one, because the server truncates its error text to 255 bytes.
+   */
   readonly appliesTo: (publication: Publication) => boolean;
 }
 

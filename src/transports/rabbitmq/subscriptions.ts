@@ -6,7 +6,7 @@ export interface SubscriptionsParts {
   readonly channel: Channel;
   readonly queue: string;
   readonly prefetch: number;
-  /** How long a delivery may stay unanswered. */
+  /** How long a delivery may stay unanswered before it is requeued, to stay below RabbitMQ's `consumer_timeout`. */
   readonly holdLimitMs: number;
   readonly intake: Intake<ConsumeMessage>;
   /** Closes the connection with this reason. */
@@ -25,7 +25,7 @@ interface Subscription {
   deferred: Array<() => void> | null;
 }
 
-/** A quorum queue discards a message after 20 redeliveries by default. */
+/** From this many redeliveries, a message is near its limit: a quorum queue discards it after 20 by default. */
 const nearLimit = 15;
 const stallCheckMs = 500;
 
@@ -36,7 +36,7 @@ const stallCheckMs = 500;
  */
 export class Subscriptions {
   readonly #parts: SubscriptionsParts;
-  /** The open deliveries, each with the timer of its hold limit. */
+  /** The unanswered deliveries, each with the timer that requeues it after `holdLimitMs`. */
   readonly #open = new Map<ConsumeMessage, NodeJS.Timeout>();
   readonly #ended = new AbortController();
   #current: Subscription | null = null;
@@ -62,7 +62,7 @@ export class Subscriptions {
     await this.#replacing;
   }
 
-  /** The channel is closed, and the broker has requeued its deliveries. */
+  /** Forgets the unanswered deliveries. Call it when the channel closes, which makes the broker requeue them. */
   abandon(): void {
     this.#ended.abort();
     this.#open.forEach(timer => clearTimeout(timer));

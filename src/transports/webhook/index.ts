@@ -5,7 +5,10 @@ import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 export type { Webhook };
 
 const maxExcerpt = 500;
-/** Read beyond the excerpt, so that a credential which begins within it is complete and can be redacted. */
+/**
+ * How much of an error response is read. More than the `maxExcerpt` characters that the error quotes, so that a
+ * credential which begins within those is complete and can be redacted.
+ */
 const maxRead = 32_768;
 const throttlingStatuses = [429, 502, 503, 504];
 

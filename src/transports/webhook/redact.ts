@@ -1,4 +1,7 @@
-/** Shorter values would blank out ordinary words and numbers of a response. */
+/**
+ * The shortest part of a URL or header that is redacted. Shorter ones would blank out ordinary words and numbers of a
+ * response.
+ */
 const minLength = 4;
 
 /**

@@ -78,7 +78,7 @@ function checkBody(body: unknown): void {
   }
 }
 
-/** The keys in Base64. */
+/** The signing keys in Base64: each secret without its `whsec_` prefix. */
 function keysOf(secret: unknown): string[] {
   const secrets: unknown[] = Array.isArray(secret) ? [...(secret as unknown[])] : [secret];
   const keys = secrets.map(each =>
