@@ -91,7 +91,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   readonly outbox: JobsOutbox;
   /** The job lifecycle events of this process, for logs, metrics, traces and tests. */
   readonly events: JobsEvents;
-  /** For `mikro-orm-jobs/testing`. */
+  /** The clock and stores with which `mikro-orm-jobs/testing` runs jobs. */
   readonly [testBench]: TestBench<EntityManager>;
   readonly #em: Em;
   readonly #adapter: MikroOrmAdapter<Em>;
@@ -147,7 +147,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     this.#executorHost = {
       store: stores.jobs,
       recurring: stores.recurring,
-      // Uses an acquire timeout, because a handler may await `job.once()` while its `em.begin()` holds a connection.
+      // Obeys `connectionTimeout`: a handler may await `job.once()` while its `em.begin()` holds the only connection.
       idempotency: adapter.storesFor('job.once()').idempotency,
       environment,
       clock,
@@ -181,8 +181,8 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
 
   /**
    * Enqueues a job in the open transaction of `em`: it is stored only if that transaction commits. Pending changes
-   * aren't flushed. If the same request is already stored, or an active job has the unique key, it returns that job. If
-   * the call rejects and you neither await nor catch it, the transaction can't commit.
+   * aren't flushed. If its id is stored with the same request, or an active job has its `uniqueKey`, returns that job.
+   * If the call rejects and you neither await nor catch it, the transaction can't commit.
    *
    * @param em the EntityManager that `transactional()` passes to its callback, a fork after `begin()`, or the one that
    *   a hook receives during a flush
@@ -281,7 +281,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     return this.#relays.some(({ isStarted }) => isStarted);
   }
 
-  /** Runs admin calls: each has a connection acquire timeout, and throws inside a transaction. */
+  /** Runs `get()`, `admin.*` and other control calls: they obey `connectionTimeout`, and throw inside a transaction. */
   #withStores(more = ''): WithStores<ControlStores & { readonly inbox: InboxQueries; readonly outbox: OutboxQueries }> {
     return async (operation, work) => {
       this.#refuseTransaction(operation, `Call it before or after the transaction.${more}`);

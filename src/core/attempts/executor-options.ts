@@ -9,11 +9,11 @@ import type { StoreCapabilities } from '../contracts/job-store.ts';
 /** The options of an executor. All are optional. */
 export interface ExecutorOptions {
   /**
-   * How many handlers run at once, 1 to 10,000. Each may use a connection; the executor itself uses two more.
+   * How many handlers run at once, 1 to 10,000. Each may use a database connection; the executor itself uses two more.
    * @default 10, or the pool's maximum minus two if that is less
    */
   readonly concurrency?: number;
-  /** The queues from which it takes jobs. @default all */
+  /** The queues from which the executor takes jobs. @default all */
   readonly queues?: readonly string[];
   /**
    * How often it polls for due jobs in the absence of notifications; at least 10 ms. Jobs committed in this process,
@@ -24,8 +24,9 @@ export interface ExecutorOptions {
   /** How often it writes changed progress, in one statement for all running handlers; at least 10 ms. @default '1s' */
   readonly progressInterval?: Duration;
   /**
-   * How often it renews its lease and checks for cancelled jobs. Without a notification, a cancellation from another
-   * process takes up to this long to reach the handler. At least `progressInterval`.
+   * How often it renews its lease (its liveness record in the database) and checks for cancelled jobs. Without a
+   * notification, a cancellation from another process takes up to this long to reach the handler. At least
+   * `progressInterval`.
    * @default '15s'
    */
   readonly renewEvery?: Duration;
@@ -40,7 +41,7 @@ export interface ExecutorOptions {
    * @default 30 days for succeeded and cancelled jobs, forever for failed and interrupted ones
    */
   readonly retention?: Retention | false;
-  /** Whether it records attempt statistics for `admin.statistics()`, stored once a minute. @default true */
+  /** Whether the executor records attempt statistics for `admin.statistics()`, stored once a minute. @default true */
   readonly statistics?: boolean;
   /**
    * The graceful shutdown period: how long `stop()` waits for handlers before it aborts their signals.

@@ -15,7 +15,7 @@ export interface RunningJob<P, Em> extends JobKey {
   readonly queue: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** The current attempt limit, including attempts that snoozes and `resurrect` added. */
+  /** The current attempt limit, including attempts added by a `SnoozeError` or an operator's `resurrect()`. */
   readonly maxAttempts: number;
   /** When the job was due. */
   readonly scheduledFor: Date;
@@ -67,10 +67,10 @@ export interface RunningJob<P, Em> extends JobKey {
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>>;
 }
 
-/** The return value of a handler: `void`, or a result reference of at most 2,048 characters. */
+/** The return value of a handler: `void`, or a string of at most 2,048 characters, stored as the job's `resultRef`. */
 export type HandlerResult = string | void;
 
-/** The handler of a definition. If it returns a string, that is stored as the result reference. */
+/** The handler of a definition. If it returns a string, that is stored as the job's `resultRef`. */
 export type JobHandler<D extends AnyDefinition, Em> = (
   job: RunningJob<Payload<D>, Em>,
 ) => HandlerResult | Promise<HandlerResult>;

@@ -10,7 +10,7 @@ export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'tran
  * that middleware throws counts as the handler's.
  *
  * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
- * awaited, the executor still waits for the handler, and its errors count.
+ * awaited, the executor still waits for the handler, and an error of the handler still fails the attempt.
  */
 export type JobMiddleware<Em> = {
   // Declared as a method so that `Em` is compared bivariantly, as it is for handlers.
@@ -77,7 +77,7 @@ class NextCall {
 
   /**
    * Returns the handler's result. If the handler has already ended, its error isn't rethrown, because the middleware
-   * may have caught it. If it is still running, it is awaited and its error counts.
+   * may have caught it. If it is still running, it is awaited and its error is thrown.
    */
   async result(): Promise<HandlerResult> {
     if (this.#misuse !== null) {

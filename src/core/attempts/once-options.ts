@@ -12,7 +12,7 @@ export interface OnceOptions {
   /**
    * How long other attempts wait for the one that is running the work; 1 ms to 100 years. After that the work may run
    * twice concurrently, so make this longer than the work can take. After a crash, another attempt takes over as soon
-   * as the crashed one is recovered.
+   * as an executor has detected the crash and ended the crashed attempt.
    * @default '1d'
    */
   readonly claimTtl?: Duration;
@@ -36,7 +36,7 @@ export type FromJson<T> = 0 extends 1 & T
 
 /**
  * The delay before a job rechecks a `job.once()` key that another attempt holds: 2 s after the first attempt, doubling
- * up to a minute. It grows because each check takes another attempt.
+ * up to a minute. It grows because each check runs the job again, as a new attempt.
  */
 export function waitForKeyMs(attempt: number): number {
   return Math.min(60_000, 1000 * 2 ** attempt);

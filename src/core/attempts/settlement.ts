@@ -10,7 +10,6 @@ import { latestInstant, microsOfMs, type Micros } from '../basics/time.ts';
 
 const hourInMs = 3_600_000;
 
-/** The inputs of `settlementFor` besides the attempt and its outcome. */
 export interface SettlementContext {
   readonly policy: ResolvedRetryPolicy | false;
   readonly progress: Progress | null;
@@ -34,7 +33,7 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
     case 'timed_out':
       return failed(attempt, 'timeout', outcome.error, context);
     case 'cancelled':
-      // The cancel request is in the database, so the store records this outcome as cancelled.
+      // The job's row has a cancel request, which makes the store write `cancelled` in place of `interrupted`.
       return {
         ...base(attempt, context),
         outcome: 'interrupted',

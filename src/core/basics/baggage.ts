@@ -1,16 +1,16 @@
-/** The limits of W3C Baggage. */
+/** The limits of a W3C `baggage` header: its comma-separated members, and its length. */
 const maxMembers = 64;
 export const maxBaggageLength = 8192;
 
 const token = "[\\w!#$%&'*+.^`|~-]+";
-/** `key=value;property`, without `"`, `\` and `,`. */
+/** One baggage member: `key=value;property`, without `"`, `\` and `,`. */
 const memberForm = new RegExp(`^${token} *=[\\x20\\x21\\x23-\\x2b\\x2d-\\x5b\\x5d-\\x7e]*$`);
 
-/** The length of the `trace_state` columns. */
+/** The maximum length of the `trace_state` column of a job or an outgoing message. */
 const maxStateLength = 512;
 const statePrefix = 'mikro-orm-jobs=';
 
-/** The valid members of a `baggage` header that fit, each whole; null if there are none. Never throws. */
+/** The valid members of a `baggage` header that fit whole into `maxLength`; null if there are none. Never throws. */
 export function baggageOf(header: unknown, maxLength = maxBaggageLength): string | null {
   if (typeof header !== 'string') {
     return null;

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from './errors.ts';
 import type { Micros } from './time.ts';
 
-/** The library's time source. The database's clock is never used. */
+/** The library's time source, for due times, leases and timestamps. The database's clock is never used. */
 export interface Clock {
   /** The current wall-clock time, in microseconds since the Unix epoch. */
   now(): Micros;

@@ -5,7 +5,7 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
 const unitInMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 const pattern = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
-/** 100 years. A longer duration is a mistake, and the limit keeps sums of times within the safe integers. */
+/** 100 years. A longer duration is a mistake, and the limit keeps now + duration, in microseconds, a safe integer. */
 const longestMs = 36_525 * unitInMs.d;
 /** The longest delay of a Node timer. With a longer one, the timer fires immediately. */
 export const longestTimerMs = 2_147_483_647;

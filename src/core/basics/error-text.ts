@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { cutToBytes, shortened, storable } from './text.ts';
 import { withCauses } from './with-causes.ts';
 
-/** How much of an error is kept, in UTF-8 bytes. */
+/** The maximum size of the text that `errorText()` returns, in UTF-8 bytes. */
 export const maxErrorBytes = 8192;
 const maxErrors = 10;
 const maxMessageLength = 4096;

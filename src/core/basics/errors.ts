@@ -18,7 +18,7 @@ export function isJobsError(error: unknown): error is JobsError {
   return typeof error === 'object' && error !== null && brand in error;
 }
 
-/** A submission is invalid. Nothing was sent to the database. */
+/** A submission (a request to enqueue a job) is invalid. Nothing was sent to the database. */
 export class InvalidSubmissionError extends JobsError {
   readonly code = 'INVALID_SUBMISSION';
   readonly field: string;
@@ -58,7 +58,7 @@ export class TransactionRequiredError extends JobsError {
   }
 }
 
-/** A call that uses its own connection was made inside a transaction of the same ORM. */
+/** A call that uses its own connection, such as `submit()`, was made inside a transaction of the same ORM. */
 export class AmbientTransactionError extends JobsError {
   readonly code = 'AMBIENT_TRANSACTION';
   readonly operation: string;
@@ -107,7 +107,7 @@ export class EntityManagerMismatchError extends JobsError {
   }
 }
 
-/** One difference between the stored job and the request that has the same identity. Payloads are never shown. */
+/** One difference between a stored job and a new submission with the same scope and id. Payloads are never shown. */
 export interface IdentityDifference {
   readonly field: 'name' | 'version' | 'payload' | 'queue' | 'maxAttempts' | 'notBefore';
   readonly stored?: unknown;
@@ -127,7 +127,7 @@ export class JobIdentityConflictError extends JobsError {
   }
 }
 
-/** A parent job is neither stored nor part of the same call. No job of the call is stored. */
+/** A parent (`after`) is neither stored nor in the same `stage()` or `submit()` call. No job of the call is stored. */
 export class ParentNotFoundError extends JobsError {
   readonly code = 'PARENT_NOT_FOUND';
   readonly key: JobKey;
@@ -177,8 +177,8 @@ export class AttemptSettledError extends JobsError {
 }
 
 /**
- * The attempt no longer owns its job, because another executor recovered it. The writes of its transaction are rolled
- * back. This is the `cause` of an `AttemptAbortedError` whose `why` is `lost`.
+ * The attempt no longer owns its job, because its executor was declared dead and the attempt ended. The writes of
+ * its transaction are rolled back. This is the `cause` of an `AttemptAbortedError` whose `why` is `lost`.
  */
 export class StaleAttemptError extends JobsError {
   readonly code = 'STALE_ATTEMPT';

@@ -25,8 +25,8 @@ export class RetryAfterError extends JobsError {
 }
 
 /**
- * An error for a retry time that a remote server asked for. It never shortens the backoff, or `Retry-After: 0` would
- * use up all attempts at once.
+ * A `RetryAfterError` for a time that a remote server asked for. It never shortens the retry policy's backoff, or
+ * `Retry-After: 0` would use up all attempts at once.
  */
 export function retryNoEarlierThan(at: Duration | Date, message: string): RetryAfterError {
   return Object.assign(new RetryAfterError(at, message), { isMinimum: true });

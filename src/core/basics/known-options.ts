@@ -58,7 +58,7 @@ const equivalents = new Map<string, readonly [option: string, note?: string]>([
   ['teamSize', ['concurrency']],
 ]);
 
-/** Job options of BullMQ and pg-boss whose equivalent is, at least in part, not an option of a job. */
+/** Advice for per-job options of BullMQ and pg-boss that map to an executor option or a separate method here. */
 const jobOptionAdvice = new Map([
   ['deleteAfterSeconds', "Use the executor's `retention`."],
   ['removeOnComplete', "Use `keep`, or the executor's `retention`."],

@@ -43,7 +43,7 @@ export function firstLineOf(text: string | null): string | null {
   return text === null ? null : text.split(/\r?\n/, 1)[0]!;
 }
 
-/** Shortens a string to `maxLength` by removing its middle, because a driver's error has its reason at the end. */
+/** Shortens a string to `maxLength` by removing its middle, because a database error states its cause at the end. */
 export function shortened(text: string, maxLength: number): string {
   if (text.length <= maxLength) {
     return text;

@@ -3,7 +3,7 @@ export type Micros = number;
 
 /** The earliest time that the timestamp columns can hold. */
 export const earliestInstant: Micros = 0;
-/** The latest time that they can hold: 2255-01-01T00:00:00Z, which is below 2^53 microseconds. */
+/** The latest time that the timestamp columns can hold: 2255-01-01T00:00:00Z, which is below 2^53 microseconds. */
 export const latestInstant: Micros = Date.UTC(2255, 0, 1) * 1000;
 
 /** Converts a Date to microseconds. Returns null for other values, and for Dates outside the columns' range. */

@@ -60,18 +60,18 @@ export interface AuditFilter {
   readonly before?: Date;
 }
 
-/** Who performs a change. */
+/** Who performs an operator action, and as part of which bulk call, for the audit trail. */
 export interface DoneBy {
   readonly actor?: string | undefined;
   /** The return value of `noteCall`, if the change is part of a bulk call. */
   readonly callId?: string | undefined;
 }
 
-/** A bulk call that is about to change something. */
+/** The audit record of an operator call that changes many jobs or messages, written before the first change. */
 export interface BulkCall {
   readonly actor: string;
   readonly action: AuditAction;
-  /** Null: all scopes, or none. */
+  /** Null if the call spans all scopes, or its targets (messages) have no scope. */
   readonly scope: string | null;
   readonly details: Readonly<Record<string, unknown>>;
 }
@@ -95,6 +95,6 @@ export interface AuditAnswer {
   readonly entries: readonly AuditEntry[];
   /** The `after` of the next page; null on the last page. */
   readonly next: string | null;
-  /** The time that the scan reached, if it stopped before the page was full. */
+  /** The time of the oldest entry scanned, if the scan limit was reached before the page was full. */
   readonly searchedTo: Micros | null;
 }

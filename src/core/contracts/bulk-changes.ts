@@ -5,7 +5,10 @@ import type { JobFilter } from './queries/job-filter.ts';
 import type { CancelAnswer, RetryAnswer } from './operator-answers.ts';
 import type { Resurrection } from './repair.ts';
 
-/** A condition on an operator's write. Only the library's own stores are given one, so a custom store can ignore it. */
+/**
+ * A filter that a job must still match when an operator's call, such as `cancel`, changes it. Only the library's own
+ * stores are given one, so a custom store can ignore it.
+ */
 export interface Conditional {
   /** Evaluated atomically with the write. A job that doesn't match is left unchanged and treated as not found. */
   readonly onlyIf?: JobFilter | undefined;
@@ -32,10 +35,10 @@ export interface BulkChanges {
   resurrectAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /**
-   * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget`, all descendants that
-   * were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on another job that
-   * ended without succeeding, including one that was cancelled directly. If the job itself is active or has succeeded,
-   * only the descendants are requeued. With `onlyIf`, they are requeued only if the job is.
+   * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget` of attempts, all
+   * descendants that were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on
+   * another job that ended without succeeding, including one that was cancelled directly. If the job itself is active
+   * or has succeeded, only the descendants are requeued. With `onlyIf`, they are requeued only if the job is.
    */
   returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }
@@ -54,5 +57,8 @@ export interface FamilyAnswer {
   readonly children: ReadonlyArray<JobKey & { readonly state: 'queued' | 'awaiting' }>;
 }
 
-/** The job's new state; null if it can't be requeued, in which case `retry` or `resurrect` returns the reason. */
+/**
+ * The new state of one job of `retryAll` or `resurrectAll`; null if it can't be requeued, in which case `retry` or
+ * `resurrect` returns the reason.
+ */
 export type ReturnAnswer = 'queued' | 'awaiting' | null;

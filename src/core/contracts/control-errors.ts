@@ -1,7 +1,10 @@
 import { describeKey, JobsError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 
-/** The repaired payload was created by a different definition or version than the job's. The job is unchanged. */
+/**
+ * The replacement payload (`repair`) was created by a different definition or version than the job's. The job is
+ * unchanged.
+ */
 export class RepairMismatchError extends JobsError {
   readonly code = 'REPAIR_MISMATCH';
   readonly key: JobKey;
@@ -38,7 +41,7 @@ export class UpdateRefusedError extends JobsError {
   }
 }
 
-/** An operator query exceeded its statement timeout of three seconds. Narrow the filter. */
+/** An admin query, such as a job search, exceeded its statement timeout of three seconds. Narrow the filter. */
 export class QueryTooSlowError extends JobsError {
   readonly code = 'QUERY_TOO_SLOW';
   readonly operation: string;

@@ -7,13 +7,14 @@ export interface LazyEm<Em> {
   readonly isMade: boolean;
   /**
    * Called when the handler has ended, even if the executor stopped waiting for it (see `abandoned` of `run`) and
-   * `work` has already rejected.
+   * the `work` passed to `runLazily` has already rejected.
    */
   handlerEnded?(): void;
 }
 
 /**
- * The environment in which handlers run. The executor never uses an EntityManager itself; it only passes this one on.
+ * Gives an executor's handlers their EntityManager (`Em`), request context and transactions. The executor never uses an
+ * EntityManager itself; it only passes it on.
  */
 export interface ExecutorEnvironment<Em> {
   /**

@@ -2,20 +2,20 @@ import type { Micros } from '../basics/time.ts';
 import type { RunningAttempt } from './attempt.ts';
 
 export interface ExecutorRegistration {
-  /** Unique for the lifetime of the table. */
+  /** The executor's id. It is never reused. */
   readonly id: string;
   readonly name: string;
   readonly host: string;
-  /** Null for no lease, in which case other executors never declare it dead. */
+  /** When other executors may declare this one dead, unless it renews its lease; null for never. */
   readonly leaseUntil: Micros | null;
-  /** Its definitions, queues and concurrency, for operators. */
+  /** The executor's job definitions, queues and concurrency, shown to operators. */
   readonly metadata: Readonly<Record<string, unknown>>;
 }
 
 export interface RecoverLapsedAnswer {
-  /** The executors that this call declared dead. */
+  /** The ids of the executors that this `JobStore.recoverLapsed()` call declared dead because their lease expired. */
   readonly lapsed: readonly string[];
-  /** The attempts that it recovered, each with its job's new state. */
+  /** The attempts that the call ended because their executor is gone, each with its job's new state. */
   readonly recovered: readonly Recovered[];
   /**
    * When the next lease expires, if that is no later than the `horizon` passed to `JobStore.recoverLapsed()`. The

@@ -42,7 +42,7 @@ export interface JobStore extends BulkChanges, Repairs {
    * use returns the active job that holds it. A job with parents is returned in the state that its parents determine.
    *
    * @throws ParentNotFoundError if a parent is neither stored nor in the batch; nothing of the batch is stored
-   * @throws JobIdentityConflictError if a different request has the identity; nothing of the batch is stored
+   * @throws JobIdentityConflictError if a different request has this scope and id; nothing of the batch is stored
    */
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
 
@@ -64,8 +64,8 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Declares executors with an expired lease dead, each by exactly one caller. Then recovers at most `limit` attempts
-   * of dead, stopped or unknown executors, according to each job's `onInterrupt`, with the reason `lease_lapsed`. With
-   * `horizon`, a store may also return `nextLapseAt`.
+   * of dead, stopped or unknown executors, according to each job's `onInterrupt`, with the reason `lease_lapsed`. A
+   * store may also return `nextLapseAt`, the next lease expiry, if that is no later than `horizon`.
    */
   recoverLapsed(limit: number, horizon?: Micros): Promise<RecoverLapsedAnswer>;
 
@@ -90,8 +90,9 @@ export interface JobStore extends BulkChanges, Repairs {
   tryStart(key: JobKey, executorId: string): Promise<Attempt | null>;
 
   /**
-   * Writes progress to the job and the attempt if the attempt owns its job, no cancellation was requested, and the
-   * value isn't below the stored one. Returns the attempt's status, and whether the value was written.
+   * Writes progress to the job and the attempt if the attempt's fencing token is current, no cancellation was
+   * requested, and the value isn't below the stored one. Returns the attempt's status, and whether the value was
+   * written.
    */
   progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]>;
 
@@ -144,8 +145,8 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Like `retry`, due now, but grants `maxAttempts` new attempts, resets the failure count and removes the retry
-   * lifetime. Of several concurrent calls, one takes effect. A repaired payload is used until the next repair; the
-   * job's identity keeps the submitted payload and queue.
+   * lifetime. Of several concurrent calls, one takes effect. A replacement payload (`how.repair`) is used until the
+   * next one; a resubmission of the id is still compared with the original payload and queue.
    *
    * @throws RepairMismatchError if the repair belongs to another definition; nothing was changed
    */

@@ -1,7 +1,7 @@
 import type { FinishedState } from '../job/states.ts';
 import type { Micros } from '../basics/time.ts';
 
-/** The cutoff times for pruning. */
+/** The cutoff times with which `JobStore.prune()` deletes old jobs and executor rows. */
 export interface PrunePolicy {
   /** For each state, deletes jobs that finished before this time; null deletes none. */
   readonly finishedBefore: Readonly<Record<FinishedState, Micros | null>>;

@@ -5,7 +5,7 @@ export interface QueueSettings {
   readonly isPaused: boolean;
   /** The concurrency limit across all executors. @default null: no limit */
   readonly maxRunning: number | null;
-  /** Who changed it last. */
+  /** The `actor` of the last change to these settings; null if none was given. */
   readonly changedBy: string | null;
   readonly updatedAt: Date;
 }
@@ -14,7 +14,10 @@ export interface QueueSettings {
 export interface QueueStore {
   /** Pauses or resumes a queue. */
   setQueuePaused(name: string, isPaused: boolean, actor: string | null): Promise<void>;
-  /** Sets the concurrency limit; null removes it. Claims count under a lock, so concurrent claims never exceed it. */
+  /**
+   * Sets the concurrency limit; null removes it. Executors count the queue's running jobs under a lock when they claim
+   * jobs, so together they never exceed it.
+   */
   setQueueLimit(name: string, maxRunning: number | null, actor: string | null): Promise<void>;
   /** Returns all stored queue settings, ordered by name. */
   queueSettings(): Promise<QueueSettings[]>;

@@ -5,10 +5,13 @@ import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/time.ts';
 
-/** Whether an occurrence enqueues its job (`queue`) or is skipped (`skip`) while an earlier job is still active. */
+/**
+ * Whether an occurrence (a time that the cron expression matches) enqueues its job (`queue`) or is skipped (`skip`)
+ * while an earlier job of the same recurring job is unfinished.
+ */
 export type Overlap = 'queue' | 'skip';
 
-/** The job that each occurrence creates: a submission without the fields that belong to a single job. */
+/** The job that each occurrence creates: a submission without per-job fields such as `id` and `notBefore`. */
 export type JobTemplate = Pick<
   Submission,
   | 'scope'
@@ -32,7 +35,7 @@ export interface RecurringJob extends JobKey {
   readonly template: JobTemplate;
   readonly missed: Missed;
   readonly overlap: Overlap;
-  /** In microseconds; null if there is no further occurrence, or the expression can no longer be parsed. */
+  /** The next occurrence, in microseconds; null if there is none, or the expression can no longer be parsed. */
   readonly nextFireAt: Micros | null;
   readonly lastFireAt: Micros | null;
   readonly isPaused: boolean;
@@ -47,7 +50,7 @@ export interface RecurringJob extends JobKey {
 /** The values of an upsert. `nextFireAt` is used only if `cron` or `timeZone` changed, or none is stored. */
 export type RecurringUpsert = Omit<RecurringJob, 'lastFireAt' | 'isPaused' | 'lastState' | 'lastJobId' | 'unreadable'>;
 
-/** Advances a recurring job to its next occurrence, and creates its jobs. */
+/** The argument of `fire()`, which advances a recurring job to its next occurrence and creates its jobs. */
 export interface Firing {
   readonly key: JobKey;
   /** The stored next occurrence, compared on write so that only one concurrent caller wins. */
@@ -106,8 +109,8 @@ export interface RecurringStore {
    */
   fire(firing: Firing): Promise<FireAnswer>;
   /**
-   * Like `fire`, for several recurring jobs in one transaction, with results in the same order. Each is won or lost
-   * independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each.
+   * Like `fire`, for several recurring jobs in one transaction, with results in the same order. Each `expected` is
+   * compared independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each.
    */
   fireAll?(firings: readonly Firing[]): Promise<FireAnswer[]>;
   /**

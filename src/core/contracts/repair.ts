@@ -12,7 +12,7 @@ export interface Repairs {
   repair?(key: JobKey, how: Repair): Promise<RepairAnswer>;
 }
 
-/** An operator's changes to a waiting or resurrected job. */
+/** The changes that an operator makes with `repair()` to a waiting job, or with `resurrect()` to a finished one. */
 export interface Repair extends DoneBy {
   /** The payload to run instead of the submitted one, created by the job's own definition. */
   readonly repair?: Pick<Submission, 'name' | 'version' | 'payload'>;
@@ -20,7 +20,7 @@ export interface Repair extends DoneBy {
   readonly queue?: string;
 }
 
-/** `not_waiting`: it is running or has finished, and nothing was changed. */
+/** The result of `repair()`. `not_waiting`: the job is running or has finished, and nothing was changed. */
 export type RepairAnswer = 'repaired' | 'not_waiting' | 'not_found';
 
 export type Resurrection = Repair;

@@ -1,10 +1,10 @@
 import type { Attempt } from './attempt.ts';
 import type { DueLane } from './due-lane.ts';
 
-/** @deprecated Executors offer no slots: every job starts with a claim. */
+/** @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`. */
 export type SlotOffer = (job: Pick<DueLane, 'queue' | 'name' | 'version'>) => OfferedSlot | null;
 
-/** @deprecated Executors offer no slots: every job starts with a claim. */
+/** @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`. */
 export interface OfferedSlot {
   readonly executorId: string;
   /** The attempt's fencing token, known to the executor even if the store's response is lost. */

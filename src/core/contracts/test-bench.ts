@@ -15,7 +15,7 @@ export const testBench: unique symbol = Symbol.for('mikro-orm-jobs.testing') as 
 
 /** The internals that the testing kit uses. `Em` is the type of the EntityManager that holds a test's transaction. */
 export interface TestBench<Em> {
-  /** The clock of this instance, which a test can freeze. */
+  /** The clock of this `Jobs` instance, which a test can freeze. */
   readonly clock: SettableClock;
   readonly logger: Logger;
   /** Calls the listener with the notifications of this process's commits. @returns a function that unsubscribes */
@@ -32,7 +32,10 @@ export interface TestBench<Em> {
 
 /** The stores and environment with which the testing kit runs jobs. */
 export interface TestStores {
-  /** Creates a new store each time: a store caches its last claims briefly, and a frozen clock never expires them. */
+  /**
+   * Creates a new store each time: a store briefly caches where its last claim found due jobs, and under a frozen clock
+   * that cache would never expire.
+   */
   store(): JobStore;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
@@ -41,6 +44,6 @@ export interface TestStores {
 
 export interface StagedText {
   readonly job: JobSnapshot;
-  /** The payload that would run: the repaired one if there is one, otherwise the submitted one. */
+  /** The payload that would run: an operator's replacement if there is one, otherwise the submitted one. */
   readonly payload: string;
 }

@@ -3,7 +3,7 @@ import type { EventAttempt } from './events.ts';
 
 /**
  * The fields that identify an attempt in the log. The fencing token is omitted, so that a reader of the log can't
- * settle the attempt.
+ * use it to write the attempt's outcome.
  */
 export function attemptFields({ scope, id, attempt }: AttemptRef): { scope: string; id: string; attempt: number } {
   return { scope, id, attempt };

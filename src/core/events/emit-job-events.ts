@@ -32,7 +32,7 @@ export async function cancelAndEmit(
   return answer;
 }
 
-/** Emits the event only if the store's result shows that the call took effect, like the other `emit…` functions. */
+/** Emits `cancel_requested` only if the store's `answer` is `cancelled` or `requested`. */
 export function emitCancelled(
   events: EventEmitter,
   { scope, id }: JobKey,
@@ -123,7 +123,7 @@ export interface ResolvedJob extends EventJob {
   readonly state: 'queued' | 'cancelled';
 }
 
-/** Returns a function that emits `job_resolved` for jobs that stopped awaiting. Call that after the commit. */
+/** Returns a function that emits `job_resolved` for jobs that no longer wait for parents. Call it after the commit. */
 export function resolvedEmitter(events: EventStream): (jobs: readonly ResolvedJob[]) => void {
   return jobs => {
     if (events.isHeard) {

@@ -27,7 +27,10 @@ export class EventStream implements JobsEvents {
     return this.#subscriptions.size > 0;
   }
 
-  /** Whether an event about a job in this state would reach a listener or the log. */
+  /**
+   * Whether an event about a job in this state would reach a listener or the log, which gets failed and interrupted
+   * jobs.
+   */
   hears(state: JobState): boolean {
     return this.isHeard || state === 'failed' || state === 'interrupted';
   }

@@ -12,13 +12,13 @@ export interface EventJob extends JobKey {
   readonly queue: string;
 }
 
-/** The attempt that an event is about; never its token. */
+/** The attempt that an event is about. Events never contain its fencing token. */
 export interface EventAttempt extends EventJob {
   /** The attempt number, starting at 1. */
   readonly attempt: number;
 }
 
-/** The outgoing message that an event is about; never its content. */
+/** The outgoing message that an event is about. Events never contain its content. */
 export interface EventMessage {
   readonly id: string;
   readonly name: string;
@@ -62,7 +62,7 @@ export interface EventFields {
   /** A job was claimed, and its handler is starting. */
   readonly attempt_started: EventAttempt & {
     readonly executorId: string;
-    /** From the due time to the start. */
+    /** From the job's due time to the start of the attempt. */
     readonly waitMs: number;
   };
   /** Progress was stored. Not emitted for the final progress, which is stored with the outcome. */
@@ -73,12 +73,11 @@ export interface EventFields {
   };
   /** An attempt has ended, and its outcome is stored. */
   readonly attempt_settled: EventAttempt & {
-    /** How it ended. */
     readonly outcome: SettlementOutcome;
     /** The job's new state: `cancelled` if a cancellation came first, whatever the outcome. */
     readonly state: JobState;
     readonly failureReason: FailureReason | null;
-    /** The error as it is stored. */
+    /** The text stored for the error: its message, stack trace and causes, at most 8 KiB. */
     readonly error: string | null;
     /** When the next attempt is due, if there is one. */
     readonly nextRunAt: Date | null;
@@ -154,11 +153,11 @@ export interface EventFields {
   readonly executor_stopped: { readonly executorId: string; readonly recovered: number; readonly unsettled: number };
   /** This executor lost its lease, or its row was deleted. Its handlers were aborted, and it registers again. */
   readonly lease_lost: { readonly executorId: string };
-  /** This process declared these executors dead. */
+  /** This process declared the executors with these ids dead, because their leases expired. */
   readonly executors_lapsed: { readonly lapsed: readonly string[] };
-  /** A background loop started to fail. It is retried, and reported once. */
+  /** A background loop started to fail. It is retried, and further failures emit no event until it recovers. */
   readonly loop_failed: { readonly loop: ExecutorLoop; readonly error: unknown };
-  /** The loop has recovered. */
+  /** A background loop that was reported by `loop_failed` works again. */
   readonly loop_recovered: { readonly loop: ExecutorLoop };
 }
 

@@ -57,12 +57,14 @@ export class MessagingProblems {
   }
 }
 
-/** Distinguishes the problems of consumers and relays from an executor's own, with which they are stored. */
+/** Whether a problem is a consumer's or relay's. These are stored in one list with an executor's own problems. */
 export function isMessagingProblem({ code }: ExecutorProblem): boolean {
   return /^(consumer|relay)_/.test(code);
 }
 
-/** A registered symbol, because a transport and `Jobs` may come from different builds of this package. */
+/**
+ * A registered symbol, because a transport and `Jobs` may come from different builds (ESM, CommonJS) of the package.
+ */
 const key = Symbol.for('mikro-orm-jobs.messagingProblems');
 
 /**

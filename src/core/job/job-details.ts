@@ -3,7 +3,7 @@ import type { Keep } from './keep.ts';
 import type { JobSnapshot } from './snapshot.ts';
 import type { TraceContext } from './trace-context.ts';
 
-/** A job snapshot with its payload and remaining fields. */
+/** A job snapshot plus the fields that job lists omit, such as the payload and trace context. */
 export interface JobDetails extends JobSnapshot {
   /** The submitted JSON string, byte for byte. */
   readonly payload: string;
@@ -23,11 +23,11 @@ export interface JobDetails extends JobSnapshot {
 
 /** The dependency graph of a job: its direct and indirect parents and children. */
 export interface JobFamily {
-  /** The job itself, then the others, nearest first. */
+  /** The job itself, then the others, by the number of dependencies between them and the job. */
   readonly jobs: readonly JobSnapshot[];
   /** The dependencies between these jobs. */
   readonly edges: readonly JobEdge[];
-  /** Whether there are more than `limit` jobs. */
+  /** Whether the graph has more jobs than the `limit` passed to `family()`, so that some are missing. */
   readonly isMore: boolean;
 }
 

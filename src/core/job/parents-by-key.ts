@@ -11,8 +11,9 @@ interface StagedSubmission {
 }
 
 /**
- * Returns the parent ids of each new job of a call. A parent that was deduplicated by its unique key, and so not
- * stored, is replaced by the job that holds the key. The map is empty if no submission was deduplicated that way.
+ * Returns the parent ids of each new job of a `stage()` or `submit()` call. A parent that was deduplicated by its
+ * unique key, and so not stored, is replaced by the job that holds the key. The map is empty if no submission was
+ * deduplicated that way.
  * @throws InvalidSubmissionError if the replacement creates a dependency cycle within the call
  */
 export function parentsByKey(staged: readonly StagedSubmission[]): ReadonlyMap<Submission, readonly string[]> {

@@ -10,7 +10,7 @@ interface Node {
 }
 
 /**
- * Sorts the jobs of one call topologically, in linear time.
+ * Checks the jobs of one `stage()` or `submit()` call for a dependency cycle, with a topological sort in linear time.
  *
  * @throws InvalidSubmissionError if their dependencies form a cycle, so that none of them would ever start
  */

@@ -1,7 +1,7 @@
 import type { IdentityDifference } from '../basics/errors.ts';
 import type { Submission } from './submission.ts';
 
-/** Two requests are the same if these six fields are equal. */
+/** The fields that must be equal for a submission to count as a repeat of the job stored under its scope and id. */
 export type RequestFields = Pick<Submission, 'name' | 'version' | 'payload' | 'queue' | 'maxAttempts' | 'notBefore'>;
 
 /**

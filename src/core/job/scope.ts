@@ -21,7 +21,7 @@ export function scopeHash(scope: string): string {
   return hash;
 }
 
-/** A cache: every statement hashes the scopes of its jobs, and there are few, such as one per tenant. */
+/** Caches hashes by scope: every SQL statement needs those of its jobs, and scopes are few, such as one per tenant. */
 const hashes = new Map<string, string>();
 const maxHashes = 1000;
 
@@ -34,7 +34,7 @@ export function checkedScope(scope: string): string {
   return scope;
 }
 
-/** One hash for scope and key together, length-prefixed so that "a"+"bc" and "ab"+"c" differ. */
+/** One hash for a scope and a job's `uniqueKey` together, length-prefixed so that "a"+"bc" and "ab"+"c" differ. */
 export function uniqueHash(scope: string, key: string): string {
   return sha256(`${scope.length}:${scope}${key.length}:${key}`);
 }

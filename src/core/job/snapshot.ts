@@ -12,7 +12,9 @@ export interface JobSnapshot extends JobKey {
   readonly state: JobState;
   /** The number of attempts so far. */
   readonly attemptCount: number;
-  /** Failures since the job was submitted or last resurrected. Snoozes and interruptions don't count. */
+  /**
+   * Failures since the job was submitted or last resurrected. Snoozes (`SnoozeError`) and interruptions don't count.
+   */
   readonly failureCount: number;
   /** The maximum number of attempts, as submitted. */
   readonly maxAttempts: number;
@@ -37,7 +39,10 @@ export interface JobSnapshot extends JobKey {
   /** The `actor` of the last operator action; null if there was none, or it had no `actor`. */
   readonly changedBy: string | null;
   readonly metadata: Readonly<Record<string, string>>;
-  /** The id of the recurring job that created it, which may since have been removed; `notBefore` is the occurrence. */
+  /**
+   * The id of the recurring job that created it, which may since have been removed; `notBefore` is then the time that
+   * the cron expression matched.
+   */
   readonly recurringId: string | null;
   /** The earliest start time, as submitted. */
   readonly notBefore: Date | null;
@@ -45,7 +50,7 @@ export interface JobSnapshot extends JobKey {
   readonly nextRunAt: Date;
   readonly createdAt: Date;
   readonly finishedAt: Date | null;
-  /** Incremented by every write. */
+  /** Incremented by every write to the job. */
   readonly revision: number;
 }
 

@@ -4,7 +4,7 @@ import { storedRetryPolicy, type ResolvedRetryPolicy } from './retry-policy.ts';
 export interface StoredFields {
   /** Null if the job has no metadata, or it is unreadable. */
   readonly metadata: Readonly<Record<string, string>> | null;
-  /** Null if the definition's policy applies, or the stored one is unreadable. */
+  /** Null if the retry policy of the job's definition applies, or the stored one is unreadable. */
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
   /** The first column that couldn't be parsed; absent if all could. */
   readonly unreadable?: string;

@@ -25,7 +25,7 @@ export function checkedPriority(priority: unknown): number {
 }
 
 export function checkedMaxAttempts(maxAttempts: unknown): number {
-  // Snoozing and resurrecting raise the attempt limit, so leave headroom in its 32-bit column.
+  // A `SnoozeError` and `resurrect()` raise a job's attempt limit above this, so leave headroom in its 32-bit column.
   if (!Number.isInteger(maxAttempts) || (maxAttempts as number) < 1 || (maxAttempts as number) > 1_000_000) {
     throw new InvalidSubmissionError('maxAttempts', 'be an integer from 1 to 1,000,000', { got: maxAttempts });
   }

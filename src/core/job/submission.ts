@@ -103,7 +103,7 @@ export interface Submission<Name extends string = string> extends JobKey {
   readonly keep?: Keep;
   /** The timeout in milliseconds; null unless the submission overrides its definition. */
   readonly timeoutMs: number | null;
-  /** Null unless the submission overrides its definition. */
+  /** Null unless the submission overrides the retry policy of its definition. */
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
   readonly lifetimeMs: number | null;
   readonly uniqueKey: string | null;

@@ -6,7 +6,10 @@ export interface TraceContext {
   readonly traceParent: string;
   /** `tracestate`: vendor-specific trace data, up to 512 characters. */
   readonly traceState?: string;
-  /** `baggage`: `tenant=acme,plan=pro`. Members beyond 497 characters, less the length of `traceState`, are dropped. */
+  /**
+   * `baggage`: `tenant=acme,plan=pro`. It is stored in one column with `traceState`; members that would take the two
+   * beyond 497 characters are dropped.
+   */
   readonly baggage?: string;
 }
 

@@ -18,8 +18,8 @@ interface HasBaggage {
 }
 
 /**
- * Adds the caller's trace context to submissions. If the hook throws, the job is enqueued without a context, and the
- * first such error is logged.
+ * Adds the current trace context, which a `TraceHook` returns, to submissions. If the hook throws, the job is enqueued
+ * without a context, and the first such error is logged.
  */
 export class Tracing {
   readonly #hook: TraceHook | undefined;

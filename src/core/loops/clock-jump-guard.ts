@@ -4,18 +4,19 @@ import type { Logger } from '../basics/logger.ts';
 import { microsOfMs, type Micros } from '../basics/time.ts';
 
 const toleranceMs = 60_000;
-/** A jump that lasts this long was a correction, or the machine was suspended. */
+/** A clock jump that lasts this long is accepted: the clock was corrected, or the machine had been asleep. */
 const suspensionMs = 3_600_000;
 
 /**
- * Suspends pruning after the wall clock has jumped ahead of the monotonic clock, until it jumps back or an hour has
- * passed. Pruning by a wrong clock deletes the rows that deduplicate requests. A jump back only delays pruning.
+ * Suspends pruning (the deletion of expired rows) after the wall clock has jumped over a minute ahead of the monotonic
+ * clock, until it jumps back or an hour has passed. Pruning by a wrong clock deletes the rows that deduplicate
+ * requests. A jump back only delays pruning.
  */
 export class ClockJumpGuard {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #monotonic: Clock;
-  /** The accepted difference between the two clocks. */
+  /** Wall clock minus monotonic clock, at construction or at the last accepted jump. Jumps are measured against it. */
   #offset: Micros;
   /** When the suspension began, by the monotonic clock. */
   #suspendedAt: Micros | null = null;

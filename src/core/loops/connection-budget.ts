@@ -8,7 +8,7 @@ import { Permits } from './permits.ts';
  */
 export const reservedConnections = 2;
 
-/** The pool that a budget divides. */
+/** The database connection pool that a `ConnectionBudget` divides. */
 export interface BudgetedPool {
   /** The pool size. Null: unknown, so nothing is limited. `'single'`: the database has one connection and no pool. */
   readonly size: () => Promise<number | 'single' | null>;
@@ -16,7 +16,7 @@ export interface BudgetedPool {
   readonly isInHandler: () => boolean;
 }
 
-/** A started executor, as the budget sees it. */
+/** What a `ConnectionBudget` needs to know about a started executor to limit its handlers. */
 export interface BudgetedExecutor {
   readonly concurrency: number;
   /** Whether the user set `concurrency`. If so, the pool size doesn't cap it: the handlers may need no connection. */
@@ -25,11 +25,11 @@ export interface BudgetedExecutor {
   readonly inUse: () => number;
   /** Whether its last claim filled every slot that it asked for, so more jobs may be due. */
   readonly hasBacklog: () => boolean;
-  /** Called when its limit may have grown. */
+  /** Called when its `ExecutorShare.limit()` may have grown. */
   readonly wake: () => void;
 }
 
-/** An executor's part of the budget. */
+/** The handle that `join()` returns, through which an executor reads its limit and reports freed slots. */
 export interface ExecutorShare {
   /** The highest `inUse()` that the budget allows now. */
   limit(): number;
@@ -68,14 +68,14 @@ export class ConnectionBudget {
   readonly #permits = new Permits(() => this.#callbackLimit);
   readonly #callback = new AsyncVariable<{ isRunning: boolean }>();
   readonly #warnedConsumers = new Set<string>();
-  /** Undefined until the first message. */
+  /** The result of `pool.size()`; undefined until the first message is consumed. */
   #connections: number | 'single' | null | undefined;
 
   constructor(pool: BudgetedPool) {
     this.#pool = pool;
   }
 
-  /** Counts an executor until it leaves, and warns if the pool is too small with it. */
+  /** Includes an executor in the budget until it calls `leave()`, and warns if the pool is now too small. */
   join(executor: BudgetedExecutor, connections: number, logger: Logger): ExecutorShare {
     this.#executors.add(executor);
     const hasConsumers = this.#size !== null;
@@ -97,8 +97,8 @@ export class ConnectionBudget {
   }
 
   /**
-   * Runs a message's callback once it has a permit. Inside a handler or another callback it runs at once, on its
-   * caller's connection: the caller may hold the last permit, so waiting could deadlock.
+   * Runs a message's callback once it has a permit (one connection of the budget). Inside a handler or another callback
+   * it runs at once, on its caller's connection: the caller may hold the last permit, so waiting could deadlock.
    *
    * @throws the signal's reason if it is aborted before `callback` starts
    */
@@ -190,7 +190,7 @@ export class ConnectionBudget {
     return Math.max(this.#ownCallbacks(size), size - kept - this.#keptForHandlers(this.#defaultHandlers, size));
   }
 
-  /** How many callbacks can run without borrowing. */
+  /** How many callbacks can run without borrowing the idle slots of explicit executors. */
   #ownCallbacks(size: number): number {
     return this.#leftBeside(this.#keptForHandlers(this.#defaultHandlers, size), size);
   }

@@ -8,7 +8,7 @@ interface Waiter {
 export class Permits {
   readonly #limit: () => number;
   readonly #waiting = new Set<Waiter>();
-  /** Waiters of one signal share one listener, because Node warns about more than ten. */
+  /** Waiters of one signal share one listener, because Node warns about more than ten listeners on a signal. */
   readonly #bySignal = new Map<AbortSignal, Set<Waiter>>();
   #taken = 0;
 
@@ -45,7 +45,7 @@ export class Permits {
     this.admit();
   }
 
-  /** Call it when the limit may have grown. */
+  /** Hands free permits to waiters. Call it when the limit may have grown. */
   admit(): void {
     for (const waiter of this.#waiting) {
       if (this.#taken >= this.#limit()) {

@@ -39,7 +39,8 @@ export class PruneBatches {
 }
 
 /**
- * PostgreSQL's `statement_timeout`, node-postgres's `query_timeout` or Knex's. Not a wait for a connection or a lock.
+ * Whether the error comes from PostgreSQL's `statement_timeout`, node-postgres's `query_timeout` or Knex's query
+ * timeout. False for a timed-out wait for a connection or a lock.
  */
 export function isStatementTimeout(error: unknown): boolean {
   const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };

@@ -17,7 +17,10 @@ interface Shutdown {
   fatal: NodeJS.Signals | null;
 }
 
-/** All executors and relays of the process share one listener per signal, so the exit is decided only once. */
+/**
+ * All executors and relays of the process share one listener per signal, so the process exits only after all have
+ * stopped.
+ */
 const stoppables = new Map<NodeJS.Signals, Set<Stoppable>>();
 let shutdown: Shutdown | null = null;
 /**

@@ -33,7 +33,10 @@ export interface OutboxOptions {
   readonly traceParent?: string | null;
   /** W3C `tracestate`, at most 512 characters. */
   readonly traceState?: string | null;
-  /** W3C `baggage`; null for none. Members beyond 497 characters, less the length of `traceState`, are dropped. */
+  /**
+   * W3C `baggage`; null for none. It is stored in one column with `traceState`; members that would take the two beyond
+   * 497 characters are dropped.
+   */
   readonly baggage?: string | null;
   /** The message isn't sent after this time. @default null: no limit */
   readonly sendBefore?: Date | null;
@@ -130,7 +133,7 @@ export function checkedDelivery(message: Message, consumer: string): Delivery {
   });
 }
 
-/** Validates a message and serializes its document, once. @throws InvalidMessageError */
+/** Validates an outgoing message and builds the JSON text that every send uses. @throws InvalidMessageError */
 export function freezeMessage(message: Message, options: OutboxOptions = {}): FrozenMessage {
   const { id, name, version, content } = checkedMessage(message);
   const {
@@ -164,7 +167,8 @@ export function freezeMessage(message: Message, options: OutboxOptions = {}): Fr
 
 /**
  * Returns the differences between two outgoing messages with the same id; empty if they are the same. Correlation id
- * and trace context aren't compared: they describe the caller, and another run may add the same message again.
+ * and trace context aren't compared: they describe the request that added the message, and a retry may add it again
+ * with other ones.
  */
 export function outboxDifferences(
   stored: Pick<FrozenMessage, 'name' | 'version' | 'destination' | 'documentSha256'>,

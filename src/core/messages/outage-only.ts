@@ -1,6 +1,9 @@
 import type { Transport } from './transport.ts';
 
-/** A registered symbol, because a transport and the outbox relay may come from different builds of this package. */
+/**
+ * A registered symbol, because a transport and the outbox relay may come from different builds (ESM, CommonJS) of this
+ * package.
+ */
 const key = Symbol.for('mikro-orm-jobs.rejectsOnlyInOutage');
 
 /**

@@ -6,7 +6,7 @@ export type OutboxState = (typeof outboxStates)[number];
  * Why a message is in `review`:
  *
  * - `refused`: the receiver rejected it permanently;
- * - `failures_exhausted`: it reached the maximum number of failures;
+ * - `failures_exhausted`: its sends failed as often as the outbox relay allows;
  * - `too_late`: its `sendBefore` had passed;
  * - `damaged`: its stored JSON text no longer matches the stored checksum;
  * - `discarded`: an operator discarded it, so it is finished.

@@ -18,7 +18,9 @@ export function addCounts(sum: AttemptCounts, counts: AttemptCounts): void {
   addBuckets(sum.run, counts.run);
 }
 
-/** A hot path (about 10,000 calls for a few executors over a few hours), so it allocates no arrays. */
+/**
+ * Allocates no arrays, because one `admin.statistics()` call over a few hours and executors runs it about 10,000 times.
+ */
 function addBuckets(sum: Buckets, buckets: Buckets): void {
   for (const bucket in buckets) {
     sum[bucket] = (sum[bucket] ?? 0) + buckets[bucket]!;

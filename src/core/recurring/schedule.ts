@@ -3,7 +3,10 @@ import { InvalidOptionError } from '../basics/errors.ts';
 import { microsOf, type Micros } from '../basics/time.ts';
 import type { Missed } from '../contracts/recurring-store.ts';
 
-/** An occurrence counts as missed if no executor checked for it within this time. */
+/**
+ * An occurrence (a time that the cron expression matches) counts as missed if no executor checked for it within this
+ * time.
+ */
 const missedAfterMicros: Micros = 60_000_000;
 const maxMissed = 1000;
 
@@ -25,8 +28,7 @@ export class Schedule {
 
   /** Returns the first occurrence after this time, or null if there is none. */
   next(after: Micros): Micros | null {
-    // The cron library, croner, strips milliseconds, so an instant inside a second would count its own second as
-    // passed.
+    // The cron library, croner, strips milliseconds, so the search starts at the first whole second after `after`.
     const run = this.#cron.nextRun(new Date(Math.floor(after / 1000)));
 
     return run === null ? null : microsOf(run);

@@ -31,7 +31,7 @@ export function noteOf(
   return { action, scope, target: id, answer, details };
 }
 
-/** Builds an audit entry from a note. */
+/** Completes a note to an audit entry: adds a time-ordered id, the time, the actor and the id of the bulk call. */
 export function entryOf(actor: string, callId: string | null, note: AuditNote, at: Micros): AuditEntry {
   return Object.freeze({ id: timedId(at), at: dateOf(at), actor, ...note, callId });
 }

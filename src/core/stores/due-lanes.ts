@@ -3,7 +3,7 @@ import type { DueLane, DueLanes } from '../contracts/due-lane.ts';
 
 /**
  * Groups new queued jobs by lane (queue, name, version and priority). Returns `'anywhere'` if any has a `notBefore`:
- * only a poll can tell when it is due.
+ * the job may be due later, so executors must find it with their poll query.
  */
 export function dueLanesOf(
   jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'notBefore'>>,

@@ -2,7 +2,7 @@ import type { DueLanes } from '../contracts/due-lane.ts';
 import { consoleLogger, type Logger } from '../basics/logger.ts';
 import type { StoreHint, Hint, HintListener } from '../contracts/store-hint.ts';
 
-/** Sends notifications to other processes, and listens for theirs. */
+/** Sends wake-up notifications to other processes, and listens for theirs (PostgreSQL's LISTEN/NOTIFY). */
 export interface RemoteNotifier {
   send(hint: Hint): void;
   listen(): void;
@@ -16,12 +16,15 @@ export function dueHint(lanes: DueLanes): StoreHint {
 /** The part of `NotificationChannel` that a store uses. */
 export type Hints = Pick<NotificationChannel, 'reach' | 'subscribe' | 'send'>;
 
-/** Wraps an executor's listener so that it doesn't receive notifications about messages. */
+/** Wraps an executor's listener so that it doesn't receive notifications about outgoing messages. */
 export function jobNotificationsOnly(listener: (hint: StoreHint) => void): HintListener {
   return hint => hint.kind !== 'message' && listener(hint);
 }
 
-/** Delivers notifications after a commit to the executors of this process and, if possible, of other processes. */
+/**
+ * Delivers wake-up notifications, such as "jobs are due", after a commit to the executors of this process and, if
+ * possible, of other processes.
+ */
 export class NotificationChannel {
   readonly #own = new Set<HintListener>();
   readonly #local: Set<HintListener>;

@@ -2,7 +2,9 @@ import { RepairMismatchError } from '../contracts/control-errors.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { Resurrection } from '../contracts/repair.ts';
 
-/** @throws RepairMismatchError if the repaired payload belongs to a different definition or version than the job */
+/**
+ * @throws RepairMismatchError if an operator's replacement payload is for another definition or version than the job
+ */
 export function refuseForeignRepair(
   job: Pick<JobSnapshot, 'scope' | 'id' | 'name' | 'version'>,
   repair: Resurrection['repair'],

@@ -1,7 +1,7 @@
 import type { FailureReason } from '../job/failure-reason.ts';
 import { suspicions, type Suspicion } from '../contracts/suspicion-levels.ts';
 
-/** The state of a job before its next attempt. */
+/** The counters from which `suspicionOf()` ranks how likely a job's next attempt is to crash the process. */
 export interface CrashHistory {
   readonly isAfterCrash: boolean;
   readonly attemptCount: number;
@@ -10,7 +10,7 @@ export interface CrashHistory {
   readonly failureCount: number;
 }
 
-/** Whether the attempt was recovered because its executor was gone. */
+/** Whether this failure reason means that the attempt's executor died: its lease expired, or its process restarted. */
 export function isCrash(reason: FailureReason | null): boolean {
   return reason === 'lease_lapsed' || reason === 'instance_restart';
 }

@@ -18,12 +18,13 @@ export interface MeasuredJobs {
   isRelaying(): boolean;
   /** Due jobs, by queue. */
   backlog(): Promise<readonly Backlog[]>;
-  /** How long the first due outgoing message has waited, in ms. */
+  /** How long ago the earliest due time of the pending outgoing messages passed, in ms. */
   messageLagMs(): Promise<number>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
   problems?(): Promise<readonly string[]>;
   /**
-   * Calls `listener` when a consumer or relay starts, stops or reports a change. `isActive`: one of them is started.
+   * Calls `listener` when a consumer or relay starts or stops, or its problems change. `isActive`: one of them is
+   * started.
    */
   onMessaging?(listener: (isActive: boolean) => void): void;
 }
@@ -39,7 +40,10 @@ export interface ReceivedMessage {
   readonly baggage?: string | null;
 }
 
-/** The instrumentation hooks of a `Jobs`. Each hook must call `next` once, and pass on its result or error. */
+/**
+ * The instrumentation hooks of a `Jobs`. A hook that receives `next` must call it once, and pass on its result or
+ * error.
+ */
 export interface JobsTelemetry {
   /** Wraps `stage()` and `submit()`. */
   send<T>(operation: 'stage' | 'submit', submissions: readonly Submission[], next: () => Promise<T>): Promise<T>;

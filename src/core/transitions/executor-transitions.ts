@@ -37,7 +37,7 @@ export function noAttemptsLeftError(key: JobKey): Error {
   return new Error(`Job ${describeKey(key)} can't be rescheduled: it has no attempts left.`);
 }
 
-/** Ends an attempt whose executor is gone. A job that is requeued is never visible as `interrupted`. */
+/** Ends an attempt whose executor is gone. If the job may run again, it goes straight from `running` to `queued`. */
 export function recover(
   job: JobRecord,
   { requeue, reason }: Recovery,
@@ -96,14 +96,14 @@ export function hasAttemptsLeft(job: JobRecord): boolean {
   return job.attemptCount < job.attemptLimit;
 }
 
-/** The part of a transition that a cancel request overrides. */
+/** The result, job state and attempt state that a transition writes unless the job has a cancel request. */
 interface Outcome<Result> {
   readonly result: Result;
   readonly job?: JobPatch;
   readonly attempt?: Pick<AttemptPatch, 'state' | 'failureReason' | 'resultRef'> | 'delete';
 }
 
-/** The part of a transition that is written even if the job is cancelled. Has `attempt` if an attempt ends. */
+/** Fields such as progress and error, written even if the job is cancelled. Has `attempt` if an attempt ends. */
 interface Unconditional {
   readonly job?: JobPatch;
   readonly attempt?: Pick<AttemptPatch, 'progress' | 'progressMessage' | 'error'>;
@@ -157,7 +157,7 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
       resultRef,
       failureReason,
       ...(isRequeued && { nextRunAt: settlement.nextRunAt }),
-      // A snooze doesn't use up an attempt.
+      // A snooze (the handler threw `SnoozeError` to run later) doesn't use up an attempt.
       ...(outcome === 'snoozed' && { attemptLimit: job.attemptLimit + 1 }),
       ...(attemptState === 'failed' && { failureCount: job.failureCount + 1 }),
     },

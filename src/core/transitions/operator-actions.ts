@@ -18,13 +18,13 @@ import {
 } from './transition.ts';
 
 /**
- * A change to a job that an operator asks for, with the options of the call. A store checks `onlyIf`, applies the
- * decision and, if the job changes, writes the audit entry, queues or cancels the children that wait for the job, and
- * notifies executors.
+ * A change to a job that an operator asks for, with the options of the call. A store checks that the job matches the
+ * filter `onlyIf`, applies the result of `decide` and, if the job changes, writes the audit entry, queues or cancels
+ * the children that wait for the job, and notifies executors.
  */
 export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional;
-  /** Whether `decide` reads `parents` of its context. */
+  /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
   readonly needsParents?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(job: JobKey, result: Result): AuditNote;
@@ -108,7 +108,8 @@ export type RequeueOptions = FamilyReturn & Conditional & { readonly children?: 
 
 /**
  * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and
- * clears the outcome of its last run. It becomes `awaiting` if a parent hasn't succeeded yet.
+ * clears the outcome of its last run. It becomes `awaiting` if a parent may still succeed, and stays unchanged if a
+ * parent failed, was cancelled or was deleted.
  */
 export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
   return {

@@ -8,7 +8,7 @@ import { isFinished, type AttemptState, type JobState, type OnInterrupt } from '
  * atomically, and increments the job's `revision`.
  */
 export interface Transition<Result> {
-  /** The value for the caller. */
+  /** What the store method returns for this job, such as `'cancelled'`. */
   readonly result: Result;
   /** If absent, nothing is written. */
   readonly job?: JobPatch;
@@ -70,13 +70,19 @@ export type ParentsState = 'ready' | 'waiting' | 'dead';
 
 export interface TransitionContext {
   readonly now: Micros;
-  /** Present only if the action sets `needsParents`, because reading it takes further lookups. */
+  /**
+   * The combined state of the job's parents. Present only if the `OperatorAction` sets `needsParents`, because reading
+   * it takes further lookups.
+   */
   readonly parents?: ParentsState | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;
 
-/** Moves a job to a state other than `running`: clears its owner and, if the job finishes, frees its unique key. */
+/**
+ * Moves a job to a state other than `running`: clears its executor and fencing token and, if the job finishes, frees
+ * its unique key.
+ */
 export function enter(state: JobState, now: Micros): JobPatch {
   return {
     state,

@@ -46,8 +46,10 @@ export interface InboxQueries {
     after: MessagePosition | null,
     limit: number,
   ): Promise<ReadonlyArray<{ readonly message: DeadLetteredMessage; readonly position: MessagePosition }>>;
-  /** Returns the consumer of each stuck message. Only recent receipts are examined. */
+  /**
+   * Returns the consumer of each stuck message. Examines only recent receipts, because no index covers unfinished ones.
+   */
   stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]>;
-  /** Resets the message, so that its next delivery is handled like the first. */
+  /** Resets a dead-lettered message, so that its next delivery is handled like the first. */
   replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer>;
 }

@@ -2,9 +2,9 @@ import type { Micros } from '../../basics/time.ts';
 
 /** The position of a message in a list, for keyset pagination. */
 export interface MessagePosition {
-  /** The timestamp by which the list is sorted. */
+  /** The sort key: when an outgoing message was added, or when a received one was dead-lettered. */
   readonly at: Micros;
   readonly id: string;
-  /** Empty for an outgoing message. */
+  /** The consumer name of a received message; empty for an outgoing one. */
   readonly consumer: string;
 }

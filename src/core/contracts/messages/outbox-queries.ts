@@ -49,14 +49,15 @@ export interface OutboxCounts {
   readonly pending: number;
   /** Waiting for an operator. */
   readonly review: number;
-  /** How long the first due message has waited, in ms. */
+  /** How long ago the earliest `nextSendAt` of the pending messages passed, in ms. */
   readonly lagMs: number;
 }
 
-/** The unsent messages, as far as bounded reads can tell. */
+/** A summary of the unsent messages for health checks, from at most `upTo` messages of each state (see `backlog()`). */
 export interface OutboxBacklog extends Pick<OutboxCounts, 'lagMs'> {
   /**
-   * The age in ms of the oldest message that is next in line or being sent. Unlike `lagMs`, a retry doesn't reset it.
+   * The ms since the oldest message was added, among the `pending` and `sending` ones with the earliest due times.
+   * Unlike `lagMs`, a retry doesn't reset it.
    */
   readonly oldestMs: number;
   /** The number of messages that wait for an operator. */
@@ -81,13 +82,13 @@ export interface OutboxQueries {
   /** Returns a message with its content, or null if there is none. */
   get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
   counts(): Promise<OutboxCounts>;
-  /** How long the first due message has waited, in ms. */
+  /** How long ago the earliest `nextSendAt` of the pending messages passed, in ms. */
   lagMs(): Promise<number>;
   /** @param upTo the maximum number of messages to read for each state */
   backlog(upTo: number): Promise<OutboxBacklog>;
   /**
-   * Counts the matching messages, and those of them that allow the change. If the filter has no `ids`, both counts
-   * include only messages that allow it.
+   * Counts the matching messages, and those of them that can be resent or discarded (`to`). If the filter has no `ids`,
+   * both counts include only the latter.
    */
   changeable(
     filter: OutboxFilter,

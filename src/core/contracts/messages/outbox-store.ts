@@ -4,13 +4,13 @@ import type { StopCode } from '../../messages/outbox-states.ts';
 import type { HintListener } from '../store-hint.ts';
 
 /**
- * The storage contract of the outbox relay, which sends stored outgoing messages. Like a `JobStore`, it makes no
- * decisions and takes all times from its `Clock`.
+ * The storage contract of the outbox relay, which sends stored outgoing messages. The relay decides on retries;
+ * the store only writes them, and takes all times from its `Clock`, never from the database.
  */
 export interface OutboxStore {
   /** @throws SchemaMissingError if the table or one of its columns is missing */
   check(): Promise<void>;
-  /** Whether any message is due, even one that is blocked by an earlier message with the same key. */
+  /** Whether any message is due, even one that is blocked by an earlier message with the same ordering key. */
   isAnyDue(): Promise<boolean>;
   /**
    * Claims at most `limit` due messages under a new fencing token: either messages without a key, longest due first, or
@@ -22,7 +22,10 @@ export interface OutboxStore {
   settle(token: string, outcomes: readonly MessageOutcome[], onRefused?: OnRowRefused): Promise<ReadonlySet<string>>;
   /** Deletes at most `limit` messages that were sent or discarded before this time, and returns how many. */
   prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number>;
-  /** Counts the messages that no relay has ever claimed, with the time since which the oldest waits; null if none. */
+  /**
+   * Counts the messages added and due before `before` that no relay has ever claimed; null if there are none. `since`
+   * is when the oldest was added.
+   */
   neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null>;
   /** Calls the listener after messages were committed. @returns a function that unsubscribes */
   subscribe(listener: HintListener): () => Promise<void>;
@@ -51,7 +54,7 @@ export interface StoredMessage extends FrozenMessage {
   readonly sendCount: number;
   readonly failureCount: number;
   readonly createdAt: Micros;
-  /** Whether its last failure was the expiry of a relay's lease. */
+  /** Whether its last failure was that a relay's claim on it expired without an outcome. */
   readonly wasAbandoned: boolean;
 }
 

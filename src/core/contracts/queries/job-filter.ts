@@ -30,7 +30,7 @@ export interface JobFilter {
   readonly textIn?: readonly SearchedText[];
 }
 
-/** The filter conditions that make a job list use `search` instead of `list`. */
+/** The conditions that make a job listing call the store's `search()`, a bounded scan, instead of its `list()`. */
 export const searchConditions = ['ids', 'idPrefix', 'metadata', 'text', 'textIn'] as const satisfies ReadonlyArray<
   keyof JobFilter
 >;

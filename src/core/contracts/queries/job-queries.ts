@@ -14,7 +14,10 @@ import type { JobFilter } from './job-filter.ts';
 export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, StatisticsQueries {
   /** Returns all attempts of a job, oldest first; empty if the job is unknown. */
   attempts(key: JobKey): Promise<AttemptSnapshot[]>;
-  /** Lists jobs, newest first, with ties broken by key. `page.after` is the last job of the previous page. */
+  /**
+   * Lists jobs by creation time, newest first, with ties broken by scope and id. `page.after` is the last job of the
+   * previous page.
+   */
   list(filter: JobFilter, page: { readonly after: ListPosition | null; readonly limit: number }): Promise<ListedJob[]>;
   /** The number of matching jobs for each queue, definition and state that has any. */
   counts(filter: JobFilter): Promise<JobCount[]>;
@@ -40,10 +43,10 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
   executors(options: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]>;
 }
 
-/** The queries that list jobs. */
+/** The store methods that return pages of the jobs that match a `JobFilter`. */
 export type ListedQueries = Pick<JobQueries, 'list' | 'search' | 'searchBriefly'>;
 
-/** The position of the last job of a page. */
+/** The keyset cursor of `list()`: the creation time, scope and id of the last job of a page. */
 export interface ListPosition {
   readonly createdAt: Micros;
   readonly scope: string;
@@ -75,7 +78,7 @@ export interface ReasonCount {
 export interface Backlog {
   readonly queue: string;
   readonly due: number;
-  /** Whether there are more due jobs than were counted. @default false */
+  /** Whether counting stopped at the store's limit, so that `due` is a lower bound. @default false */
   readonly isMore?: boolean;
   /** How long the oldest of them has been due, in microseconds. */
   readonly lag: Micros;

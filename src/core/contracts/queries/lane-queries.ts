@@ -12,20 +12,23 @@ export interface LaneQueries {
    *
    * @param isAsked lanes for which it returns false may be omitted, and needn't be counted.
    * @default all
-   * @param late aborted when the caller has stopped waiting, as for `JobQueries.backlog`
+   * @param late aborted when the caller has stopped waiting; a store may then stop and reject
    */
   lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
-  /** Counts, up to a number, the running jobs whose executor was declared dead, has stopped or was deleted. */
+  /** Counts, up to `upTo`, the running jobs whose executor was declared dead, has stopped or was deleted. */
   countOrphans?(upTo: number): Promise<number>;
   /** Counts matching jobs up to `upTo`. Scans a bounded number of jobs for any filter. */
   countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
-  /** Counts the due jobs ahead of this one, in the lanes for which `isCounted` is true; 0 if it isn't queued. */
+  /**
+   * Counts the due jobs that executors would claim before this one, in the lanes for which `isCounted` is true; 0 if it
+   * isn't queued.
+   */
   countBefore?(
     key: JobKey,
     isCounted: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
     upTo: number,
   ): Promise<BoundedCount>;
-  /** The parents of a job that haven't succeeded, by id. */
+  /** The parents of a job that haven't succeeded, sorted by id. */
   awaitedParents?(key: JobKey): Promise<AwaitedParent[]>;
 }
 
@@ -36,11 +39,11 @@ export interface Lane {
   readonly version: string;
   /** The number of due jobs. */
   readonly due: number;
-  /** Whether there are more due jobs than were counted. */
+  /** Whether counting stopped at the store's limit, so that `due` is a lower bound. */
   readonly hasMoreDue: boolean;
   /** The number of jobs that are due later: delayed jobs, and those that wait for a retry. */
   readonly scheduled: number;
-  /** Whether there are more scheduled jobs than were counted. */
+  /** Whether counting stopped at the store's limit, so that `scheduled` is a lower bound. */
   readonly hasMoreScheduled: boolean;
   /** The earliest due time of all its jobs. */
   readonly firstDueAt: Date;
@@ -48,7 +51,7 @@ export interface Lane {
 
 export interface LaneList {
   readonly lanes: readonly Lane[];
-  /** Whether there are more lanes than a store lists. */
+  /** Whether the list was cut off at the store's limit on the number of lanes. */
   readonly isMore: boolean;
 }
 

@@ -11,9 +11,9 @@ import type { JobFilter } from './job-filter.ts';
 export interface OperatorQueries {
   /** Lists matching jobs in the given order, from a cursor. Each statement scans a bounded number of jobs. */
   search?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
-  /** Like `search`, with fewer fields, for calls that aggregate many jobs. */
+  /** Like `search`, with fewer fields, for calls that aggregate many jobs, such as the grouping of failed jobs. */
   searchBriefly?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
-  /** Returns the jobs with this id in any scope, newest first. */
+  /** Returns the jobs with this id in any scope, most recently created first. */
   find?(id: string): Promise<JobSnapshot[]>;
   /** A job with its payload; null if there is none. */
   details?(key: JobKey): Promise<JobDetails | null>;
@@ -48,16 +48,19 @@ export interface SearchAnswer<Job = JobSnapshot> {
   readonly jobs: readonly Job[];
   /** Where the next search continues; null on the last page. */
   readonly next: SearchPosition | null;
-  /** The time that the scan reached, if it stopped before the page was full and more jobs remain; otherwise null. */
+  /**
+   * The creation, finish or due time (by `order`) that the scan reached, if it stopped before the page was full and
+   * more jobs remain; otherwise null.
+   */
   readonly searchedTo: Micros | null;
 }
 
-/** A position in a sort order: at a job, or between two. */
+/** The keyset cursor of `search()`: a position in a `JobOrder`, at a job or between two. */
 export interface SearchPosition {
   /** The sort value: the job's creation, finish or due time. */
   readonly at: Micros;
   readonly createdAt: Micros;
-  /** With `id`, the key of the job, or a value that sorts before or after all keys. */
+  /** With `id`, the tie-breaker: the hash of the job's scope or, between two jobs, a value that sorts first or last. */
   readonly scopeHash: string;
   readonly id: string;
 }

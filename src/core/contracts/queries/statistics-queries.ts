@@ -8,9 +8,9 @@ export interface AttemptNumbers {
   readonly failed: number;
   /** Attempts that were followed by a retry. */
   readonly retried: number;
-  /** From the due time to the start. */
+  /** From the job's due time to the start of the attempt. */
   readonly waitMs: Quantiles;
-  /** From the start to the end. */
+  /** From the start of the attempt to its end. */
   readonly runMs: Quantiles;
 }
 
@@ -23,7 +23,10 @@ export interface Quantiles {
 
 /** The statistics of one definition in one queue. */
 export interface DefinitionNumbers extends AttemptNumbers {
-  /** Null, like `name` and `version`, in the entry that sums all definitions beyond the first 100. */
+  /**
+   * Null, like `name` and `version`, in the entry that sums the rest: in each five-minute period, an executor counts
+   * only the first 100 combinations of queue and definition separately.
+   */
   readonly queue: string | null;
   readonly name: string | null;
   readonly version: string | null;
@@ -43,7 +46,7 @@ export interface Statistics {
   readonly periods: readonly PeriodNumbers[];
 }
 
-/** One executor's counters for one period. */
+/** One executor's attempt counters for one five-minute period. */
 export interface PeriodCounts {
   /** The start of the period. */
   readonly since: Micros;
@@ -73,8 +76,8 @@ export interface AttemptCounts {
   succeeded: number;
   failed: number;
   retried: number;
-  /** From the due time to the start. */
+  /** From the job's due time to the start of the attempt. */
   readonly wait: Buckets;
-  /** From the start to the end. */
+  /** From the start of the attempt to its end. */
   readonly run: Buckets;
 }
