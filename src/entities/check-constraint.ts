@@ -21,8 +21,8 @@ export function check(name: string, expression: string | ((isOneOf: IsOneOf) => 
 
 /**
  * CHECK constraints that are omitted on PostgreSQL. It parses and plans them for every write, even a prepared one,
- * which costs a third of a job's life cycle (measured: 489,000 instructions per insert with them, 187,000 without). The
- * library's statements maintain the same invariants.
+ * which is a third of the work for a job from insert to completion (measured: 489,000 instructions per insert with
+ * them, 187,000 without). The library's statements maintain the same invariants.
  */
 export function checksOnSqlite(checks: readonly Check[]): Check[] {
   return checks.map(check => ({ ...check, onPostgreSql: null }));

@@ -13,19 +13,19 @@ export type IdempotencyState = (typeof idempotencyStates)[number];
  * microseconds since the Unix epoch, and absent values are null.
  */
 class DurableIdempotencyClaim {
-  /** Lower-case hex SHA-256 of scope and key together, with their lengths. */
+  /** The primary key: lower-case hex SHA-256 of the scope and the key, which are encoded with their lengths. */
   keyHash!: string;
-  /** The scope of the jobs that share the key, in readable form. Rows are identified by the hash. */
+  /** The scope (namespace, such as a tenant) of the jobs that share the key. Rows are identified by `keyHash`. */
   scope!: string;
-  /** The key that the handler passed, in readable form. */
+  /** The key that the handler passed to `job.once()`. */
   key!: string;
-  /** Whether the work is in progress or its result is stored. */
+  /** Whether the callback of `job.once()` is in progress or its result is stored. */
   state!: IdempotencyState;
   /** The id of the job whose attempt holds the key or completed the work. */
   ownerJobId!: string;
   /** The fencing token of that attempt. Only that attempt can complete the claim. */
   ownerToken!: string;
-  /** When another attempt may take over, even if this one still runs; null once there is a result. */
+  /** When another attempt may take over the key, even if its holder still runs; null once there is a result. */
   claimExpiresAt!: number | null;
   /** When the result expires; null while the work is in progress. */
   resultExpiresAt!: number | null;

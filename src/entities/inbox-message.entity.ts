@@ -17,14 +17,16 @@ class DurableInboxMessage {
 
   /** First part of the key: the sender's id of the message. */
   messageId!: string;
-  /** Second part of the key: the consumer. */
+  /** Second part of the key: the name of the consumer that processes the message. */
   consumer!: string;
 
   /** The name of the message. */
   name!: string;
   /** The version of the message. */
   version!: string;
-  /** Lower-case hex SHA-256 of the content. Different content under the same id throws `MessageContractError`. */
+  /**
+   * Lower-case hex SHA-256 of the content. A delivery with the same id and other content throws `MessageContractError`.
+   */
   contentHash!: string;
 
   /** The state of the message for this consumer. */

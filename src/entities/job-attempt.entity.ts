@@ -9,16 +9,16 @@ import { CheckedStringType } from './checked-string-type.ts';
 class DurableJobAttempt {
   declare [PrimaryKeyProp]?: ['scopeHash', 'jobId', 'ordinal'];
 
-  /** First part of the job's key. */
+  /** First part of the job's key: the SHA-256 of its scope (the namespace of job ids, such as a tenant). */
   scopeHash!: string;
-  /** Second part of the job's key. */
+  /** Second part of the job's key: its id. */
   jobId!: string;
   /** The attempt number, starting at 1. */
   ordinal!: number;
 
   /** The fencing token, a UUIDv4 that every write of this attempt carries. */
   token!: string;
-  /** The executor that started it. */
+  /** The id of the executor (worker) that started the attempt. */
   executorId!: string;
   /**
    * The state of the attempt. It is `failed` even if the job is retried; `snoozed` (postponed by the handler) isn't a
@@ -29,11 +29,11 @@ class DurableJobAttempt {
   progress!: number;
   /** The last progress message of the handler. */
   progressMessage!: string | null;
-  /** Why it didn't succeed. */
+  /** The reason code of an attempt that didn't succeed, such as `lease_lapsed`. */
   failureReason!: string | null;
   /** The error, truncated to 8 KiB. */
   error!: string | null;
-  /** The result reference that the handler returned. */
+  /** The string that the handler returned as a reference to its result. */
   resultRef!: string | null;
   /** Microseconds since the Unix epoch. */
   startedAt!: number;

@@ -13,21 +13,24 @@ class DurableJobAudit {
   id!: string;
   /** The time of the action, in microseconds since the Unix epoch. */
   at!: number;
-  /** Who performed the action. */
+  /** Who performed the action: the `actor` option of the call. */
   actor!: string;
-  /** The name of the action. */
+  /** The name of the action, such as `cancel` or `pause_queue`. */
   action!: string;
   /** Lower-case hex SHA-256 of the scope; null if the target has no scope. */
   scopeHash!: string | null;
-  /** The scope of the target, in readable form. */
+  /** The scope (namespace, such as a tenant) of the target, in readable form. */
   scope!: string | null;
-  /** The id of a job, recurring job or message, or the name of a queue; null for a bulk call. */
+  /**
+   * The id of a job, recurring job or message, or the name of a queue. Null for a bulk call (one that acts on many
+   * jobs), whose jobs have entries of their own.
+   */
   target!: string | null;
-  /** The result of the action for the target; null for a bulk call. */
+  /** The result of the action for the target, such as `queued`; null for a bulk call. */
   answer!: string | null;
-  /** The id of the entry of the bulk call that this action was part of; null for a single call. */
+  /** If a bulk call made this change, the `id` of that call's own entry; null for a single call. */
   callId!: string | null;
-  /** The other arguments of the call, as a JSON string. */
+  /** The other arguments of the call, such as a filter or a cancel reason, as a JSON string. */
   details!: string | null;
 }
 

@@ -4,15 +4,15 @@ import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
-/** One parent that a job waits for, in the same scope. Read-only. */
+/** A job's dependency on a parent: another job of the same scope that must succeed first. Read-only. */
 class DurableJobDependency {
   declare [PrimaryKeyProp]?: ['scopeHash', 'jobId', 'parentId'];
 
-  /** First part of both jobs' keys. */
+  /** First part of both jobs' keys: the SHA-256 of their scope (the namespace of job ids, such as a tenant). */
   scopeHash!: string;
-  /** Second part of the waiting job's key. */
+  /** The id of the job that waits (the child). */
   jobId!: string;
-  /** Second part of the parent's key. */
+  /** The id of the job that it waits for (the parent). */
   parentId!: string;
 }
 

@@ -14,7 +14,7 @@ export type ExecutorState = (typeof executorStates)[number];
 class DurableExecutor {
   /** Generated each time an executor starts. */
   id!: string;
-  /** Its `name` option. */
+  /** The `name` option of `jobs.executor()`. */
   name!: string;
   /** The host name of its machine. */
   host!: string;
@@ -24,7 +24,7 @@ class DurableExecutor {
   leaseUntil!: number | null;
   /** Microseconds since the Unix epoch. */
   startedAt!: number;
-  /** Its queues, definitions and concurrency, as a JSON string. */
+  /** The queues and job definitions that it handles, and its concurrency, as a JSON string. */
   metadata!: string | null;
 }
 

@@ -15,7 +15,7 @@ class DurableJobQueue {
   paused!: boolean;
   /** The concurrency limit across all executors; null for no limit. */
   maxRunning!: number | null;
-  /** The actor who last changed the settings. */
+  /** Who last changed the settings: the `actor` option of that call. */
   changedBy!: string | null;
   /** The time of the last change, in microseconds since the Unix epoch. */
   updatedAt!: number;
@@ -23,7 +23,10 @@ class DurableJobQueue {
 
 export { DurableJobQueue as JobQueue };
 
-/** No secondary index: the table is small. Claims lock the row of a queue that has a concurrency limit. */
+/**
+ * No secondary index: the table is small. To enforce a concurrency limit, an executor locks the queue's row while it
+ * starts jobs.
+ */
 export const jobQueueSchema: EntitySchema<DurableJobQueue> = defineEntity<DurableJobQueue>({
   class: DurableJobQueue,
   name: 'DurableJobQueue',

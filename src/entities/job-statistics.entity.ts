@@ -2,13 +2,13 @@ import { defineEntity, type EntitySchema } from '@mikro-orm/core';
 import { column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
-/** The statistics of one executor for a five-minute period. Read-only. */
+/** The statistics of the attempts that one executor (worker) ran in a five-minute period. Read-only. */
 class DurableJobStatistics {
   /** The start of the period, in microseconds since the Unix epoch. */
   since!: number;
-  /** The executor. */
+  /** The id of the executor. */
   executorId!: string;
-  /** The statistics per queue and definition, as a JSON string. */
+  /** The statistics per queue and job definition, as a JSON string. */
   numbers!: string;
 }
 

@@ -27,8 +27,8 @@ class DurableJob {
   /** Version of that definition. */
   version!: string;
   /**
-   * The payload as a JSON string, byte for byte as submitted. Part of the job's identity: submitting the same key with
-   * another value is a conflict.
+   * The payload as a JSON string, byte for byte as submitted. Part of the job's identity: submitting the same scope and
+   * id with another value is a conflict.
    */
   payload!: string;
   /**
@@ -61,9 +61,14 @@ class DurableJob {
   failureCount!: number;
   /** The fencing token of the running attempt, a UUIDv4; null unless the job is running. */
   attemptToken!: string | null;
-  /** The executor (worker) that holds the running attempt. With `keep: 'job'`, it can remain after success. */
+  /**
+   * The id of the executor (worker) that holds the running attempt. With `keep: 'job'`, it can remain after success.
+   */
   executorId!: string | null;
-  /** Whether an interrupted job is requeued automatically (`requeue`) or waits for an operator (`hold`). */
+  /**
+   * Whether a job whose attempt was interrupted, for example by a crash, is requeued automatically (`requeue`) or waits
+   * for an operator (`hold`).
+   */
   onInterrupt!: 'hold' | 'requeue';
   /** The timeout of one attempt, in milliseconds; null unless the submission overrides its definition. */
   timeoutMs!: number | null;
@@ -76,22 +81,27 @@ class DurableJob {
   progress!: number;
   /** The progress message of the latest attempt. */
   progressMessage!: string | null;
-  /** When cancellation was requested, in microseconds since the Unix epoch. Checked when the attempt completes. */
+  /**
+   * When cancellation was requested, in microseconds since the Unix epoch. It is checked when the running attempt ends.
+   */
   cancelRequestedAt!: number | null;
   /** The reason given for the cancellation. */
   cancelReason!: string | null;
-  /** The result reference returned by the handler or passed to `markSucceeded`. Null unless the job succeeded. */
+  /**
+   * A string that refers to the result: returned by the handler or passed to `markSucceeded`. Null unless the job
+   * succeeded.
+   */
   resultRef!: string | null;
-  /** Why the job, or its latest attempt, didn't succeed. */
+  /** Why the job, or its latest attempt, didn't succeed: a reason code such as `cancelled_by_parent`. */
   failureReason!: string | null;
   /** The last error, truncated to 8 KiB. */
   lastError!: string | null;
 
-  /** The unique key, which only one active job of a scope can have. */
+  /** The deduplication key, which only one active (`awaiting`, `queued` or `running`) job of a scope can hold. */
   uniqueKey!: string | null;
   /** Hash of scope and unique key, unique in the table; null as soon as the job has finished. */
   uniqueHash!: string | null;
-  /** The recurring job that fired this one; the occurrence is `initialNotBefore`. */
+  /** The id of the recurring job that enqueued this one. `initialNotBefore` is the time of that cron occurrence. */
   recurringId!: string | null;
   /** W3C `traceparent` at the submission. */
   traceParent!: string | null;
@@ -99,9 +109,9 @@ class DurableJob {
   traceState!: string | null;
   /** The submission's metadata, as a JSON string. */
   metadata!: string | null;
-  /** The `actor` of the last operator action. */
+  /** Who performed the last operator action, such as a cancel or retry: the `actor` option of that call. */
   changedBy!: string | null;
-  /** Incremented by every write. */
+  /** The version of the row, incremented by every write. */
   revision!: number;
   /** Microseconds since the Unix epoch, strictly increasing within the process that submitted. */
   createdAt!: number;
@@ -111,7 +121,9 @@ class DurableJob {
   initialQueue!: string | null;
   /** When its last attempt started, in microseconds since the Unix epoch. */
   startedAt!: number | null;
-  /** What is retained after success: the job without its attempt (`job`), nothing (`nothing`), or everything (null). */
+  /**
+   * What is retained after success: the job without its attempt row (`job`), nothing (`nothing`), or everything (null).
+   */
   keep!: 'job' | 'nothing' | null;
 }
 
@@ -185,7 +197,7 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     check('durable_job_progress_check', 'progress >= 0 and progress <= 100'),
   ]),
   indexes: [
-    // Claims: the due jobs of each lane (queue, name, version and priority).
+    // Starting jobs: the queued jobs of each queue, name, version and priority, by due time.
     createIndex(
       'durable_job_claim',
       `(queue, name, version, priority desc, next_run_at, created_at) where state = 'queued'`,

@@ -20,7 +20,7 @@ class DurableOutboxMessage {
   name!: string;
   /** The version of the message. */
   version!: string;
-  /** The document to send, byte for byte. */
+  /** The JSON text to send, byte for byte: the message's id, name, version and content. */
   document!: string;
   /** Lower-case hex SHA-256 of the document's UTF-8. */
   documentSha256!: string;
@@ -41,9 +41,9 @@ class DurableOutboxMessage {
   nextSendAt!: number;
   /** The time after which the message isn't sent, in microseconds since the Unix epoch. */
   sendDeadline!: number | null;
-  /** Why the relay stopped sending the message. */
+  /** Why the message is in `review`, such as `refused`, `failures_exhausted` or `discarded`. */
   stopCode!: string | null;
-  /** The receipt that the transport returned. */
+  /** The acknowledgement string that the transport returned when it sent the message. */
   receipt!: string | null;
 
   /** The correlation id that you gave. */
@@ -61,7 +61,7 @@ class DurableOutboxMessage {
   orderingKey!: string | null;
   /** The last send error, truncated to 8 KiB. */
   lastError!: string | null;
-  /** The actor who last resent or discarded the message. */
+  /** Who last resent or discarded the message: the `actor` option of that call. */
   changedBy!: string | null;
 }
 

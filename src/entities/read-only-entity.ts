@@ -14,7 +14,9 @@ export class ReadOnlyEntityError extends JobsError {
   }
 }
 
-/** A `beforeDelete` hook: `readonly` makes a flush ignore inserts and updates, but not deletes. */
+/**
+ * A `beforeDelete` hook: MikroORM's entity option `readonly` makes a flush ignore inserts and updates, but not deletes.
+ */
 export function throwOnRemoval({ meta }: { readonly meta: { readonly className: string } }): never {
   throw new ReadOnlyEntityError(meta.className);
 }

@@ -5,15 +5,21 @@ import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
-/** Policies for missed occurrences: one job for all of them, no job, or one job each up to a limit. */
+/**
+ * Policies for cron occurrences that weren't fired on time: one job for all of them, no job, or one job each up to a
+ * limit.
+ */
 export const missedPolicies = ['one', 'none', 'all'] as const;
 export type MissedPolicy = (typeof missedPolicies)[number];
 
-/** Policies for an occurrence while an earlier job is still active: enqueue it anyway, or skip it. */
+/** Policies for an occurrence while the job of an earlier one hasn't finished: enqueue it anyway, or skip it. */
 export const overlapPolicies = ['queue', 'skip'] as const;
 export type OverlapPolicy = (typeof overlapPolicies)[number];
 
-/** A recurring job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
+/**
+ * A recurring job: a cron schedule that enqueues a job at each occurrence. Read-only. Timestamps are microseconds since
+ * the Unix epoch, and absent values are null.
+ */
 class DurableRecurringJob {
   declare [PrimaryKeyProp]?: ['scopeHash', 'id'];
 
@@ -47,23 +53,26 @@ class DurableRecurringJob {
   retryPolicy!: string | null;
   /** No retry of a job is scheduled later than this many milliseconds after its occurrence. */
   lifetimeMs!: number | null;
-  /** Whether an interrupted job is requeued automatically (`requeue`) or waits for an operator (`hold`). */
+  /**
+   * Whether a job whose attempt was interrupted, for example by a crash, is requeued automatically (`requeue`) or waits
+   * for an operator (`hold`).
+   */
   onInterrupt!: 'hold' | 'requeue';
   /** The metadata of each job, as a JSON string. */
   metadata!: string | null;
 
-  /** The policy for missed occurrences. */
+  /** The policy for occurrences that weren't fired on time; see `missedPolicies`. */
   missed!: MissedPolicy;
-  /** The maximum number of missed occurrences that get a job; only with `all`. */
+  /** The maximum number of missed occurrences that get a job; null unless `missed` is `all`. */
   missedLimit!: number | null;
-  /** The policy for an occurrence while an earlier job is still active. */
+  /** The policy for an occurrence while the job of an earlier one hasn't finished; see `overlapPolicies`. */
   overlap!: OverlapPolicy;
 
   /** The next occurrence, in microseconds since the Unix epoch; null if there is none. */
   nextFireAt!: number | null;
   /** The last occurrence that was fired, in microseconds since the Unix epoch. */
   lastFireAt!: number | null;
-  /** Whether it is paused. */
+  /** Whether it is paused: its occurrences then enqueue no jobs. */
   paused!: boolean;
   /** Microseconds since the Unix epoch. */
   createdAt!: number;

@@ -10,7 +10,7 @@ const first = 1_000_000_000;
  */
 export function withReservedIds(schemas: EntitySchema[]): EntitySchema[] {
   for (const [index, { meta }] of schemas.entries()) {
-    // Steps of 1000, because MikroORM adds small offsets to the id.
+    // Steps of 1000, because MikroORM derives further ids by adding small offsets to an entity's id.
     (meta as { _id: number })._id = first + 1000 * index;
   }
 

@@ -13,14 +13,14 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
     return { connections: null };
   }
 
-  /** Never throws, because there are no transactions. */
+  /** With a database, this throws inside an application's transaction. Here it never does, because there are none. */
   refuseTransaction(): void {}
 
   run<T>(work: (em: undefined) => Promise<T>): Promise<T> {
     return work(undefined);
   }
 
-  /** Nothing is rolled back if `work` fails, or `settle`, which records the attempt's outcome. */
+  /** Runs `work`, then `settle`, which records the attempt's outcome. If either fails, nothing is rolled back. */
   async transactional<T>(
     em: undefined,
     work: (em: undefined) => Promise<T>,

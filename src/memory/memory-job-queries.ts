@@ -33,7 +33,7 @@ import { attemptSnapshotOf, detailsOf, snapshotOf } from './tables/snapshots.ts'
 import { executorSnapshotOf } from './tables/stored-executor.ts';
 import type { StoredJob } from './tables/stored-job.ts';
 
-/** The in-memory implementation of the admin queries. */
+/** The in-memory queries behind `jobs.admin`: jobs, attempts, counts, executors, audit trail and statistics. */
 export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
   readonly #database: MemoryDatabase;
   readonly #clock: Clock;

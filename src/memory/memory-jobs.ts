@@ -89,7 +89,7 @@ export class MemoryJobs extends WithoutScope {
   readonly deadLetters: DeadLetters;
   /** Events for everything that this process does with jobs. */
   readonly events: JobsEvents;
-  /** For `mikro-orm-jobs/testing`. */
+  /** Gives the helpers of `mikro-orm-jobs/testing` access to this instance's stores and clock. */
   readonly [testBench]: TestBench<undefined>;
   readonly #accepted: (value: unknown) => Submission;
   readonly #withStores: WithStores;
@@ -133,7 +133,7 @@ export class MemoryJobs extends WithoutScope {
   /**
    * Enqueues a job. The call is idempotent: repeating it with the same submission returns the stored job.
    *
-   * @throws JobIdentityConflictError if a different request has the same identity
+   * @throws JobIdentityConflictError if a job with the same scope and id was submitted with different values
    */
   submit(submission: Submission): Promise<StageResult>;
   /** Enqueues several jobs atomically, and returns the results in the same order. */

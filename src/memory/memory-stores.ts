@@ -23,7 +23,7 @@ export function memoryStores(clock: Clock, database: MemoryDatabase = new Memory
   return internalMemoryStores(clock, database);
 }
 
-/** Like `memoryStores`, typed with the internal members of the job store. */
+/** Like `memoryStores`, but `jobs` has the type `MemoryAdminStore`, whose extra methods the admin API needs. */
 export function internalMemoryStores(clock: Clock, database: MemoryDatabase) {
   const parts = { database, clock, creationClock: new CreationClock(clock) };
 

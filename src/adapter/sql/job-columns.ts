@@ -85,7 +85,7 @@ export function insertedValues(row: NewJobRow): Value[] {
 
 const snapshotNames = columnsIn('snapshot').map(({ name }) => name);
 
-/** The select list for a snapshot, optionally with a table alias. Excludes the payload. */
+/** The select list for a `JobSnapshot`, optionally with a table alias. Excludes the payload. */
 export function snapshotColumns(alias?: string): Raw {
   const prefix = alias === undefined ? '' : `${alias}.`;
   const columns = snapshotNames.map(name => prefix + name);

@@ -16,7 +16,10 @@ import type { NewJobRow } from './job-columns.ts';
 import type { Row } from './session.ts';
 import { Raw } from './statement.ts';
 
-/** The due time comes from `now`. `createdAt` orders the jobs and may be slightly ahead of it. */
+/**
+ * Builds the row of a new job, which is due at `now` unless it has `notBefore`. `createdAt` may be up to a second ahead
+ * of `now`, because it increases strictly within a process to keep jobs in creation order.
+ */
 export function newJobRow(
   submission: Submission,
   { now, createdAt }: { readonly now: Micros; readonly createdAt: Micros },
@@ -100,7 +103,7 @@ export function toSnapshot(row: Row): JobSnapshot {
   });
 }
 
-/** Maps a row that has only the columns of `briefSearch`. */
+/** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */
 export function toBriefJob(row: Row): BriefJob {
   return {
     scope: row.scope as string,
@@ -114,7 +117,7 @@ export function toBriefJob(row: Row): BriefJob {
   };
 }
 
-/** The columns returned when a job starts, on every dialect. */
+/** The job columns that a statement returns when it starts a job, for `toAttempt`. */
 export const attemptColumns = new Raw(
   `scope, id, attempt_count, attempt_token, name, version, queue, priority, coalesce(payload_override, payload) as payload,
    max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,

@@ -9,7 +9,8 @@ type Worker = 'executor' | 'relay';
 
 /**
  * The privileges without which a worker (a job executor or an outbox relay) makes no progress. Others may be withheld
- * on purpose, such as `delete` on the audit trail; a maintenance loop that needs one reports its own failure.
+ * on purpose, such as `delete` on the audit trail; a background task that needs one, such as pruning, reports its own
+ * failure.
  */
 const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, readonly Privilege[]>>>> = {
   executor: {

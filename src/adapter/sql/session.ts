@@ -15,7 +15,10 @@ export interface Session {
   readonly isTransaction: boolean;
   /** Executes one read-only statement. */
   readonly read: Run;
-  /** Set if every read needs a transaction; the reads of `work` then share one. Call it through `readTogether`. */
+  /**
+   * Set if every read needs a transaction, for its statement timeout; the reads of `work` then share one. Call it
+   * through `readTogether`.
+   */
   readonly together?: <T>(work: (within: Session) => Promise<T>) => Promise<T>;
   /** Executes one write atomically. */
   readonly write: Run;

@@ -31,8 +31,8 @@ export interface Tables {
 }
 
 /**
- * Cache by ORM metadata and schema. Every `jobs.stage()` call needs the names, and there may be hundreds of tenant
- * schemas.
+ * Caches the table names by ORM metadata and schema. Every `jobs.stage()` call needs the names, and there may be
+ * hundreds of tenant schemas.
  */
 const known = new WeakMap<object, Map<string | undefined, Tables>>();
 

@@ -14,7 +14,7 @@ import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
 
-/** Applies an operator action atomically, and notifies executors. */
+/** Applies an operator action (cancel, retry, …) to one job atomically, and notifies executors. */
 export function runAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
@@ -54,7 +54,7 @@ export function applyAction<Result>(
 /**
  * Applies a state transition of a running attempt, after checking its fencing token.
  *
- * @returns null if the attempt doesn't own its job
+ * @returns null if the attempt has ended or the job no longer has its token
  */
 export function applyFenced<Result>(
   database: MemoryDatabase,

@@ -13,7 +13,7 @@ export function attemptStatusOf(database: MemoryDatabase, ref: AttemptRef): Atte
   };
 }
 
-/** The attempt with this token, running or not. */
+/** The stored attempt with the number and fencing token of `ref`, running or not. */
 export function attemptOf(database: MemoryDatabase, ref: AttemptRef): StoredAttempt | undefined {
   const attempt = database.attempts.get(attemptKeyOf(ref));
   return attempt?.token === ref.token ? attempt : undefined;

@@ -8,7 +8,10 @@ import { QueueCapacities } from './queue-capacities.ts';
 import { startJob } from './start-job.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Claims due jobs in claim order, within the queues' concurrency limits. An inactive executor gets none. */
+/**
+ * Starts due jobs for an executor, in the order of `byClaimOrder` and within the queues' concurrency limits. An
+ * executor that isn't `active` gets none.
+ */
 export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): ClaimAnswer {
   const capacities = new QueueCapacities(database);
   const matching = database.jobs

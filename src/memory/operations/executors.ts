@@ -7,7 +7,7 @@ export function isActive(database: MemoryDatabase, executorId: string): boolean 
   return database.executors.get(executorId)?.state === 'active';
 }
 
-/** Marks executors with an expired lease as lapsed. @returns their IDs */
+/** Declares executors with an expired lease dead (the state `lapsed`). @returns their IDs */
 export function lapseExecutors({ executors }: MemoryDatabase, now: Micros): string[] {
   const lapsed = executors
     .all()
@@ -25,7 +25,12 @@ export function nextLapse({ executors }: MemoryDatabase, horizon: Micros): { rea
   return nextLapseAt <= horizon ? { nextLapseAt } : {};
 }
 
-/** Deletes old inactive executors that have no jobs left to recover. @returns how many were deleted */
+/**
+ * Deletes inactive executors that hold no running job and whose lease ended (or, without one, that started) before
+ * `before`.
+ *
+ * @returns how many were deleted
+ */
 export function deleteExecutors(database: MemoryDatabase, before: Micros, limit: number): number {
   const gone = database.executors
     .all()

@@ -1,6 +1,6 @@
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 
-/** Tracks each queue's free capacity under its concurrency limit during one claim. */
+/** Tracks how many more jobs each queue may start under its concurrency limit, during one call that starts jobs. */
 export class QueueCapacities {
   readonly #database: MemoryDatabase;
   readonly #capacities = new Map<string, number>();

@@ -12,7 +12,7 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { applyAction } from './apply-transition.ts';
 
 /**
- * Requeues a job and the descendants that were cancelled because of it. A child is re-evaluated each time one of its
+ * Requeues a job and the descendants that were cancelled because of it. Requeuing a child is tried each time one of its
  * parents is requeued.
  */
 export function requeueWithDescendants(

@@ -45,7 +45,10 @@ export function resolveChildren(database: MemoryDatabase, parent: JobKey, now: M
   resolveJobs(database, database.jobs.childrenOf(parent), Infinity, now);
 }
 
-/** Evaluates a job's dependencies. An interrupted parent keeps the job waiting; a missing one counts as cancelled. */
+/**
+ * Whether a job's parents have all succeeded (`ready`), one failed or was cancelled (`dead`), or neither (`waiting`).
+ * An interrupted parent keeps the job waiting; a missing one counts as cancelled.
+ */
 export function parentsStateOf(database: MemoryDatabase, { scope, after }: StoredJob): ParentsState {
   const states = after.map(id => database.jobs.get({ scope, id })?.state ?? 'cancelled');
   if (states.some(state => state === 'failed' || state === 'cancelled')) {

@@ -2,7 +2,10 @@ import type { RunningFilter } from '../../core/contracts/job-store.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Running jobs, filtered by executor. An executor that never registered counts as having no lease. */
+/**
+ * The running jobs, optionally of one executor. `unleased` keeps only those whose executor has no lease or never
+ * registered.
+ */
 export function runningJobs(
   database: MemoryDatabase,
   { executorId, unleased = false }: Omit<RunningFilter, 'limit'>,

@@ -6,7 +6,7 @@ export function attemptKeyOf({ scope, id, attempt }: JobKey & { readonly attempt
   return `${attempt}/${keyText({ scope, id })}`;
 }
 
-/** The scoped form of a unique key, which an active job holds in `heldKey`. */
+/** Joins a scope and a job's deduplication key into the string that an unfinished job holds in `StoredJob.heldKey`. */
 export function uniqueKeyOf(scope: string, uniqueKey: string): string {
   return keyText({ scope, id: uniqueKey });
 }

@@ -37,17 +37,17 @@ export class MemoryDatabase {
     this.#isCapacityFreed ||=
       before?.state === 'running' && after?.state !== 'running' && this.#hasConcurrencyLimit(before.queue);
   });
-  /** By `attemptKeyOf`. */
+  /** Keyed by attempt number, scope and job id (`attemptKeyOf`). */
   readonly attempts = new Table<StoredAttempt>(this.#journal);
-  /** By id. */
+  /** Keyed by executor id. */
   readonly executors = new Table<StoredExecutor>(this.#journal);
-  /** By name. A queue without an entry has the default settings. */
+  /** Keyed by queue name. A queue without an entry isn't paused and has no concurrency limit. */
   readonly queues = new Table<StoredQueue>(this.#journal);
-  /** By `keyOf`. */
+  /** The recurring jobs, keyed by scope and id (`keyOf`). */
   readonly recurring = new Table<StoredRecurringJob>(this.#journal);
   /** The idempotency keys of `job.once()`, by the hash of scope and key. */
   readonly keys = new Table<StoredKey>(this.#journal);
-  /** By period start and executor. */
+  /** Attempt statistics, keyed by the start of their five-minute period and the executor id. */
   readonly statistics = new Table<PeriodCounts>(this.#journal);
   readonly audit = new AuditLog(this.#journal);
   readonly hints: NotificationChannel;

@@ -45,20 +45,26 @@ export interface StoredJob extends JobKey {
   readonly failureReason: FailureReason | null;
   readonly lastError: string | null;
   readonly uniqueKey: string | null;
-  /** The scoped unique key while the job holds it. Null once the job has finished; a retry doesn't reacquire it. */
+  /**
+   * Scope and `uniqueKey` as one string, while the job deduplicates submissions with that key. Null once the job has
+   * finished; a retry doesn't reacquire it.
+   */
   readonly heldKey: string | null;
   readonly metadata: Readonly<Record<string, string>>;
   readonly recurringId: string | null;
   readonly trace: TraceContext | null;
   readonly changedBy: string | null;
-  /** The ids of its parents. */
+  /** The ids of its parents: the jobs of the same scope that must succeed before it is queued. */
   readonly after: readonly string[];
   readonly createdAt: Micros;
   readonly finishedAt: Micros | null;
   readonly revision: number;
 }
 
-/** Builds a job row. The due time is based on `now`; `createdAt` orders jobs and may be slightly ahead of it. */
+/**
+ * Builds a job row. It is due at `now` unless it has `notBefore`. `createdAt` may be up to a second ahead of `now`,
+ * because it increases strictly within a process to keep jobs in creation order.
+ */
 export function newJob(
   submission: Submission,
   { now, createdAt }: { readonly now: Micros; readonly createdAt: Micros },

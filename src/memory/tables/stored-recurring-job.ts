@@ -26,7 +26,7 @@ export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | unde
   };
 }
 
-/** @param last the most recent job that it created */
+/** @param last the newest job that the recurring job has enqueued */
 export function recurringJobOf(stored: StoredRecurringJob, last: StoredJob | undefined): RecurringJob {
   return Object.freeze({ ...stored, lastState: last?.state ?? null, lastJobId: last?.id ?? null });
 }

@@ -5,8 +5,8 @@ import { sql, values, type Statement } from '../statement.ts';
 
 /**
  * Reads the status of attempts by key and fencing token: the attempt's outcome, whether it still owns its job, and the
- * job's cancel request. An attempt that owns its job is reported as `running` regardless of its own row, which may not
- * exist. Reads no payload.
+ * job's cancel request. An attempt whose token is still on the job's row owns the job, and is reported as `running`
+ * regardless of its own row, which may not exist. Reads no payload.
  */
 export function attemptStatuses(t: Tables, attempts: readonly AttemptRef[]): Statement {
   const rows = attempts.map(attemptKey).map(({ scope_hash, id, ordinal, token }) => [scope_hash, id, ordinal, token]);

@@ -22,8 +22,8 @@ export function stopExecutor(t: Tables, id: string): Statement {
 }
 
 /**
- * Marks executors without a lease as stopped, unless they are in `alive`: their processes were killed. Their jobs are
- * recovered separately.
+ * Marks executors without a lease as stopped, because their processes were killed. The ids in `alive` are exempt. Their
+ * jobs are recovered separately.
  */
 export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Statement {
   return sql`
@@ -35,7 +35,7 @@ export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Stat
 
 /**
  * Extends a lease, even an expired one, unless the executor has been declared dead. `runs` is whether the executor has
- * running jobs.
+ * running jobs. `keepsLater` keeps a later stored expiry, so that a delayed renewal can't shorten the lease.
  */
 export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Statement {
   const end = keepsLater
@@ -64,7 +64,7 @@ export function expireExecutors(t: Tables, now: Micros): Statement {
   `;
 }
 
-/** The earliest lease expiry among active executors, up to `horizon`. */
+/** The earliest lease expiry among active executors; no row if it is later than `horizon`. */
 export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
   return sql`
     select lease_until from ${t.executor}
@@ -93,7 +93,7 @@ export function deleteExecutors(t: Tables, before: Micros, limit: number): State
 }
 
 /**
- * Whether a lease has expired or a running job has no active executor. This is the only recovery query while all is
+ * Whether a lease has expired or a running job has no active executor. Crash recovery runs only this query while all is
  * healthy. The second test avoids `exists`, in which PostgreSQL drops the `order by` and then scans the whole job
  * table.
  */

@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
-/** An idempotency key, and the job key and fencing token of the attempt that requests it. */
+/** An idempotency key of `job.once()`, and the job key and fencing token of the attempt that requests it. */
 export interface KeyRequest {
   readonly keyHash: string;
   readonly key: string;
@@ -40,7 +40,10 @@ export function claimKey(
   `;
 }
 
-/** Reads an idempotency key and whether its holder still owns its job. No row: the requester has lost its own job. */
+/**
+ * Reads an idempotency key and whether its holder still owns its job. Returns no row if the requesting attempt no
+ * longer owns its own job.
+ */
 export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest): Statement {
   return sql`
     select c.state, c.owner_token, c.claim_expires_at, c.result_expires_at, c.value,

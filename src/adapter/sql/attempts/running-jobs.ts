@@ -41,7 +41,7 @@ export function orphanedJobs(t: Tables, limit: number): Statement {
 
 /**
  * Whether the job `j` is held by no executor `e` that meets the condition. `not in` reads the executors once; as an
- * anti join with stale statistics, they are scanned for each running job.
+ * anti join with stale statistics, the executors would be scanned for each running job.
  */
 export function hasNoExecutor(t: Tables, condition: Statement): Statement {
   return sql`coalesce(j.executor_id, '') not in (select e.id from ${t.executor} e where ${condition})`;

@@ -26,7 +26,7 @@ export function insertAudit(
 }
 
 /**
- * Lists audit entries, newest first, using the primary key or the index on target or call.
+ * Lists audit entries, newest first, using the primary key or the index on `target` or `call_id`.
  *
  * @param to the oldest id to include; null for no bound
  */
@@ -44,7 +44,7 @@ export function listAudit(
   `;
 }
 
-/** The `count`th entry after the cursor, newest first. */
+/** The `count`th entry after the cursor, newest first. As `to` of `listAudit`, it bounds an unindexed search. */
 export function auditBound(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
   return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${opaqueLimit(count - 1)}`;
 }

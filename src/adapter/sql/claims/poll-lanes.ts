@@ -12,9 +12,10 @@ import { isStartable } from './may-start.ts';
 const isAnyPriority = new Raw('between -2147483648 and 2147483647');
 
 /**
- * The poll query. For each lane (queue, name, version and priority) that matches the request, it returns the position
- * of the first job and the queue's settings. It takes no locks and skip-scans `durable_job_claim`, so its cost depends
- * on the number of lanes, not jobs; `queue in (…) order by …` would sort every due row.
+ * The query with which an executor polls for jobs. For each lane (the queued jobs with one queue, name, version and
+ * priority) that matches the request, it returns the due and creation time of the job that is due first, and the
+ * queue's settings. It takes no locks and skip-scans `durable_job_claim`, so its cost depends on the number of lanes,
+ * not jobs; `queue in (…) order by …` would sort every due row.
  *
  * `first_position` is one string, `<next_run_at> <created_at>`, because each column would cost another index lookup. It
  * ends in `blocked` if that job is due but can't start, because it has a cancel request or no attempt left.

@@ -42,7 +42,7 @@ export function limitedQueueOf(t: Tables, scopeHash: string, id: string): Statem
   `;
 }
 
-/** Counts the running jobs of queues with a concurrency limit. Uses `durable_job_running`. */
+/** Counts the running jobs of queues with a concurrency limit. Uses the index `durable_job_running`. */
 export function countRunning(t: Tables, queues: readonly string[]): Statement {
   return sql`
     with limited(name) as (${values(queues.map(queue => [queue]))})

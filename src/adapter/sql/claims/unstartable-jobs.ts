@@ -6,7 +6,7 @@ import { isStartable } from './may-start.ts';
 
 /**
  * The jobs with a cancel request or no attempt left, among the first 1,000 due jobs of a lane (one queue, name, version
- * and priority). They block the jobs behind them.
+ * and priority). No claim can start them, so they block the jobs that are due after them.
  */
 export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros): Statement {
   return sql`

@@ -4,8 +4,8 @@ import { sql, type Statement } from '../statement.ts';
 import { resolveCandidates } from './resolve-candidates.ts';
 
 /**
- * The keys of the jobs' children that were cancelled because a parent didn't succeed. Sorted by key, the order in which
- * job rows are locked.
+ * The keys of the children (dependent jobs) of `parents` that were cancelled because a parent didn't succeed. Sorted by
+ * key, the order in which job rows are locked.
  */
 export function cancelledChildren(t: Tables, parents: readonly RowKey[]): Statement {
   return sql`${selectCancelled(t, parents, sql`distinct j.scope_hash, j.id`)} order by j.scope_hash, j.id`;

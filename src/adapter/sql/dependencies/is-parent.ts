@@ -9,7 +9,7 @@ import { Raw, sql, values, type Statement } from '../statement.ts';
  * It reads the first entry of a range in the order of the index `durable_job_dependency_resolve`, so that PostgreSQL
  * uses it regardless of statistics. Otherwise, when a few parents have most of the children, it scans all dependencies
  * for each childless job (measured: 9 ms instead of 8 µs with 50,000 rows). The range has an upper bound because the
- * scan would also read the dead entries after it while an old transaction is open.
+ * scan would also read the index entries of deleted rows after it, which remain while an old transaction is open.
  */
 export function isParent(t: Tables, row: { readonly scopeHash: string; readonly id: string }): Statement {
   const [scopeHash, id] = [new Raw(row.scopeHash), new Raw(row.id)];

@@ -1,7 +1,9 @@
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
-/** The parents of a job that haven't succeeded, with their states; null for a deleted parent. */
+/**
+ * The jobs that a job depends on and that haven't succeeded, with their states; the state is null for a deleted one.
+ */
 export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
   return sql`
     select d.parent_id as id, p.state

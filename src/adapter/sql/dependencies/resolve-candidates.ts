@@ -25,8 +25,8 @@ export function resolveCandidates(t: Tables, { of, keys }: Candidates): Statemen
 }
 
 /**
- * For each awaiting candidate: whether a parent failed, was cancelled or was deleted (`is_dead`), and whether all
- * parents succeeded (`is_ready`). `cross join` fixes the join order on SQLite.
+ * For each `awaiting` job in the enclosing statement's CTE `candidates`: whether a parent failed, was cancelled or was
+ * deleted (`is_dead`), and whether all parents succeeded (`is_ready`). `cross join` fixes the join order on SQLite.
  */
 export function resolveVerdicts(t: Tables): Statement {
   return sql`

@@ -5,8 +5,8 @@ import type { Micros } from '../../../core/basics/time.ts';
 
 /**
  * Dead-letters a suspect: a message that may have crashed its process. It must have reached `maxFailures`, and its
- * lease must have expired in a try that ran apart from other suspects, which `takeOverReceipt` records by setting
- * `next_attempt_at`.
+ * lease must have expired in a try during which its consumer handled no other suspect, which `takeOverReceipt` records
+ * by setting `next_attempt_at`.
  */
 export function deadLetterSuspect(
   { inbox }: Tables,

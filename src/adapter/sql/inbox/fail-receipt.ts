@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Records a failure. The message is `failed` until `nextAttemptAt`, or dead-lettered if that is null. */
+/**
+ * Records that a consumer failed to process a message. Its inbox row is `failed` until `nextAttemptAt`, or
+ * dead-lettered if that is null.
+ */
 export function failReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

@@ -39,8 +39,8 @@ export function listDeadLettered(
 }
 
 /**
- * Makes a message that `listDeadLettered` lists due with no failures, so that the next delivery acquires it. Returns no
- * row for any other message.
+ * Resets the failure count of a message that `listDeadLettered` lists and makes it due now, so that the next delivery
+ * acquires it. Returns no row for any other message.
  */
 export function reviveReceipt({ inbox }: Tables, messageId: string, consumer: string, now: Micros): Statement {
   return sql`
@@ -56,7 +56,10 @@ export function receiptExists({ inbox }: Tables, messageId: string, consumer: st
   return sql`select 1 as found from ${inbox} where message_id = ${messageId} and consumer = ${consumer}`;
 }
 
-/** Resends an outbox message that was already sent. It keeps its original position within its ordering key. */
+/**
+ * Resends an outbox message that was already sent. It keeps `created_at`, by which the messages of one ordering key are
+ * sent in order.
+ */
 export function resendSentMessage({ outbox }: Tables, id: string, documentSha256: string, now: Micros): Statement {
   return sql`
     update ${outbox}

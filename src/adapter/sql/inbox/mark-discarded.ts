@@ -5,7 +5,8 @@ import type { Micros } from '../../../core/basics/time.ts';
 
 /**
  * Marks a message that its broker is about to discard: sets `finished_at` on its unfinished inbox row. The state stays,
- * so the mark survives a crash of the last try, and every version of this library handles a later delivery as usual.
+ * so the mark survives a process crash during the last delivery, and every version of this library handles a later
+ * delivery as usual.
  */
 export function markDiscarded(
   { inbox }: Tables,

@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Releases the message without counting a failure. It waits in the state `failed` until `nextAttemptAt`. */
+/**
+ * Releases a delivery's lease on a received message without counting a failure. The message waits in the state `failed`
+ * until `nextAttemptAt`.
+ */
 export function postponeReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

@@ -2,12 +2,12 @@ import type { Micros } from '../../../core/basics/time.ts';
 
 /**
  * The `last_error` after a lease has expired. It marks the message as a suspect (it may have crashed its process), so
- * the text must never change.
+ * the text must never change: stored rows are compared with it.
  */
 export const leaseExpiredError =
   'The lease expired before the callback ended: its process crashed, was blocked or lost the database.';
 
-/** The error that the dead-letter list shows for a message that `markDiscarded` has marked. */
+/** The error that the dead-letter list shows for a message that reached its broker's delivery limit. */
 export const discardedError =
   "The message reached its queue's delivery limit before it was processed, so the broker discards or dead-letters it " +
   'instead of redelivering it. Replay it, or publish it again.';
@@ -23,7 +23,10 @@ export interface Receipt {
   readonly lastError: string | null;
 }
 
-/** `busy`: another delivery holds the message, or it isn't due. `until` is the latest known end of that wait. */
+/**
+ * The result of trying to lease a message for a consumer. `busy`: another delivery holds the lease, or the retry isn't
+ * due; `until` is when that wait ends, as far as is known.
+ */
 export type Acquired =
   | { readonly answer: 'acquired'; readonly receipt: Receipt }
   | { readonly answer: 'busy'; readonly until: Micros }

@@ -3,7 +3,10 @@ import type { Tables } from '../tables.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Receipt } from './receipt.ts';
 
-/** Extends the lease. An expired lease can't be renewed, even if no other delivery has taken the message. */
+/**
+ * Extends a delivery's lease on a message's inbox row. An expired lease can't be renewed, even if no other delivery has
+ * taken the message.
+ */
 export function renewReceipt(
   { inbox }: Tables,
   { messageId, consumer, token }: Receipt,

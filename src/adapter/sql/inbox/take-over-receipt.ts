@@ -8,8 +8,8 @@ import { leaseExpiredError, type Receipt } from './receipt.ts';
  * Acquires a suspect: a message whose lease expired, so it may have crashed its process. The expired lease counts as a
  * failure; a suspect that was only postponed keeps its count.
  *
- * `next_attempt_at` on a `processing` receipt (inbox row) records that this try runs apart from other suspects. Version
- * 0.2 of this library doesn't isolate suspects, and clears that column when it takes a receipt over.
+ * `next_attempt_at` on a `processing` receipt (inbox row) records that its consumer runs no other suspect during this
+ * try. Version 0.2 of this library doesn't isolate suspects, and clears that column when it takes a receipt over.
  */
 export function takeOverReceipt(
   { inbox }: Tables,

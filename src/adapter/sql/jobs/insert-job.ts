@@ -2,7 +2,10 @@ import { insertedColumns, insertedValues, type NewJobRow } from '../job-columns.
 import type { Tables } from '../tables.ts';
 import { list, prepared, sql, type Statement } from '../statement.ts';
 
-/** The single-row form of `insertJobs`. It binds plain values, which halves PostgreSQL's planning time. */
+/**
+ * Inserts one job, unless its primary key or unique key is taken. It binds plain values instead of the JSON parameter
+ * of `insertJobs`, which halves PostgreSQL's planning time.
+ */
 export function insertJob(t: Tables, row: NewJobRow): Statement {
   return prepared(sql`
     insert into ${t.job} (${insertedColumns})

@@ -6,9 +6,10 @@ import { prepared, sql, values, type Statement } from '../statement.ts';
 const maxPreparedRows = 10;
 
 /**
- * Inserts jobs with new ids. Omitting the `not exists` checks of `insertJobs` more than halves the planning work, and
- * `on conflict` still skips a repeated request. Only for the library's own transactions, which are READ COMMITTED:
- * under REPEATABLE READ, `on conflict` can raise a serialization error.
+ * Inserts jobs whose ids are expected to be new. Omitting the `not exists` checks for taken keys that `insertJobs`
+ * makes more than halves the planning work, and `on conflict` still skips a job that exists already. Only for the
+ * library's own transactions, which are READ COMMITTED: under REPEATABLE READ, `on conflict` can raise a serialization
+ * error.
  */
 export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
   const insert = sql`

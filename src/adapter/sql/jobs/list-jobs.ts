@@ -33,8 +33,8 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
 }
 
 /**
- * Lists executors with their numbers of running jobs. The jobs are counted in one pass: their index begins with the
- * queue, so a count for each executor would scan all of it.
+ * Lists executors with their numbers of running jobs. The jobs are counted in one pass: the index of running jobs
+ * begins with the queue, so a count for each executor would scan all of it.
  */
 export function readExecutors(t: Tables, onlyActive: boolean): Statement {
   return sql`

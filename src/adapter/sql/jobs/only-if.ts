@@ -4,8 +4,9 @@ import { matching } from '../search/matching.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * The `onlyIf` filter of a write, as a condition that begins with `and`; empty without a filter. `is true` hides its
- * terms from the planner, which could otherwise scan a partial index instead of looking up the keys.
+ * The `onlyIf` filter, which a job must still match for an operator action to change it, as a condition that begins
+ * with `and`; empty without a filter. `is true` hides its terms from the planner, which could otherwise scan a partial
+ * index instead of looking up the keys.
  */
 export function conditionOf(onlyIf: JobFilter | undefined, { search }: SqlDialect): Statement {
   return onlyIf === undefined ? sql`` : sql`and (1 = 1 ${matching(onlyIf, search.positionOf)}) is true`;

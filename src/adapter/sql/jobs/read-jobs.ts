@@ -15,7 +15,7 @@ export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHas
   `;
 }
 
-/** Reads the active jobs that hold these unique keys. */
+/** Reads the unfinished jobs that hold these unique keys. */
 export function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
   return sql`
     with wanted(unique_hash) as (${values(hashes.map(hash => [hash]))})
@@ -29,7 +29,7 @@ const attemptColumns = new Raw(
 );
 
 /**
- * All attempts of a job, in order. The last one may have no row, because of the job's retention option `keep` or
+ * All attempts of a job, oldest first. The last one may have no row, because of the job's retention option `keep` or
  * because version 0.2.0 of this library started it; it is then derived from the job's row. Skips rows left by an
  * earlier job with the same key that was deleted manually.
  */

@@ -2,7 +2,10 @@ import { snapshotColumns } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
-/** All jobs, or those of one definition, with their effective payload. Only for tests, so no index supports it. */
+/**
+ * All jobs, or those of one definition, each with its payload or the one that an operator replaced it with. Only
+ * `staged()` of `mikro-orm-jobs/testing` runs this, so no index supports it.
+ */
 export function stagedJobs(
   t: Tables,
   definition: { readonly name: string; readonly version: string } | null,

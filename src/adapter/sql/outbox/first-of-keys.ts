@@ -3,10 +3,10 @@ import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
- * The first unfinished outbox message of each of up to `limit` ordering keys (a key's messages are sent in order) after
- * `after`, and whether it can be sent. A skip scan: one step per key, regardless of backlog. Keys aren't compared with
- * `=`, or PostgreSQL may expect few messages and sort them. `cross join` fixes the join order on SQLite, which would
- * otherwise scan the whole table after an ANALYZE.
+ * The oldest unfinished outbox message of each of up to `limit` ordering keys (a key's messages are sent in order)
+ * after `after`, and whether it can be sent. A skip scan: one step per key, regardless of backlog. Keys aren't compared
+ * with `=`, or PostgreSQL may expect few messages and sort them. `cross join` fixes the join order on SQLite, which
+ * would otherwise scan the whole table after an ANALYZE.
  */
 export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros): Statement {
   const firstBehind = (key: Statement) => sql`

@@ -5,7 +5,7 @@ import type { Tables } from '../tables.ts';
 
 export interface NewMessage extends FrozenMessage {
   readonly createdAt: Micros;
-  /** When it may be sent. The order within an ordering key comes from `createdAt`. */
+  /** When it may be sent. Messages with the same `key` are sent in the order of `createdAt`, not of this time. */
   readonly nextSendAt: Micros;
 }
 

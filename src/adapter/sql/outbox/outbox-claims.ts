@@ -17,7 +17,9 @@ export type MessageClaim = {
   | { readonly of: 'ids'; readonly ids: readonly string[] }
 );
 
-/** A send outcome, flattened for SQL. Fields that don't apply are omitted. */
+/**
+ * The outcome of sending one outbox message: `new_…` holds its new column values. Fields that don't apply are omitted.
+ */
 export interface MessageOutcomeRow {
   readonly id: string;
   readonly new_state: OutboxState;
@@ -32,7 +34,7 @@ export interface MessageOutcomeRow {
   readonly unsent: number;
 }
 
-/** The `last_error` of a message that a claim took over from another relay. */
+/** The `last_error` of a message that is claimed again after the lease of the relay that was sending it expired. */
 export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
 
 /** The columns that a claim returns to the relay. */

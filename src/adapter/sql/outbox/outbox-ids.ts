@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** The due messages without an ordering key, in claim order. */
+/** The ids of the due outbox messages that have no ordering key, earliest `next_send_at` first. */
 export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement {
   return sql`
     select id from ${outbox}

@@ -58,7 +58,7 @@ export function firstDue({ outbox }: Tables): Statement {
 
 /**
  * Summarizes the backlog: the first due time, the oldest `pending` and `sending` messages, and the number of stopped
- * ones. Reads at most `limit` messages of each state, in the order of an index.
+ * ones. Reads at most `limit` messages of each state: the unsent ones that are due first, and the newest stopped ones.
  */
 export function unsentMessages(t: Tables, limit: number): Statement {
   const oldest = (state: OutboxState) => sql`
@@ -115,7 +115,10 @@ interface OperatorChange {
   readonly now: Micros;
 }
 
-/** Makes stopped messages due now. They keep their id, their document and their position within their ordering key. */
+/**
+ * Makes stopped messages due now. They keep their id, their document and `created_at`, by which the messages of one
+ * ordering key are sent in order.
+ */
 export function resendMessages(
   { outbox }: Tables,
   filter: OutboxFilter,
@@ -161,8 +164,9 @@ export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit
 }
 
 /**
- * After waiting for a row lock, PostgreSQL evaluates only the outer conditions again, so they repeat the filter.
- * `is true` keeps the plan on the primary key.
+ * The `where` condition that picks up to `limit` matching messages for an update. After waiting for a row lock,
+ * PostgreSQL evaluates only the outer conditions again, so they repeat the filter. `is true` keeps the plan on the
+ * primary key.
  */
 function isChosen(outbox: Raw, isOpen: Raw, filter: OutboxFilter, limit: number): Statement {
   const isMatch = sql`${isOpen} ${matching(filter)}`;

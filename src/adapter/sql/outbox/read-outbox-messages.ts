@@ -1,7 +1,7 @@
 import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** Reads the identifying fields of messages. `ids` must not be empty. */
+/** Reads the fields that must match when a message is added again with the same id. `ids` must not be empty. */
 export function readOutboxMessages({ outbox }: Tables, ids: readonly string[]): Statement {
   return sql`
     select id, name, version, destination, document_sha256 as "documentSha256"

@@ -7,7 +7,7 @@ import { prepared, sql, type Statement } from '../statement.ts';
  *
  * - `not exists` avoids the serialization error that `on conflict` raises under REPEATABLE READ, even for a visible
  *   row.
- * - `order by` prevents deadlocks between batches (measured: 206 to 233 in 400 rounds without it).
+ * - `order by` prevents deadlocks between batches (measured: 206 to 233 deadlocks in 400 rounds without it).
  * - `limit` is a planner hint. Without it, the planner expects 100 rows and scans a table of tens of thousands of jobs
  *   for a single one.
  * - `offset 0` keeps the checks as index lookups per row. As anti joins they scan the table for each row once an

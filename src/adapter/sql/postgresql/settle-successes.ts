@@ -61,7 +61,7 @@ const storeResult = sql`
 `;
 
 /**
- * Finds the jobs by the `ctid` that their claim returned, which takes no index lookup and halves the work.
+ * Finds the jobs by the `ctid` that was returned when they started, which takes no index lookup and halves the work.
  *
  * The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands of
  * jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
@@ -78,9 +78,9 @@ function lockedByRowId(t: Tables, { rowIds, tokens, keep }: Successes): Statemen
 }
 
 /**
- * Excludes jobs with rows that the statement would leave behind. A progress report writes an attempt row. It also gives
- * the job a new `ctid`, but that doesn't exclude the job: a later row version can reuse the first `ctid`. `offset 0`
- * keeps the check an index lookup.
+ * Excludes jobs with attempt or dependency rows that this fast path would neither update nor delete. A progress report
+ * writes an attempt row. It also gives the job a new `ctid`, but that doesn't exclude the job: a later row version can
+ * reuse the first `ctid`. `offset 0` keeps the check an index lookup.
  */
 function andNoRowIsLeft(t: Tables, keep: Keep): Statement {
   switch (keep) {

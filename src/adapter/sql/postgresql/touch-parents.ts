@@ -10,10 +10,10 @@ import { hasState } from '../has-state.ts';
 const longestWait = '2s';
 
 /**
- * Increments the revision of the children's running parents, so that a concurrent settlement notices the children. Runs
- * after the children commit and before their parents' states are read. It waits for a settlement in progress, so that
- * the later read of those states sees the outcome. A later settlement finds its job changed and queues or cancels the
- * children itself. No lock outlives the statement.
+ * Increments the revision of the running jobs (parents) that the new jobs `children` depend on, so that a concurrent
+ * settlement notices the children. Runs after the children commit and before their parents' states are read. It waits
+ * for a settlement in progress, so that the later read of those states sees the outcome. A later settlement finds its
+ * job changed and queues or cancels the children itself. No lock outlives the statement.
  */
 export function touchParents(t: Tables, children: readonly RowKey[]): Statement {
   return sql`

@@ -21,7 +21,8 @@ export const lastFired = new Raw(
 
 /**
  * Inserts a recurring job or overwrites its settings. It keeps `last_fire_at`, and also `next_fire_at` if cron
- * expression and time zone are unchanged, so an upsert can't rewind a concurrent firing.
+ * expression and time zone are unchanged, so an upsert can't move `next_fire_at` back to an occurrence that has just
+ * been fired.
  */
 export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): Statement {
   const { template, missed } = job;
@@ -96,8 +97,8 @@ export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): S
 }
 
 /**
- * The recurring jobs that fire next, due or not: the first that isn't due sets the time of the next poll. Uses
- * `durable_recurring_job_due`.
+ * The recurring jobs that fire next, due or not: the first that isn't due tells the executor when to query again. Uses
+ * the index `durable_recurring_job_due`.
  */
 export function nextRecurring(t: Tables, limit: number): Statement {
   return sql`
@@ -166,7 +167,7 @@ export function lockRecurring(t: Tables, hash: string, id: string): Statement {
   `;
 }
 
-/** One unfinished job of a recurring job. Uses `durable_job_recurring_active`. */
+/** Any one unfinished job that the recurring job has enqueued. Uses the index `durable_job_recurring_active`. */
 export function activeOfRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`
     select ${snapshotColumns()} from ${t.job}
@@ -175,7 +176,7 @@ export function activeOfRecurring(t: Tables, hash: string, id: string): Statemen
   `;
 }
 
-/** Selects those of the recurring jobs that have an unfinished job. Uses `durable_job_recurring_active`. */
+/** Selects those of the recurring jobs that have an unfinished job. Uses the index `durable_job_recurring_active`. */
 export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select asked.column1 as scope_hash, asked.column2 as id
@@ -191,7 +192,7 @@ function lastJob(t: Tables): Statement {
   return sql`${ofLastJob(t, 'state')} as last_state, ${ofLastJob(t, 'id')} as last_job_id`;
 }
 
-/** A column of the newest job of the recurring job `r`. Uses `durable_job_recurring`. */
+/** A column of the newest job that the recurring job `r` has enqueued. Uses the index `durable_job_recurring`. */
 function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
   return sql`(
     select j.${new Raw(column)} from ${t.job} j

@@ -4,8 +4,8 @@ import { orders } from './positions.ts';
 import type { SearchStatements } from './search-statements.ts';
 
 /**
- * The primary key, the sort columns, and the fields by which errors are grouped. The error is truncated to the 300
- * characters that are compared, plus one for a line break.
+ * The primary key, the sort columns, and the fields by which dead letters (failed jobs) are grouped. The error is
+ * truncated to the 300 characters that the grouping compares, plus one for a line break.
  */
 const columns = new Raw(
   'scope_hash, scope, id, name, version, state, failure_reason, substr(last_error, 1, 301) as last_error, metadata, created_at, next_run_at, finished_at',

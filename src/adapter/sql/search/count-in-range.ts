@@ -3,7 +3,7 @@ import type { Tables } from '../tables.ts';
 import type { IndexRange } from './index-ranges.ts';
 
 /**
- * Counts the jobs in a slice of an index range (`looked_at`), and those of them that match (`matches`).
+ * Counts the jobs in a slice of an index range (`looked_at`), and those that meet `matching` (`matches`).
  *
  * @param matching conditions that begin with `and`
  */

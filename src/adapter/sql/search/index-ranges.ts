@@ -6,14 +6,17 @@ import { hasOnly } from './matching.ts';
 import { oneOf } from '../one-of.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 
-/** An access path: a range of one index. */
+/** A range of one index of the job table, which a count or a search scans for the jobs that match a filter. */
 export interface IndexRange {
   readonly where: Statement;
   /** The columns of the index. Without an `order by`, the planner might scan the table. */
   readonly order: Raw;
   /** Whether every job in the range matches the filter. */
   readonly isExact: boolean;
-  /** Whether the matching jobs are whole lanes (queue, name, version and priority). */
+  /**
+   * Whether the filter selects queued jobs by nothing but queue and name. They can then be counted per lane (the queued
+   * jobs with one queue, name, version and priority).
+   */
   readonly hasLanes?: boolean;
 }
 
@@ -88,7 +91,7 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
   };
 }
 
-/** The leading columns of `durable_job_awaiting`, `durable_job_claim` and `durable_job_running`. */
+/** The leading columns of the indexes `durable_job_awaiting`, `durable_job_claim` and `durable_job_running`. */
 const activeOrders = {
   awaiting: new Raw('scope_hash, id'),
   queued: new Raw('queue, name, version, priority desc'),

@@ -7,7 +7,8 @@ import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
  * Translates a filter into conditions that each begin with `and`. Metadata is matched as a substring of its JSON, so a
- * search must recheck the results: a label made only of punctuation could match across two other labels.
+ * search must recheck the results: a metadata key made only of punctuation could match the JSON between two other
+ * entries.
  *
  * @param positionOf the database's substring position function, which returns 0 for no match
  */

@@ -12,11 +12,13 @@ import type { SmallSet } from './small-sets.ts';
  * because a wrong estimate of the number of matches makes the planner read all jobs.
  */
 export interface SearchStatements {
-  /** How many jobs a search examines by default. */
+  /** The default of the list option `examine`: how many jobs one call tests against its filter before it returns. */
   readonly examined: number;
-  /** How many jobs one statement examines. On SQLite it blocks the event loop while it runs. */
+  /**
+   * The most jobs that one statement tests against a filter. On SQLite a statement blocks the event loop while it runs.
+   */
   readonly examinedPerStatement: number;
-  /** How many index entries one statement may count. */
+  /** The most index entries that one statement reads when it counts queued jobs. */
   readonly countedPerStatement: number;
   /**
    * The maximum size of a `SmallSet` (index ranges that cover all matches, unsorted) that is read in full. Its rows are
@@ -28,15 +30,18 @@ export interface SearchStatements {
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
 
-  /** Newest first. Uses `durable_job_listing`. */
+  /** Jobs by creation time, newest first. Uses the index `durable_job_listing`. */
   created(t: Tables, part: BackwardPart): Statement;
   /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
   ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement;
   /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). */
   due(t: Tables, part: DuePart): Statement;
-  /** A page filtered only by lane, in one statement to save a round trip. The fallback is `dueTimes`, then `due`. */
+  /**
+   * Like `due`, for a filter on lane columns only, but it finds the end of the page itself, which saves a round trip.
+   * Without it, `dueTimes` finds that end and `due` reads the page.
+   */
   duePage?(t: Tables, page: DuePage): Statement;
-  /** The times of the next jobs in the `most` lanes that are due first, as `<due> <created>,…` per lane. */
+  /** For the `most` lanes that are due first: the due and creation times of the next jobs, as `<due> <created>,…`. */
   dueTimes(t: Tables, part: DueTimesPart): Statement;
   /** Reads a small set through its indexes and sorts it. The set may have grown a little since it was counted. */
   readSmallSet(t: Tables, set: SmallSet, order: Raw, part: Pick<Part, 'matching' | 'limit'>): Statement;
@@ -56,7 +61,7 @@ interface Part {
   readonly limit: number;
 }
 
-/** A time range, scanned descending. */
+/** The arguments of `created` and `ended`: the creation or finish times in `range` are scanned, latest first. */
 export interface BackwardPart extends Part {
   readonly range: InstantRange;
 }
@@ -68,7 +73,7 @@ export interface InstantRange {
 }
 
 export interface DuePart extends Part {
-  /** Conditions for lanes, each of which begins with `and`. */
+  /** Conditions on the columns of the CTE `lane` (`lane_queue`, `lane_name`, …), each of which begins with `and`. */
   readonly lanes: Statement;
   readonly to: SearchTimes;
 }

@@ -16,9 +16,9 @@ export type SmallSet = readonly SetPart[];
 type SetPart = Pick<IndexRange, 'where'> & { readonly order: IndexRange['order'] | null };
 
 /**
- * The candidate sets for a filter.
+ * The alternative `SmallSet`s for a filter: by scope and id, by recurring job, and by state. They may not be small.
  *
- * @param scopes the hashes of all scopes, if there are few and the filter restricts the ids
+ * @param scopes the hashes of all scopes, if there are at most 500 and the filter restricts the ids
  * @param begins a range condition for the id prefix; null if the database has none
  */
 export function smallSetsFor(

@@ -4,7 +4,10 @@ import type { Tables } from '../tables.ts';
 import type { InstantRange } from './search-statements.ts';
 import { opaqueLimit } from '../opaque-limit.ts';
 
-/** The creation time of the job that has `count` newer jobs in the range. An index-only scan. */
+/**
+ * The creation time of the job that has `count` newer jobs in the range. It is the lower bound for a search statement
+ * that may examine `count` jobs. An index-only scan.
+ */
 export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number): Statement {
   return sql`
     select created_at as part_end

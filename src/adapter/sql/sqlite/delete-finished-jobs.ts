@@ -5,8 +5,8 @@ import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 
 /**
- * Step 1 of deleting finished jobs: the jobs. It takes the write lock, so none of them can be retried in the meantime.
- * Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.
+ * Step 1 of deleting finished jobs: deletes the job rows. It takes the write lock, so none of them can be retried in
+ * the meantime. Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.
  */
 export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   return sql`

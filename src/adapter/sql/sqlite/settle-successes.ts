@@ -9,7 +9,10 @@ import { jsonRows } from './json-rows.ts';
 import { columnOf } from './patch-jobs.ts';
 import { hasState } from '../has-state.ts';
 
-/** Writes the attempt rows. Runs before `settleSuccesses`, and only for the retention option `keep: 'everything'`. */
+/**
+ * Writes the attempts' rows as `succeeded`. Runs before `settleSuccesses`, and only for the retention option
+ * `keep: 'everything'`.
+ */
 export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const outcome =
     attempts.results === null
@@ -26,8 +29,8 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
- * It finds the jobs by the rowid that their claim returned, which avoids a lookup by the long primary key. Returns the
- * rowids of the settled jobs; the rest are left to the general path (`readJobs`, then `writeJobs`).
+ * It finds the jobs by the rowid that was returned when they started, which avoids a lookup by the long primary key.
+ * Returns the rowids of the settled jobs; the rest are left to the general path (`readJobs`, then `writeJobs`).
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const owned = sql`select j.rowid ${ownedJobs(t, attempts)}`;

@@ -5,7 +5,7 @@ import { Raw, sql } from '../statement.ts';
 /**
  * Runs one of the library's transactions with a busy timeout of 10 ms, after which it fails and is retried.
  * better-sqlite3 waits for locks synchronously, so the usual five seconds would block the event loop. The application
- * shares the connection, so the setting is restored before the transaction ends and releases it.
+ * shares the connection, so the setting is restored before the transaction ends and releases the connection.
  *
  * In rollback-journal mode a commit waits for readers, so it is issued here, under the short timeout, and the driver
  * then commits an empty transaction. In that mode reads wait for writers, so they also run through this function.

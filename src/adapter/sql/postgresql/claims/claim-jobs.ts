@@ -8,10 +8,10 @@ import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
 import { startedJobs } from './started-jobs.ts';
 
 /**
- * The literal LIMITs of the prepared claim statements. A literal LIMIT guides the plan, and a bound LIMIT outside it
- * sets the batch size: with only a bound one, the generic plan expects a tenth of all due jobs. Surplus rows aren't
- * locked, because rows are locked as they are fetched. Small claims have their own statement, because the plan for a
- * large one would sort all of a small table.
+ * The literal LIMITs of the prepared claim statements. A literal LIMIT gives the planner a row estimate, and a bound
+ * LIMIT outside it sets the batch size: with only a bound one, the generic plan expects a tenth of all due jobs.
+ * Surplus rows aren't locked, because rows are locked as they are fetched. Small claims have their own statement,
+ * because the plan for a large one would sort all of a small table.
  */
 const plannedFor = [100, 500];
 
@@ -79,8 +79,8 @@ const listed: LaneInSql = {
 };
 
 /**
- * Locks a lane's due jobs, starting at the cursor `from`. The cursor skips the index entries of claimed jobs, which
- * remain until no snapshot can see them.
+ * Locks a lane's due jobs, starting at the cursor `from`. The cursor (a due and a creation time) skips the index
+ * entries of claimed jobs, which remain until no snapshot can see them.
  */
 function lockedInLane(
   t: Tables,

@@ -7,7 +7,7 @@ const pages = new Raw('500');
 /**
  * Selects recently written receipts without an index. Reads the last pages of the table, and those around the receipt
  * that was processed last: after pruning, new rows fill the freed pages. PostgreSQL 13 has no TID range scan and would
- * read everything, so there only a small table is read.
+ * read everything, so there it returns nothing if the table has more than 500 pages.
  */
 export function recentReceipts({ inbox }: Tables): Statement {
   const size = sql`pg_relation_size(${inbox.sql}::text::regclass) / current_setting('block_size')::int`;
