@@ -52,19 +52,19 @@ export interface AdapterOptions<Em> {
   readonly events: EventStream;
   /** Returns a number from 0 (inclusive) to 1. */
   readonly random: () => number;
-  /** The connection acquire timeout for application and admin calls. */
+  /** The `connectionTimeout` option: how long calls such as `jobs.submit()` wait for a pooled connection. */
   readonly connectionTimeoutMs: number;
   readonly notifications: { readonly connectionString: string | null } | false;
-  /** If undefined, prepared statements are used unless a pooler is detected. */
+  /** If undefined, prepared statements are used unless a connection pooler such as PgBouncer is detected. */
   readonly preparedStatements?: boolean | undefined;
 }
 
-/** Wires up the components that use an ORM, in the library's own transactions or in the application's. */
+/** The database side of a `Jobs` instance: builds its stores, sessions and notification channel on one ORM. */
 export class MikroOrmAdapter<Em extends EntityManager> {
   readonly dialect: SqlDialect;
   readonly session: OwnSession;
   readonly budget: ConnectionBudget;
-  /** The stores for executors. They have no connection acquire timeout. */
+  /** The stores for executors. Unlike those of `storesFor()`, they don't apply `connectionTimeoutMs`. */
   readonly stores: MikroOrmStores;
   /** Provides handlers with their EntityManager forks and transactions. */
   readonly environment: MikroOrmHandlerEnvironment<Em>;
@@ -122,7 +122,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.#submitter = this.#makeSubmitter();
   }
 
-  /** Stores for a single call, with a connection acquire timeout whose error names `operation`. */
+  /** Stores for one public method, such as `job.once()`. Waiting for a connection times out, naming `operation`. */
   storesFor(operation: string): MikroOrmStores {
     const session = this.#sessionWithTimeout(operation);
     const searching = withStatementTimeout(session, this.dialect, operation);
@@ -130,22 +130,24 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return mikroOrmStores({ ...this.#parts, session, searching });
   }
 
-  /** Ties a call to the caller's transaction: an unhandled rejection of the call prevents the commit. */
+  /**
+   * Runs a call such as `jobs.stage()`. If it rejects and nobody handles that, the transaction of `em` can't commit.
+   */
   inTransactionOf<T>(em: EntityManager, call: () => Promise<T>): Promise<T> {
     return callInTransaction(this.#callers, em, call);
   }
 
-  /** Runs `work` in a request context that includes the additional ORMs. */
+  /** Runs `work` in a request context that includes the application's other ORMs (`AdapterOptions.context`). */
   inContext<T>(work: () => T): T {
     return withContext(this.#options.context, work);
   }
 
-  /** Enqueues jobs in the caller's transaction. */
+  /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
   stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
     return stage(this.#callers, em, submissions);
   }
 
-  /** Adds an outgoing message in the caller's transaction. */
+  /** `jobs.outbox.add()`: stores an outgoing message in the open transaction of `em`. */
   addMessage(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void> {
     return addMessage(this.#callers, em, message, options);
   }
@@ -160,12 +162,12 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#schema });
   }
 
-  /** Enqueues jobs in the library's own transaction. */
+  /** `jobs.submit()`: enqueues jobs and commits them, independently of the application's transactions. */
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
     return submissions.length === 0 ? [] : this.#submitter.submit(submissions);
   }
 
-  /** Controls the jobs of a scope in the caller's transaction. */
+  /** `jobs.scope(…).in(em)`: job operations such as `cancel()` that run in the open transaction of `em`. */
   controlIn(em: EntityManager, scope: string): JobControl {
     return controlInTransaction(this.#callers, em, scope);
   }

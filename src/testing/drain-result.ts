@@ -23,7 +23,7 @@ export interface DrainResult {
   readonly rescheduled: number;
   readonly snoozed: number;
   readonly cancelled: number;
-  /** Attempts that had already been ended elsewhere. Their outcome wasn't written. */
+  /** Attempts that no longer owned their job when the handler ended, so their outcome wasn't written. */
   readonly lost: number;
   /** The errors of failed and rescheduled attempts, in the order in which they ran. */
   readonly errors: readonly DrainError[];

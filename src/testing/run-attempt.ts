@@ -36,10 +36,11 @@ export async function runAttempt(
     // Only a shutdown interrupts attempts, and a drain has none.
     interrupt: () => {},
     abortGraceMs: defaultAbortGraceMs,
-    // A drain runs one job at a time and has a limit of its own, so abandoned handlers need none.
+    // An executor limits its abandoned handlers (those that don't stop after a timeout). `drain()` needn't: it runs one
+    // job at a time, up to its `limit` option.
     abandon: () => {},
     clock,
-    // The midpoint of the jitter range, so that delays are exact.
+    // The midpoint of the jitter range, so that retry delays have no jitter.
     random: () => 0.5,
     logger,
   });

@@ -1,19 +1,22 @@
 import type { Message } from '../core/messages/message.ts';
 
 /**
- * An internal option of `jobs.unitOfWork.consume()`. Uses `Symbol.for`, as a transport may be loaded as ESM and this
- * file as CommonJS, or vice versa.
+ * The key of the internal option of `jobs.unitOfWork.consume()` that carries a `BrokerCall`. Uses `Symbol.for`, as a
+ * transport may be loaded as ESM and this file as CommonJS, or vice versa.
  */
 export const brokerCall: unique symbol = Symbol.for('mikro-orm-jobs.brokerCall');
 /** The property under which a `UnitOfWork` offers its `InboxAccess`. */
 export const inboxAccess: unique symbol = Symbol.for('mikro-orm-jobs.inboxAccess');
 
 /**
- * Marks a call by a broker consumer, which schedules retries and logs failures itself. It skips `busyWait`, the wait
- * for a message that another delivery holds or whose retry isn't due.
+ * Marks a `consume()` call by one of the library's broker consumers (RabbitMQ, NATS), which schedules retries and logs
+ * failures itself. It skips `busyWait`, the wait for a message that another delivery holds or whose retry isn't due.
  */
 export interface BrokerCall {
-  /** Ends a wait before the callback. Unlike `signal`, it doesn't roll back a running callback. */
+  /**
+   * Aborted when the consumer stops, which ends the wait for a pooled connection. Unlike the `signal` option of
+   * `consume()`, it doesn't roll back a running callback.
+   */
   readonly stopping: AbortSignal;
   /** The consumer's `concurrency`, if the user has set it. */
   readonly concurrency: number | null;
@@ -26,7 +29,10 @@ export interface BrokerCall {
   readonly onNewFailure: () => void;
 }
 
-/** What a broker consumer needs of the inbox besides `consume()`. Both methods reject if the database fails. */
+/**
+ * What a broker consumer needs of the inbox besides `consume()`: `probe` tests whether it accepts a write, and
+ * `markDiscarded` records a message that the broker is about to drop. Both methods reject if the database fails.
+ */
 export interface InboxAccess {
   probe(): Promise<void>;
   markDiscarded(message: Message, consumer: string): Promise<void>;

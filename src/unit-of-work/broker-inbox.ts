@@ -8,7 +8,7 @@ import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
 import type { Unit } from './unit.ts';
 
 /**
- * The result of one try: an outcome of `jobs.unitOfWork.consume()`, or what its error means.
+ * The result of one try at handling a message: an outcome of `jobs.unitOfWork.consume()`, or what its error means.
  *
  * - `invalid`: the message is malformed, or its id was received with other content. No retry can succeed.
  * - `refused`: the database refused this message's receipt (its row in the inbox table). Other messages may succeed.
@@ -28,11 +28,14 @@ interface HasConsume<Em extends EntityManager> {
   readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'>;
 }
 
-/** The inbox as one broker consumer uses it. `jobs` is a `Jobs`, or an object of the application. No method rejects. */
+/**
+ * Calls `jobs.unitOfWork.consume()` for one RabbitMQ or NATS consumer, and turns its errors into results: no method
+ * rejects. `jobs` is a `Jobs`, or the application's wrapper with its own `unitOfWork.consume()`.
+ */
 export class BrokerInbox<Em extends EntityManager> {
   readonly #jobs: HasConsume<Em>;
   readonly #options: BrokerInboxOptions;
-  /** A wrapper around `consume()` may send each message to another database. */
+  /** The inbox that last served each message. A wrapper around `consume()` may send each to another database. */
   readonly #inboxes = new WeakMap<Message, InboxAccess>();
   /** Messages that `markDiscarded()` couldn't mark. Their next try does it before the callback runs. */
   readonly #unmarked = new WeakSet<Message>();

@@ -14,7 +14,7 @@ export interface UnitOfWorkDependencies<Em> {
   readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'newestOfKeys'>;
   readonly session: OwnSession;
   readonly budget: Pick<ConnectionBudget, 'run'>;
-  /** How long each call waits for a connection. */
+  /** How long `execute()`, `consume()` and `prune()` wait for a pooled connection (the `connectionTimeout` option). */
   readonly connectionLimit: Omit<AcquireTimeout, 'operation'>;
   /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
   fork(): Em;

@@ -100,8 +100,8 @@ export class MessageConsumer<Em extends EntityManager> {
   }
 
   /**
-   * Takes a permit for a pooled connection before the receipt, so that no lease runs while a message waits for a
-   * connection.
+   * Waits for a permit from `budget`, which limits how many callbacks and job handlers use the connection pool at once.
+   * It leases the receipt only then, so that no lease runs while a message waits for a connection.
    */
   async #withPermit(call: Call<Em>): Promise<Consumed> {
     const { budget, connectionLimit, logger } = this.#dependencies;
@@ -240,7 +240,7 @@ export class MessageConsumer<Em extends EntityManager> {
     }
   }
 
-  /** Stores the verdict. Returns false if the lease was lost. */
+  /** Writes the failure, snooze or release to the message's receipt. Returns false if the lease was lost. */
   async #record(receipt: Receipt, verdict: Verdict | Released, error: unknown): Promise<boolean> {
     try {
       switch (verdict.kind) {

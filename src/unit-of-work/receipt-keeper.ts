@@ -11,7 +11,7 @@ interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 
   renew(receipt: Receipt): Promise<Micros | null>;
 }
 
-/** Without a reason, `abort()` creates a DOMException with a stack trace for every message. */
+/** The abort reason of `stop()`. Without one, `abort()` creates a DOMException with a stack trace for every message. */
 const stopped = 'stopped';
 
 /**

@@ -6,9 +6,9 @@ import type { BrokerCall } from './broker-call.ts';
 import type { Consumed } from './consumed.ts';
 
 /**
- * Logs a first failure, a different error, a lost lease and a dead letter, because a direct caller of
- * `jobs.unitOfWork.consume()` often reads only the result's `reply`, and would miss them. A broker consumer logs them
- * itself, with its queue.
+ * Logs a message's first failure, a failure with a different error than the last, a lost lease and a dead letter,
+ * because a direct caller of `jobs.unitOfWork.consume()` often reads only the result's `reply`, and would miss them.
+ * The library's RabbitMQ and NATS consumers (`broker`) log them themselves, with the name of their queue.
  *
  * @param lastError the error that was stored for the message before this try
  */

@@ -7,7 +7,10 @@ import { UnitControlError, UnitRolledBackError } from './errors.ts';
 import type { PendingMessages } from './pending-messages.ts';
 import { TransactionGuard } from './transaction-guard.ts';
 
-/** The last write of a transaction. Resolves with whether it sent a statement; rejects to roll back. */
+/**
+ * The last write before the COMMIT, with which `consume()` marks its message as processed. Resolves with whether it
+ * sent a statement; rejects to roll back.
+ */
 export type LastWrite = (transaction: Session) => Promise<boolean>;
 
 /**

@@ -125,7 +125,7 @@ export class UnitOfWork<Em extends EntityManager> {
   }
 }
 
-/** Checked before any write, so that an invalid call doesn't hold a receipt until its lease expires. */
+/** Checked before any write, so that an invalid `consume()` call doesn't block its message until the lease expires. */
 function checkWork(work: unknown): void {
   if (typeof work !== 'function') {
     throw new InvalidOptionError('work', 'be a function', work);

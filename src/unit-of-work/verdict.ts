@@ -3,7 +3,7 @@ import { retryDelayMs } from '../core/job/retry-policy.ts';
 import { latestInstant, microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
 
-/** The effect of a callback's error on its message. */
+/** What happens to an incoming message after its `jobs.unitOfWork.consume()` callback has thrown. */
 export type Verdict =
   { readonly kind: 'failed' | 'snoozed'; readonly nextAttemptAt: Micros } | { readonly kind: 'dead_lettered' };
 

@@ -1,6 +1,6 @@
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 
-/** The timeout for acquiring a connection, and the operation that the timeout error names. */
+/** How long to wait for a pooled connection, and the call (such as `submit()`) that the timeout error names. */
 export interface AcquireTimeout {
   readonly ms: number;
   readonly operation: string;

@@ -18,7 +18,7 @@ export interface PostgresqlClient {
 export interface ClientPool {
   readonly max: number;
   readonly Client: new (settings: object) => PostgresqlClient;
-  /** Returns the client settings. Called for each new client, because the password may change. */
+  /** Returns the options for `new Client()`. Called for each new client, because the password may change. */
   readonly settings: () => Promise<ClientSettings>;
 }
 
@@ -44,7 +44,7 @@ interface Pool7 extends Pick<ClientPool, 'Client'> {
   readonly options: ClientSettings & { readonly max: number };
 }
 
-/** An in-process database with a single connection and no pool. */
+/** What `getNativeClient()` returns for PGlite, an in-process PostgreSQL with a single connection and no pool. */
 interface PGlite {
   readonly Client?: undefined;
 }

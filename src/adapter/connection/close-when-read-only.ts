@@ -9,7 +9,7 @@ export interface CheckedOutClient {
   __knex__disposed?: unknown;
 }
 
-/** A driver error. MikroORM copies its properties to the exception that wraps it. */
+/** A `pg` error. MikroORM copies its properties to the exception that wraps it, so a flag set here reaches callers. */
 interface DriverError {
   mayBeOldServer?: boolean;
 }

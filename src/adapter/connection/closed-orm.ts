@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 
 interface Connection {
   readonly connected?: boolean;
-  /** Emptied on close. Tells a closed ORM from an unused one, which isn't connected either. */
+  /** Emptied by `orm.close()`. Tells a closed ORM from one that hasn't connected yet: `connected` is false in both. */
   readonly options: object;
   /** MikroORM 6 */
   getKnex?(): { readonly client: { readonly pool?: { readonly destroyed: boolean } } };

@@ -53,7 +53,8 @@ const watched = new WeakSet<object>();
  *
  * On MikroORM 6 and 7, this also evicts connections to a server that has become read-only.
  *
- * @param transaction the caller's open transaction, if any
+ * @param transaction the application's open transaction, if the call is made in one: on SQLite it holds the only
+ * connection
  */
 export async function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> {
   const connection = em.getConnection('write') as unknown as Connection;
@@ -127,7 +128,7 @@ function listenForErrors(em: EntityManager, pool: Pool): void {
   pool._clients?.forEach(listen);
 }
 
-/** SQLite rejects a rollback outside a transaction, so begin one first. */
+/** Begins an empty transaction before a rollback if SQLite has aborted the real one, as the rollback would fail. */
 function letRollbacksSucceed(database: SqliteDatabase): void {
   const prepare = database.prepare.bind(database);
 

@@ -6,14 +6,14 @@ import type { Run } from '../sql/session.ts';
 type Work<T> = (run: Run) => Promise<T>;
 
 interface Entry {
-  /** Cancels the acquire timeout. Throws if the call has already timed out. */
+  /** Cancels the call's timeout for getting a connection. Throws if the call has already timed out. */
   readonly onAcquired: () => void;
   readonly work: Work<unknown>;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
   /**
-   * Runs and commits the next group, in which this entry is the first. Bound to this call's async context, so the
-   * application's hooks see the begin and the commit in that context.
+   * Runs the next group of waiting transactions, which starts with this one, under one commit. Bound to this call's
+   * async context, so the application's hooks see the begin and the commit in that context.
    */
   readonly send: () => Promise<void>;
 }
@@ -73,8 +73,8 @@ export class GroupCommit {
       group.forEach(({ resolve }, index) => resolve(results[index] as never));
     } catch (error) {
       if (step === 'begin') {
-        // Reject all that were waiting, because separate retries would each wait as long again. Entries that arrived
-        // later stay queued.
+        // Reject all that were waiting, because one by one each would wait as long again for a `begin` that fails.
+        // Entries that arrived later stay queued.
         rejectAll(this.#waiting.splice(0, waitingAtStart), error);
       } else if (step === 'work' && group.length > 1 && !isTransient(error)) {
         await this.#runEach(group);

@@ -68,7 +68,7 @@ async function poolPrototypeOf(connection: Connection): Promise<Pool> {
   return Object.getPrototypeOf(seen[0]) as Pool;
 }
 
-/** Asks Kysely for a connection, and intercepts that one call of `connect()`. */
+/** Finds Kysely's pool: asks for a connection, and records the `this` of the `connect()` call, which it rejects. */
 async function poolOf(client: Kysely, prototype: Pool): Promise<Pool | undefined> {
   const interception = new AsyncLocalStorage<Pool[]>();
   const found: Pool[] = [];

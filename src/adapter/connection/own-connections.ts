@@ -26,7 +26,10 @@ export class OwnConnections {
   readonly dialect: SqlDialect;
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
-  /** Group commit on single-writer databases. Keyed by client, because a call on a closed client may hang forever. */
+  /**
+   * Lets concurrent transactions share one commit on SQLite. Keyed by client, because a call on a closed client may
+   * hang forever.
+   */
   readonly #groupCommits = new WeakMap<object, GroupCommit>();
   /** Schema-qualified table names. Keyed by client, because a new client may have a different `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
@@ -39,7 +42,10 @@ export class OwnConnections {
     this.logger = logger;
   }
 
-  /** Reads the database setup. Caches the result, not the promise, which may hang forever on a closed client. */
+  /**
+   * Reads the database settings that decide how statements are sent, such as SQLite's WAL mode. Caches the result, not
+   * the promise, which may hang forever on a closed client.
+   */
   async setup(): Promise<DatabaseSetup> {
     // Runs on every call, because a reopened ORM has a new client.
     await freeLostConnections(this.em);

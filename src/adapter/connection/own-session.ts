@@ -48,8 +48,8 @@ export class OwnSession implements Session {
   }
 
   /**
-   * A copy of this session with a connection acquire timeout. On MikroORM 6, single statements use the pool's own
-   * timeout instead.
+   * A copy of this session whose calls time out if they get no pooled connection. On MikroORM 6, single statements use
+   * the pool's own timeout instead.
    */
   withAcquireTimeout(acquireTimeout: AcquireTimeout): OwnSession {
     return new OwnSession(this.#connections, this.#random, acquireTimeout, this.#tables);
@@ -61,8 +61,8 @@ export class OwnSession implements Session {
   }
 
   readonly read: Run = statement => {
-    // On a multi-writer database a read needs no setup query, and must not send one: reads made to send a notification
-    // aren't awaited, so the application's `orm.close()` could run between the two statements.
+    // On PostgreSQL a read doesn't depend on the database settings (`setup()`), and must not query them: reads made to
+    // send a notification aren't awaited, so the application's `orm.close()` could run between the two statements.
     return this.#connections.dialect.hasOneWriter
       ? this.#send(statement, ({ hasWaitingRead }) => hasWaitingRead)
       : this.#withRetry(onAcquired => this.#connections.run(statement, onAcquired));
@@ -82,7 +82,7 @@ export class OwnSession implements Session {
 
   /**
    * Call this before opening a transaction in which the application's code runs, because this method may need a
-   * connection of its own.
+   * connection, and that transaction could hold the only one.
    *
    * @returns the first step of that transaction: on a SQLite file, it takes the write lock
    */

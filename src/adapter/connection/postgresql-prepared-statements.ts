@@ -25,8 +25,8 @@ const initialPlanTtl: Micros = 100_000;
 const maxPlanTtl: Micros = 5_000_000;
 
 /**
- * Each prepared statement costs about 50 KB in every backend process, and an application that enqueues jobs in many
- * schemas has different SQL for each schema.
+ * The most statements to prepare; later ones are sent as plain SQL. Each costs about 50 KB in every backend process,
+ * and an application that enqueues jobs in many schemas has different SQL for each schema.
  */
 const maxStatements = 100;
 
@@ -55,8 +55,8 @@ interface NamedQuery {
 
 /**
  * Uses named `pg` prepared statements on MikroORM 7.2 and later, because the statement that claims ten jobs takes
- * longer to parse and plan than to execute. Falls back to plain SQL if they are unavailable, behind a pooler, or after
- * the server has rejected one (a connection no longer knew it).
+ * longer to parse and plan than to execute. Falls back to plain SQL if they are unavailable, behind a connection pooler
+ * such as PgBouncer, or after the server has rejected one (a connection no longer knew it).
  */
 export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;
@@ -92,7 +92,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
         this.#execute(connection, Query, query, statement.params),
       );
     } catch (error) {
-      // The statement wasn't executed. Its retry and all later statements are sent as plain SQL.
+      // A rejected prepared statement wasn't executed. Its retry and all later statements are sent as plain SQL.
       if (isPreparedStatementRejected(error)) {
         this.#Query = null;
       }

@@ -16,7 +16,10 @@ export interface SendOptions {
   readonly sendUnprepared: () => Promise<Row[]>;
 }
 
-/** MikroORM 7's connection, used below its `execute`, which inlines parameter values into the SQL. */
+/**
+ * The low-level methods of MikroORM 7's connection. Its `execute` inlines parameter values into the SQL, so it can't
+ * send prepared statements.
+ */
 export interface KyselyConnection {
   ensureConnection(): Promise<void>;
   getClient(): Kysely;
@@ -31,7 +34,7 @@ export interface Kysely {
   getExecutor(): { provideConnection<T>(work: (connection: RawConnection) => Promise<T>): Promise<T> };
 }
 
-/** A driver connection. The object stays the same for the connection's lifetime. */
+/** Kysely's wrapper of one database connection. It stays the same object, so it can key per-connection state. */
 export interface RawConnection {
   executeQuery(
     query: { readonly sql: unknown; readonly parameters: readonly unknown[] },
@@ -69,7 +72,7 @@ export async function onConnection<T>(
 
   try {
     return await executor.provideConnection(raw => {
-      // Check the timeout first, so that a timed-out statement is neither sent nor logged.
+      // `onAcquired` throws if the wait for the connection timed out. The statement is then neither sent nor logged.
       onAcquired();
       return connection.executeQuery(query, () => work(raw), { query: sql, params });
     });

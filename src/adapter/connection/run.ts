@@ -20,7 +20,10 @@ export function runOn(em: EntityManager, transaction: unknown, prepared: Prepare
     });
 }
 
-/** Sends statements on any connection, and calls `onAcquired` once it is acquired (immediately on MikroORM 6). */
+/**
+ * Sends statements on any connection, and calls `onAcquired` once it is checked out. On MikroORM 6, which checks it out
+ * inside the statement, `onAcquired` is called immediately.
+ */
 export function runWithAcquireHook(
   em: EntityManager,
   onAcquired: () => void,

@@ -4,8 +4,9 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import { sessionWithin, type Session } from '../sql/session.ts';
 
 /**
- * Wraps a session so that each read has the dialect's server-side statement timeout, if it has one. The setting is
- * transaction-local, so it doesn't affect the application's next statement on the connection, even behind a pooler.
+ * Wraps a session so that each read has a server-side statement timeout: at most 3 s on PostgreSQL, none on SQLite. The
+ * setting is transaction-local, so it doesn't affect the application's next statement on the connection, even behind a
+ * pooler.
  *
  * @param operation the name used in the timeout error
  */

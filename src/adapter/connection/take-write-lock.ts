@@ -7,7 +7,7 @@ import type { Session } from '../sql/session.ts';
 import { withShortBusyTimeout } from '../sql/sqlite/with-short-busy-timeout.ts';
 import { sql } from '../sql/statement.ts';
 
-/** Each try waits 10 ms for the lock. */
+/** About 30 s in total: each try waits 10 ms for the lock (`withShortBusyTimeout`), then pauses for `pauseMs`. */
 const maxTries = 2000;
 const pauseMs = 5;
 /**

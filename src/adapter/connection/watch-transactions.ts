@@ -16,7 +16,7 @@ export class WatchedTransactions {
   readonly #connection: Connection;
   readonly #client: Kysely;
 
-  /** @param transaction the open transaction, if any, because it holds the only connection */
+  /** @param transaction the open transaction, if any. It holds the only connection, which is reached through it. */
   static async of(connection: Connection, transaction: Kysely | undefined): Promise<WatchedTransactions> {
     const watched = new WatchedTransactions(connection);
     await (transaction ?? watched.#client).getExecutor().provideConnection(async sqlite => {

@@ -18,7 +18,8 @@ const patched = new WeakSet<Connection>();
  * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no executor renews
  * its lease and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms.
  *
- * It never waits inside a transaction. That would hold the write lock for longer, and a renewal couldn't run anyway.
+ * It never waits inside a transaction. That would hold the write lock for longer, and a lease renewal couldn't run
+ * anyway: the transaction holds the only connection.
  */
 export function yieldToTimers(em: EntityManager): void {
   const connection = em.getConnection('write') as unknown as Connection;

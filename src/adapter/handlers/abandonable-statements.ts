@@ -5,8 +5,8 @@ import { clientPoolOf } from '../connection/client-pool.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
 
 /**
- * How long a statement of an abandoned job handler (one still running `abortGrace` after its timeout) may run: enough
- * for a cleanup statement or a rollback.
+ * How long a statement of an abandoned job handler (one still running after its timeout and the executor's `abortGrace`
+ * period) may run: enough for a cleanup statement or a rollback.
  */
 const allowedMs = 1000;
 const cancelTimeoutMs = 10_000;
@@ -18,7 +18,7 @@ interface Client {
 }
 
 interface Pool {
-  /** MikroORM 7. It returns nothing if it is given a callback. */
+  /** Checks out a client of a `pg` pool (MikroORM 7). Returns nothing if it is given a callback. */
   connect?: (...args: unknown[]) => Promise<Client> | undefined;
   /** MikroORM 6 */
   acquire?: () => { readonly promise: Promise<Client> };
@@ -132,8 +132,8 @@ export class AbandonableStatements {
 
 /**
  * Cancels through a connection outside the pool, which may be exhausted. The server checks each statement's age,
- * because the client may have moved on to a rollback or another borrower. A commit that waits for a replica is skipped,
- * because it would report success if it were cancelled.
+ * because the connection may meanwhile be running a rollback, or a statement of other code. A commit that waits for a
+ * replica is skipped, because it would report success if it were cancelled.
  */
 async function cancelSlowStatements(em: EntityManager, clients: () => readonly Client[]): Promise<void> {
   const pool = await clientPoolOf(em);

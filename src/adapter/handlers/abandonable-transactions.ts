@@ -28,9 +28,9 @@ interface KnexConnection {
 }
 
 /**
- * Rolls back the open transactions of a job handler when it is abandoned (still running `abortGrace` after its
- * timeout), and rejects new ones. MikroORM ends a transaction only when its callback does, so a hung handler would keep
- * its locks and its connection, which on SQLite is the only one.
+ * Rolls back the open transactions of a job handler when it is abandoned (still running after its timeout and the
+ * executor's `abortGrace` period), and rejects new ones. MikroORM ends a transaction only when its callback does, so a
+ * hung handler would keep its locks and its connection, which on SQLite is the only one.
  */
 export class AbandonableTransactions implements EventSubscriber {
   readonly #abandoned: AbortSignal;
@@ -105,7 +105,7 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   Object.assign(transaction.getExecutor(), { executeQuery: fail, stream: fail, withPlugin: fail });
   Object.assign(transaction, { savepoint: fail, releaseSavepoint: fail, commit: fail });
   Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
-  // MikroORM reports a successful commit if the transaction has `isRolledBack` set.
+  // Hide the rollback: if `isRolledBack` were set, MikroORM would report a later commit as successful.
   Object.defineProperty(transaction, 'isRolledBack', { value: false });
 }
 

@@ -62,7 +62,7 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
 function withListener<T>(clients: Client, password: unknown, cancel: () => T): T {
   const { connect } = clients;
   clients.connect = function (...args) {
-    // The pending call rejects with the same error.
+    // The error can be ignored here, because the cancel request in flight rejects with it too.
     this.on('error', () => {});
     // Kysely 0.29.2 (MikroORM 7.1.0) drops the pool's password, which isn't enumerable.
     this.password ||= password ?? null;

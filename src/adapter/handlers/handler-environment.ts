@@ -28,7 +28,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
   readonly #context: readonly EntityManager[];
 
   /**
-   * @param storeIn creates a store for the given tables, regardless of the schema of the transaction's EntityManager
+   * @param storeIn creates the job store with which `job.transactional()` writes the job's outcome. It uses the given
+   * tables, regardless of the schema of the transaction's EntityManager
    * @param context additional ORMs that handlers may use
    */
   constructor(

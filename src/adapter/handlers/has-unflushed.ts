@@ -25,7 +25,7 @@ function isStored(entity: object): boolean {
   return helper(entity).__originalEntityData !== undefined;
 }
 
-/** An entity that a transaction has deleted has no snapshot either, but is still marked as managed. */
+/** Whether a flush would insert the entity. A deleted entity has no snapshot either, but is still marked as managed. */
 function isNew(entity: object): boolean {
   const { __managed, __meta } = helper(entity);
 
@@ -72,8 +72,8 @@ function hasChangedColumn(em: EntityManager, entity: object): boolean {
     const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
     return Object.keys(changes).some(name => !identity.includes(name));
   } catch {
-    // A custom type rejected the value, so it differs from the loaded one. This check only feeds a warning and must not
-    // fail the job.
+    // A custom type rejected the value, so it differs from the loaded one. `hasUnflushed` only decides whether to warn
+    // that a job handler left changes unflushed, and must not fail the job.
     return true;
   }
 }

@@ -13,7 +13,10 @@ interface Context {
   readonly storage: { getStore(): unknown; run<T>(store: unknown, work: () => T): T };
 }
 
-/** Only ORMs with replicas or with their own `context` option have an entry. */
+/**
+ * The patches that make an ORM use these forks and read from its primary. Only ORMs with read replicas or a custom
+ * `context` option need them.
+ */
 const overridesOf = new WeakMap<Configuration, OrmOverrides>();
 
 /**
@@ -46,9 +49,9 @@ export class LazyForks extends Map<string, EntityManager> {
   }
 
   /**
-   * Overrides the application's `context` option, which replaces `RequestContext`. The EntityManager that it returns
-   * now is inherited from the code that started the executor, so the fork replaces it. A context that `work` enters
-   * itself takes precedence over the fork.
+   * Overrides MikroORM's `context` option, a function with which an application can find the current EntityManager
+   * without `RequestContext`. What it returns before `work` starts is inherited from the code that started the
+   * executor, so this map's fork replaces that. A context that `work` enters itself takes precedence over the fork.
    */
   #override<T>({ config, name }: EntityManager, work: () => T): T {
     const known = overridesOf.get(config);
@@ -88,7 +91,7 @@ export class LazyForks extends Map<string, EntityManager> {
   }
 }
 
-/** The forks of one handler, outside any transaction context. */
+/** The EntityManager forks of one job handler run. `run()` leaves any inherited `TransactionContext`. */
 export class HandlerForks<Em extends EntityManager> extends LazyForks implements LazyEm<Em> {
   handlerEnded?: () => void;
   /** False once the handler has ended. Async work that it started still has this context afterwards. */
@@ -127,8 +130,8 @@ export function isInHandlerOf(em: EntityManager): boolean {
 }
 
 /**
- * Calls a `context` option inside an empty `RequestContext`, to detect whether it reads that context and which
- * EntityManager it finds elsewhere.
+ * Calls an ORM's `context` option (its lookup of the current EntityManager) inside an empty `RequestContext`, to detect
+ * whether it reads that context and which EntityManager it finds elsewhere.
  */
 function probe(context: (name: string) => EntityManager | undefined, name: string) {
   let usesRequestContext = false;

@@ -30,7 +30,10 @@ interface TestBenchDeps {
   readonly logger: Logger;
 }
 
-/** The database backend of the testing kit. Runs on the library's own connections or in the test's transaction. */
+/**
+ * The database access behind `drain()` and `staged()` of `testJobs()`. Runs in the test's open transaction if it is
+ * given one, and otherwise on pooled connections.
+ */
 export class MikroOrmTestBench implements TestBench<EntityManager> {
   readonly clock: SettableClock;
   readonly logger: Logger;

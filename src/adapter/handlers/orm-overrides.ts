@@ -34,7 +34,10 @@ export class OrmOverrides {
     return this.#choose.run(choose, work);
   }
 
-  /** The driver and the query builder read this option for every query that names no `connectionType`. */
+  /**
+   * Makes `preferReadReplicas` false inside `run()`. A getter suffices, because the driver and the query builder read
+   * the option for every query that names no `connectionType`.
+   */
   #preferPrimary(config: Configuration): void {
     let configured = config.get('preferReadReplicas');
 

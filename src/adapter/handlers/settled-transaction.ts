@@ -26,7 +26,7 @@ export function settledTransaction<Em extends EntityManager, T>(
     await handleCancelClientErrors(transaction);
     const result = await new OwnTransaction(transaction).work(async () => {
       const returned = await work(transaction as Em);
-      // Flush before settling, so that a flush error occurs while the attempt is still running.
+      // Flush before the outcome is stored, so that a flush error occurs while the attempt is still running.
       await transaction.flush();
 
       return returned;

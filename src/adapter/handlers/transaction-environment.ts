@@ -33,7 +33,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     return { connections: null };
   }
 
-  /** The test's own transaction doesn't count as the handler's. */
+  /** Throws inside a transaction that the handler opened. The test's transaction around the handler is allowed. */
   refuseTransaction(em: Em, operation: string, advice: string): void {
     if (TransactionContext.getEntityManager(em.name) !== em) {
       throw new AmbientTransactionError(operation, advice);
@@ -65,7 +65,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
     const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, work, settle);
-    // An executor would have committed this by now, so a later statement that fails must not undo it.
+    // An executor would have committed `job.transactional()` by now. If a later statement of the handler fails,
+    // `inSavepoint` rolls back only to this savepoint.
     await new TransactionSession(em, null).write(sql`savepoint durable_job_settled`);
     this.#settled.add(em);
 
@@ -85,7 +86,8 @@ async function inSavepoint<T>(
     (error: unknown): Outcome<T> => ({ threw: true, error }),
   );
   em.clear();
-  // A savepoint that the handler left open can only be rolled back together with this one.
+  // An abandoned handler (one that didn't stop after its timeout) may have left a savepoint open. That can only be
+  // rolled back together with this one, by throwing.
   if (!settled.has(em)) {
     abandoned?.throwIfAborted();
   }

@@ -5,8 +5,8 @@ import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } fr
 const keepAliveMs = 60_000;
 
 /**
- * Connects a dedicated client outside the application's pool, with the pool's options. Returns null if the driver
- * exposes no pool.
+ * Connects a dedicated client for LISTEN outside the application's pool, with the pool's options. Returns null if the
+ * driver exposes no pool.
  *
  * @param connectionString an alternative address, for when the pool connects to a pooler that doesn't support LISTEN
  * @param stopped aborts connecting, so that an unresponsive server doesn't block shutdown

@@ -13,7 +13,7 @@ import type { OwnSession } from '../connection/own-session.ts';
 /** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
 interface LocalHints {
   readonly listeners: Set<HintListener>;
-  /** The sender id in NOTIFY payloads. Notifications with this id were already delivered in process. */
+  /** The sender id in NOTIFY payloads. A NOTIFY with this id is ignored: `listeners` have already had it directly. */
   readonly sender: string;
 }
 

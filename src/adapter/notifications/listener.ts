@@ -33,7 +33,7 @@ const heartbeatTimeoutMs = 3000;
  */
 export class Listener {
   readonly #deps: ListenerDeps;
-  /** A private channel for heartbeats. */
+  /** The channel on which this listener sends itself heartbeats. The random name keeps other listeners off it. */
   readonly #heartbeatChannel = `durable_job_${randomUUID().replaceAll('-', '')}`;
   readonly #backOff = new Backoff(firstRetryMs, maxRetryMs);
   #isFailing = false;

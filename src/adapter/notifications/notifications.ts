@@ -7,7 +7,11 @@ import type { Run } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 import { Listener } from './listener.ts';
 
-/** The NOTIFY payload. `from` lets the sender ignore its own notifications. */
+/**
+ * The NOTIFY payload. `from` lets the sender ignore its own notifications. The other fields say what happened: jobs are
+ * `due`, `recurring` jobs changed, a queue with a concurrency limit has `room`, an outbox `message` can be sent, or
+ * running jobs got a `cancel` request.
+ */
 interface Notification {
   readonly from: string;
   readonly due?: true;
@@ -21,7 +25,7 @@ interface NotificationsDeps {
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
   readonly run: () => Run | null;
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
-  /** The sender id. Shared only by senders that already reach each other in process. */
+  /** The payload's `from`. Shared by the `Jobs` instances on one ORM, which notify each other without the database. */
   readonly sender: string;
   /** Receives the hints (wake-up notifications) from other processes. */
   readonly onHint: (hint: Hint) => void;

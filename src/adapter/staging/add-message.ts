@@ -8,8 +8,8 @@ import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { CallerDeps } from './caller-transaction.ts';
 
 /**
- * Adds an outgoing message in the caller's transaction. The outbox relays (`jobs.relay()`), which publish it, are
- * notified after the outermost commit.
+ * Implements `jobs.outbox.add()`: stores an outgoing message in the application's open transaction. The outbox relays
+ * (`jobs.relay()`), which publish it, are notified after the outermost commit.
  */
 export async function addMessage(
   { em: own, parts, commits }: CallerDeps,

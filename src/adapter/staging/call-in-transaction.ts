@@ -5,8 +5,8 @@ import { enclosingTransaction } from '../transactions/staging-transaction.ts';
 import { trackCall } from '../transactions/unhandled-rejections.ts';
 
 /**
- * Ties an application call to the enclosing transaction, so that an unhandled rejection prevents the commit, even if
- * the call fails before any SQL.
+ * Runs a call such as `jobs.stage()` so that, if it rejects and nobody handles that (a forgotten `await`), the
+ * enclosing transaction can't commit. This holds even if the call fails before any SQL.
  */
 export function callInTransaction<T>(
   { em: own, commits }: CallerDeps,

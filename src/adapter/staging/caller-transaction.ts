@@ -5,7 +5,10 @@ import type { StoreDeps } from '../store/store-deps.ts';
 import type { Tables } from '../sql/tables.ts';
 import type { CommitWatch } from './commit-watch.ts';
 
-/** Dependencies of calls in the caller's transaction. */
+/**
+ * What `jobs.stage()`, `jobs.outbox.add()` and `jobs.scope(…).in(em)` need to work in a transaction that the
+ * application has opened. `commits` defers their notifications and events until that transaction commits.
+ */
 export interface CallerDeps {
   /** The ORM's global EntityManager, used to detect an EntityManager of another ORM. */
   readonly em: EntityManager;
@@ -35,8 +38,8 @@ export function storeInTransaction(
 }
 
 /**
- * The dependencies of a store in an open transaction. Notifications and events are deferred until the commit, because
- * other connections can't see the changes before then.
+ * Copies `parts` so that a store built from them runs its SQL in `transaction`. Notifications and events are deferred
+ * until the commit, because other connections can't see the changes before then.
  */
 export function transactionParts(
   parts: StoreDeps,

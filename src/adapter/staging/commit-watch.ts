@@ -14,18 +14,22 @@ import {
 import type { PostCommitWork } from '../store/post-commit-work.ts';
 import type { Tables } from '../sql/tables.ts';
 
-/** Receives the tables that the transaction wrote to, because a forked EntityManager may use a different schema. */
+/**
+ * Does the post-commit work: notifies executors of due jobs and resolves job dependencies. Receives the tables that the
+ * transaction wrote to, because a forked EntityManager may use a different schema.
+ */
 type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
 
 /**
  * Runs callbacks after the outermost commit of a transaction, and not after a flush, a savepoint release or a rollback.
  *
- * It must see a transaction begin. So it subscribes to the ORM's event manager, which forks share and transactions
- * copy, and adds itself to the ORM's `subscribers` option for forks that get a fresh event manager.
+ * It must see each savepoint begin, to record its parent. So it subscribes to the ORM's event manager, which forks
+ * share and transactions copy, and adds itself to the ORM's `subscribers` option for forks that get a fresh event
+ * manager.
  */
 export class CommitWatch implements EventSubscriber {
   readonly #onCommit: OnCommit;
-  /** The post-commit work of each root transaction. */
+  /** What `onCommit` will receive for each outermost transaction, by the tables that it wrote to. */
   readonly #work = new WeakMap<DriverTransaction, Map<Tables, PostCommitWork>>();
   /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
   readonly #callbacks = new WeakMap<DriverTransaction, CommitCallback[]>();
@@ -94,15 +98,18 @@ export class CommitWatch implements EventSubscriber {
     }
   }
 
-  /** Waits for pending calls. Otherwise a `jobs.stage()` that wasn't awaited could be half committed. */
+  /**
+   * Waits for the library's unfinished calls in this transaction. Otherwise a `jobs.stage()` that wasn't awaited could
+   * be half committed.
+   */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
     await pendingCalls(transaction as DriverTransaction);
     await throwUnhandled(transaction as DriverTransaction);
   }
 
   /**
-   * Blocks further statements and waits for pending ones. A statement sent after the rollback would autocommit or run
-   * in an unrelated transaction.
+   * Rejects the library's further statements in this transaction and waits for pending ones. A statement sent after the
+   * rollback would autocommit or run in an unrelated transaction.
    */
   async beforeTransactionRollback({ transaction }: TransactionEventArgs): Promise<void> {
     markEnded(transaction as DriverTransaction);

@@ -8,7 +8,10 @@ import { serialize } from '../transactions/serialize.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
-/** Controls jobs in the caller's open transaction. Executors and listeners are notified after the outermost commit. */
+/**
+ * Implements `jobs.scope(…).in(em)`: job operations such as `cancel()` in the application's open transaction. Executors
+ * and event listeners are notified after the outermost commit.
+ */
 export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): JobControl {
   const { em: own, parts, commits, events } = callers;
   const withStores: Parameters<typeof jobControlOf>[1] = async (operation, work) => {

@@ -11,8 +11,8 @@ import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
 /**
- * Enqueues jobs in the caller's transaction, without flushing the EntityManager. Executors are notified after the
- * outermost commit.
+ * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
+ * Executors are notified after the outermost commit.
  */
 export async function stage(
   { em: own, parts, commits, events }: CallerDeps,

@@ -22,8 +22,9 @@ const resolvingStates: ReadonlySet<string> = new Set(['succeeded', 'failed', 'ca
 type EndedJobRow = JobStateRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
 
 /**
- * Half the lock timeout of `dialect.touchParents`, which updates the running parents of newly committed children, so
- * that the statement that finishes a parent notices that it has children.
+ * When storing a job's outcome counts as slow (see `afterWait`): half the 2 s lock timeout of `dialect.touchParents`.
+ * That updates the running parents of newly committed children, so that the statement that finishes a parent notices
+ * that it has children.
  */
 const longWait: Micros = 1_000_000;
 
@@ -68,7 +69,10 @@ export class Continuations {
     return this.#clock.now() - began < longWait ? ended : ended.map(row => ({ ...row, is_parent: true }));
   }
 
-  /** Resolves children. Must run after the statement that finished the parents, which can't see their new states. */
+  /**
+   * Queues or cancels the children of these jobs. This takes a separate, later statement, because the one that finished
+   * the parents can't see their new states.
+   */
   async afterFinish(ended: readonly EndedJobRow[]): Promise<void> {
     const keys = ended.filter(isAwaited).map(row => [row.scope_hash, row.id] as const);
     if (this.#deferUntilCommit === undefined) {
@@ -110,7 +114,10 @@ export class Continuations {
     }
   }
 
-  /** A deleted job counts as cancelled. It had no awaiting child, but one may have been submitted meanwhile. */
+  /**
+   * Cancels the children of deleted jobs, which count as cancelled parents. A job with an awaiting child isn't deleted,
+   * but a child may have been submitted during the deletion.
+   */
   async afterDeletion(deleted: readonly JobStateRow[]): Promise<void> {
     await this.afterFinish(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
@@ -138,7 +145,7 @@ export class Continuations {
         const { queued, cancelled } = await this.#resolve({ of: 'children', keys, limit: pageSize });
         answer.queued += queued;
         answer.cancelled += cancelled;
-        // A full page can update fewer rows if other callers have resolved some of them concurrently.
+        // Stop only below half a page: a full page updates fewer rows if other processes resolve some concurrently.
         if (queued + cancelled < pageSize / 2) {
           break;
         }

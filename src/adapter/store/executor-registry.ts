@@ -17,7 +17,7 @@ import {
 } from '../sql/attempts/executors.ts';
 import { orphanedJobs, runningJobs } from '../sql/attempts/running-jobs.ts';
 
-/** More attempts than any executor runs. */
+/** The row limit for reading one executor's running attempts, set far above any real concurrency. */
 const maxHeld = 100_000;
 
 /** Stores the registered executors and their leases. An executor that doesn't renew its lease counts as dead. */

@@ -16,7 +16,7 @@ const maxRefusals = 100;
 export class ExpiredJobs {
   readonly #session: Session;
   readonly #delete: (prunable: Prunable) => Promise<number>;
-  /** The last row that was tried by key. The next call continues after it. */
+  /** Per job state, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
   readonly #positions = new Map<FinishedState, ExpiredRow>();
 
   constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<number>) {

@@ -8,7 +8,7 @@ import type { Row } from '../sql/session.ts';
 export interface HeldAttempt {
   readonly attempt: Attempt;
   readonly executorId: string;
-  /** The row id of the job, as returned when the attempt started. */
+  /** The database's row id of the job when the attempt started, by which its success is later written. */
   readonly rowId: string;
   readonly keep: Keep;
   /** Whether the queue has a concurrency limit, so that ending the attempt frees capacity. */
@@ -61,15 +61,15 @@ export class HeldAttempts {
     }
   }
 
-  /** Which of the job's rows to keep if this attempt succeeds without a result. */
+  /** What to keep if this attempt succeeds without a result: the job and attempt rows, only the job, or nothing. */
   rowsToKeep({ token }: AttemptRef): Keep {
     const held = this.#byToken.get(token);
     return held === undefined ? 'everything' : rowsToKeep(held);
   }
 
   /**
-   * Selects the successes, grouped by the statement that settles them. Returns none if an attempt is settled twice,
-   * because the first settlement must win.
+   * Selects the successes of attempts held here, in groups that one statement can write (see `Group`). Returns none if
+   * `settlements` has two outcomes for one attempt, because the first must win.
    */
   successesAmong(settlements: readonly Settlement[]): Successes[] {
     const groups = new Map<Group, { rowIds: string[]; tokens: string[]; keep: Keep; results: ResultRow[] | null }>();
@@ -111,7 +111,10 @@ export function heldAttempt(attempt: Attempt, row: Row, executorId: string, hasC
 
 type Success = Extract<Settlement, { outcome: 'succeeded' }>;
 
-/** Successes with a result or a final progress to store, or plain ones by the rows that they keep. */
+/**
+ * Which successes share a statement: `'results'` for those with a result or a final progress to store, and otherwise
+ * those with the same `keep` option.
+ */
 type Group = 'results' | Keep;
 
 function groupOf({ resultRef, progress }: Success, held: HeldAttempt): Group {

@@ -35,7 +35,7 @@ import { StoredStatistics } from './statistics/stored-statistics.ts';
 import { MikroOrmLaneQueries } from './lanes/mikro-orm-lane-queries.ts';
 import type { StoreDeps } from './store-deps.ts';
 
-/** Read queries: single-job lookups and the admin API. */
+/** The job store's queries: lookups by key, lists, searches and counts, plus the audit log and statistics. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
   readonly #session: Session;
   readonly #searching: Session;

@@ -201,7 +201,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
 
   /**
    * Creates a job for each occurrence (scheduled run) of these recurring jobs. The caller must hold the locks on the
-   * recurring rows, so that two callers can't both find no active job.
+   * recurring rows, so that with `overlap: 'skip'` two callers can't both find no unfinished job and each create one.
    *
    * @returns the created jobs, by recurring job key
    */

@@ -3,11 +3,11 @@ import type { DueLanes } from '../../core/contracts/due-lane.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 
-/** The work that remains after a transaction commits. */
+/** What to do after a transaction that changed jobs commits: resolve job dependencies and notify executors. */
 export interface PostCommitWork {
-  /** Jobs that wait for parents. */
+  /** Jobs that wait for their parents (the jobs they depend on). The parents' states are checked again. */
   readonly awaiting: readonly RowKey[];
-  /** Jobs that have ended and may have children. */
+  /** Jobs that have ended. Any jobs that wait for them are queued or cancelled. */
   readonly ended: readonly RowKey[];
   /** The lanes (queue + name + version + priority) in which jobs became due. */
   readonly lanes: DueLanes;

@@ -8,7 +8,10 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import type { HeldAttempts } from './held-attempts.ts';
 import type { PostCommitWork } from './post-commit-work.ts';
 
-/** Dependencies of job state transitions, on the library's own connections or inside a transaction. */
+/**
+ * What the code that changes job states (cancel, retry, storing an outcome) needs. `session` runs its SQL on pooled
+ * connections or in an open transaction, and `hints` sends the notifications that wake executors.
+ */
 export interface TransitionDeps {
   readonly session: Session;
   readonly dialect: SqlDialect;
@@ -20,15 +23,15 @@ export interface TransitionDeps {
   /** Called with jobs that no longer wait for their parents, after the commit. */
   readonly emitResolved?: ((jobs: readonly ResolvedJob[]) => void) | undefined;
   /**
-   * Set in a transaction that the caller commits. Records finished jobs that may have children (jobs that depend on
-   * them), and jobs that are awaiting their parents again, so that their dependencies are resolved after the commit.
-   * Resolving earlier would miss a child committed meanwhile, and two parents that finish concurrently would each see
-   * the other as running.
+   * Set if `session` is in a transaction that other code commits, as for `jobs.scope(…).in(em)`. Records finished jobs
+   * that may have children (jobs that depend on them), and jobs that are awaiting their parents again, so that their
+   * dependencies are resolved after the commit. Resolving earlier would miss a child committed meanwhile, and two
+   * parents that finish concurrently would each see the other as running.
    */
   readonly deferUntilCommit?: (left: Partial<PostCommitWork>) => void;
 }
 
-/** Dependencies of a store. */
+/** What the stores of jobs, queues, recurring jobs and messages are constructed with. */
 export interface StoreDeps extends TransitionDeps {
   /** The session for searches and other long admin reads. @default `session` */
   readonly searching?: Session;

@@ -3,8 +3,8 @@ import type { Run, Session } from '../sql/session.ts';
 
 /**
  * Runs a transaction that locks rows every executor needs, such as recurring jobs or a queue with a concurrency limit,
- * under an idle timeout. Otherwise, if the process froze or its machine vanished, PostgreSQL would hold the locks until
- * TCP times out and block all other executors.
+ * with an `idle_in_transaction_session_timeout` of at most 15 s. Otherwise, if the process froze or its machine
+ * vanished, PostgreSQL would hold the locks until TCP times out and block all other executors.
  */
 export function withIdleTimeout<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
   return session.atomically(async run => {

@@ -28,7 +28,7 @@ export function markEnded(transaction: DriverTransaction): void {
   ended.add(transaction);
 }
 
-/** Marks a transaction as open again after its rollback was rejected. */
+/** Undoes `markEnded` when the library rejects an `em.rollback()` by the application, so the transaction goes on. */
 export function markOpen(transaction: DriverTransaction): void {
   ended.delete(transaction);
 }

@@ -4,8 +4,8 @@ import { rootOf, type DriverTransaction } from './open-transaction.ts';
 const lastCalls = new WeakMap<DriverTransaction, Promise<unknown>>();
 
 /**
- * Serializes the calls on one transaction. A `jobs.stage()` call may take several statements, and deletes its inserts
- * if it fails. A second call in between could return one of those jobs.
+ * Runs the library's calls on one transaction one at a time, in call order. A `jobs.stage()` call may take several
+ * statements, and deletes its inserts if it fails. A second call in between could return one of those jobs.
  */
 export function serialize<T>(transaction: DriverTransaction, work: () => Promise<T>): Promise<T> {
   const root = rootOf(transaction);

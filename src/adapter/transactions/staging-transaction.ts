@@ -2,7 +2,7 @@ import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { EntityManagerMismatchError, InvalidOptionError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { hasOpenTransaction, isWithinOpenTransaction } from './open-transaction.ts';
 
-/** Describes the calling operation for error messages. */
+/** The texts with which the errors of `stagingTransaction` name the public method that was called. */
 export interface TransactionUse {
   readonly operation: string;
   /** A sample call that shows how to pass the EntityManager. */

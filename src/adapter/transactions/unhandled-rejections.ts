@@ -8,7 +8,7 @@ interface Rejection {
 }
 
 interface Calls {
-  /** Resolves when all calls made so far have settled. */
+  /** Resolves when all calls that `trackCall` has tied to the transaction so far have settled. */
   settled: Promise<unknown>;
   /** The rejections of those calls. */
   readonly rejections: Rejection[];
@@ -20,9 +20,9 @@ interface Calls {
 const callsOf = new WeakMap<DriverTransaction, Calls>();
 
 /**
- * Ties an application call to a transaction. Code that awaits or catches the returned promise handles a rejection
- * itself. An unhandled rejection (a forgotten `await`) would crash the process while the rest of the transaction
- * commits, so `throwUnhandled` throws it before the commit instead.
+ * Ties a call such as `jobs.stage()` to the transaction that it was made in. Code that awaits or catches the returned
+ * promise handles a rejection itself. An unhandled rejection (a forgotten `await`) would crash the process while the
+ * rest of the transaction commits, so `throwUnhandled` throws it before the commit instead.
  */
 export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
   // MikroORM 6 emits no event for a savepoint rollback, so the savepoint must record it.

@@ -7,7 +7,7 @@ import type { StoreDeps } from '../store-deps.ts';
 
 /** Entries per insert, to stay within the limit on bound parameters. */
 const insertBatchSize = 500;
-/** The loggers that have already warned about the missing table. */
+/** The loggers that have already warned that the audit table is missing, so that each warns only once. */
 const warned = new WeakSet<object>();
 
 export type AuditDeps = Pick<StoreDeps, 'session' | 'searching' | 'dialect' | 'creationClock' | 'logger'>;
@@ -20,7 +20,10 @@ export class AuditTrail {
     this.#deps = deps;
   }
 
-  /** Returns a `Run` that executes a change and writes one audit entry per returned row, if there is an actor. */
+  /**
+   * Returns a `Run` that executes a change and writes one audit entry per returned row, if `by` names the operator who
+   * made it (`actor`).
+   */
   write<R extends Row>(by: DoneBy, noteOf: (row: R) => AuditNote): Run {
     const { write, atomically } = this.#deps.session;
     if (!by.actor) {
@@ -91,8 +94,8 @@ export class AuditTrail {
   }
 
   /**
-   * Not cached: a new version of the library may run before the migration that creates the table, and an application
-   * may have one schema per tenant.
+   * Whether the audit table exists. Not cached: a new version of the library may run before the migration that creates
+   * the table, and an application may have one schema per tenant.
    */
   async #hasTable(run: Run): Promise<boolean> {
     const { session, dialect, logger } = this.#deps;

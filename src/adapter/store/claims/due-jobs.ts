@@ -28,7 +28,7 @@ import { withIdleTimeout } from '../with-idle-timeout.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
-  /** The position of the last claimed job, if the claim covered a single lane. */
+  /** The due and creation times of the last claimed job, if the claim covered a single lane (see `DueJobs`). */
   readonly last: LanePosition | null;
 }
 
@@ -38,8 +38,9 @@ const nothing: Claimed = { attempts: [], last: null };
  * Claims due jobs by lane (queue + name + version + priority), in two steps: a read-only poll query (`pollLanes`),
  * which is all that an idle poll sends, then a claim from the lanes that it found due. While claims return full
  * batches, later claims reuse those lanes and resume from the last position, for 50 ms or as long as the poll query
- * took, if that is longer. A claim reads only the lanes whose jobs come first. Queues with a concurrency limit (cap)
- * are claimed under a lock on their queue row; other queues don't pay for that.
+ * took, if that is longer. A claim reads only the lanes whose jobs come first: by highest priority, then earliest due
+ * time, then oldest. Queues with a concurrency limit (cap) are claimed under a lock on their queue row; other queues
+ * don't pay for that.
  */
 export class DueJobs {
   readonly #session: Session;
@@ -66,7 +67,10 @@ export class DueJobs {
     return this.#claim(request, now);
   }
 
-  /** Drops the state of an executor that has stopped claiming and whose attempts have ended or are lost. */
+  /**
+   * Drops the cached lanes and in-memory attempt records of an executor that has stopped claiming and whose attempts
+   * have ended or are lost.
+   */
   forget(executorId: string): void {
     this.#laneCaches.delete(executorId);
     this.#held.forget(executorId);
@@ -140,8 +144,8 @@ export class DueJobs {
   async #pollAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     const statement = pollLanes(this.#session.tables, request, now);
-    // Use a prepared statement only while draining a backlog. An idle executor would pay an extra statement per poll to
-    // refresh the plan.
+    // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
+    // pay an extra statement per poll to discard them.
     const isBusy = this.#laneCaches.has(executorId);
     this.#laneCaches.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
@@ -172,8 +176,9 @@ export class DueJobs {
   }
 
   /**
-   * Starts with as many lanes as jobs are requested, because the first job of each precedes all jobs of later lanes.
-   * Moves on to later lanes only if jobs are locked by other callers or held back by a concurrency limit.
+   * Claims from `due`, which is sorted by each lane's next job. For n jobs it starts with the first n lanes, because
+   * their n next jobs precede all jobs of later lanes. Moves on to later lanes only if jobs are locked by other callers
+   * or held back by a concurrency limit.
    */
   async #claimInSteps(
     request: ClaimRequest,
@@ -263,7 +268,10 @@ function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => b
     definitions.some(definition => definition.name === name && definition.version === version);
 }
 
-/** Orders attempts from several claim steps. The sort is stable, so ties keep their order. */
+/**
+ * Orders the attempts of several claim statements by highest priority, then earliest due time. The sort is stable, so
+ * ties keep their order.
+ */
 function byDueTime(a: Attempt, b: Attempt): number {
   return b.priority - a.priority || a.scheduledFor - b.scheduledFor;
 }

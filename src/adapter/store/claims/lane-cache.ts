@@ -4,15 +4,15 @@ import type { PolledLane } from './polled-lane.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 
 /**
- * Cached lanes (queue + name + version + priority) that filled the last claim, and the period in which they can be
- * claimed from without another poll query (the query that finds the lanes with due jobs).
+ * Cached lanes (queue + name + version + priority) from which the last claim got as many jobs as it asked for, and the
+ * period in which they can be claimed from without another poll query (the query that finds the lanes with due jobs).
  */
 export interface LaneCache {
-  /** Ordered by their first jobs at the time of the poll query. */
+  /** Sorted by each lane's next job as the poll query saw it: highest priority, then earliest due time, then oldest. */
   readonly lanes: readonly PolledLane[];
-  /** The number of leading lanes already claimed from. The position of their next jobs is unknown. */
+  /** How many of the first `lanes` were already claimed from. The due times of their next jobs are unknown. */
   readonly begun: number;
-  /** The position of the last claimed job, if there is a single lane. */
+  /** The due and creation times of the last claimed job, where the next claim resumes. Only for a single lane. */
   readonly from: LanePosition | null;
   readonly isHeldBack: boolean;
   readonly since: Micros;
@@ -33,7 +33,10 @@ export function cacheExpiry(askedAt: Micros, answeredAt: Micros): Micros {
   return answeredAt + Math.min(Math.max(minCacheTtl, answeredAt - askedAt), maxCacheTtl);
 }
 
-/** Also false after the clock was set back. Otherwise uncached lanes would starve until it caught up. */
+/**
+ * Whether the cache can still be used. Also false after the clock was set back. Otherwise uncached lanes would starve
+ * until it caught up.
+ */
 export function isFresh({ since, until }: LaneCache, now: Micros): boolean {
   return now >= since && now < until;
 }
@@ -53,8 +56,8 @@ export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonl
 }
 
 /**
- * Updates the cache after a full claim. Lanes with a higher priority than its last job must be empty, so they are
- * dropped.
+ * Updates the cache after a claim that got all the jobs it asked for. Lanes with a higher priority than its last job
+ * must be empty, so they are dropped.
  */
 export function cacheAfter(
   cache: LaneCache,

@@ -7,7 +7,7 @@ import type { Lane, LanePosition } from '../../sql/dialect.ts';
  * and its queue's settings.
  */
 export interface PolledLane extends Lane {
-  /** The position of the lane's first job. */
+  /** The due and creation times of the lane's first job: the one due earliest, and among those the oldest. */
   readonly first: LanePosition;
   /** Whether the first job is due but can't be started, because it has no attempts left or has a cancel request. */
   readonly isBlocked: boolean;
@@ -60,7 +60,10 @@ export interface LaneGroup {
   readonly lanes: readonly Lane[];
 }
 
-/** Groups lanes, given in claim order, by priority: one group per queue with a concurrency limit, one for the rest. */
+/**
+ * Groups lanes, given in `byFirstJob` order. Within each priority there is one group per queue with a concurrency
+ * limit, and one for the rest.
+ */
 export function groupsByUrgency(due: readonly Lane[]): LaneGroup[] {
   const groups = new Map<string, LaneGroup>();
   for (const lane of due) {

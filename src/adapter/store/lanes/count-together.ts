@@ -7,7 +7,7 @@ import type { Reads } from './find-lanes.ts';
 
 /** The budget of index entries to read across all lanes (queue + name + version + priority). */
 const maxEntries = 100_000;
-/** The first-pass limit. Most lanes have fewer jobs, which leaves budget to count the others further. */
+/** The most jobs per lane that the first pass counts. Most lanes have fewer, which leaves budget for the others. */
 const firstCount = 20;
 const laneBatchSize = 200;
 
@@ -41,8 +41,8 @@ export async function countTogether(
 }
 
 /**
- * Sums the jobs of the lanes, up to `upTo`. The budget truncates counts only when their total already exceeds any
- * `upTo` that callers pass.
+ * Sums the jobs of the lanes, up to `upTo`. The budget truncates counts only when their total already exceeds 10,000,
+ * the highest `upTo` that callers pass.
  */
 export async function sumTogether(
   session: Reads,
@@ -61,7 +61,7 @@ export function firstLimitOf(lanes: number, most: number): number {
   return Math.max(1, Math.min(firstCount, most, Math.floor(maxEntries / 4 / lanes)));
 }
 
-/** The second-pass limit: the unused budget, divided among the truncated counts. */
+/** The second-pass limit per lane: the unused budget, divided among the counts that hit the first-pass limit. */
 export function nextLimitOf(counted: readonly CountedLane[], most: number): number {
   const cut = counted.reduce((sum, lane) => sum + Number(lane.hasMoreDue) + Number(lane.hasMoreScheduled), 0);
   return Math.min(most, Math.floor((maxEntries - sumOf(counted)) / cut));

@@ -5,7 +5,10 @@ import { dateOf, type Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../../sql/dialect.ts';
 import type { Row } from '../../sql/session.ts';
 
-/** A lane (queue + name + version + priority) with job counts that may be truncated. */
+/**
+ * A lane (queue + name + version + priority) with its numbers of due and of scheduled (not yet due) jobs. Counting
+ * stops at a limit; `hasMoreDue` and `hasMoreScheduled` say whether there are more.
+ */
 export interface CountedLane extends LaneKey, Omit<Lane, 'firstDueAt'> {
   readonly firstDueAt: Micros;
 }
@@ -29,7 +32,7 @@ export function toLaneKey(row: Row): LaneKey {
   return { queue, name, version, priority: Number(row.priority) };
 }
 
-/** Merges priorities, because a lane in the public API is queue + name + version. */
+/** Sums the lanes that differ only in priority, because a lane in the public API is queue + name + version. */
 export function lanesOf(counted: readonly CountedLane[]): Lane[] {
   return summedBy(counted, ({ queue, name, version }) => JSON.stringify([queue, name, version]))
     .map(({ priority: _, firstDueAt, ...lane }) => Object.freeze({ ...lane, firstDueAt: dateOf(firstDueAt) }))

@@ -3,7 +3,10 @@ import { beforeAllLanes, type LaneKey, type SqlDialect } from '../../sql/dialect
 import type { Session } from '../../sql/session.ts';
 import { toLaneKey } from './counted-lane.ts';
 
-/** Bounds the lanes (queue + name + version + priority) found. Only something like one queue per job reaches it. */
+/**
+ * The most lanes (queue + name + version + priority) that `findLanes` returns. An application reaches it only if it
+ * does something like creating a queue per job.
+ */
 export const maxLanes = 10_000;
 /** Lanes per statement. On SQLite a statement blocks the event loop. */
 const laneBatchSize = 200;

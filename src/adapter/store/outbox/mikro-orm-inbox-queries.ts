@@ -21,7 +21,7 @@ import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
-/** The admin API's reads and updates of received messages. */
+/** The SQL behind `jobs.inbox`: lists and replays dead-lettered incoming messages, and finds stuck consumers. */
 export class MikroOrmInboxQueries implements InboxQueries {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -75,7 +75,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
         return found.length > 0 ? 'not_dead_lettered' : 'not_found';
       }
 
-      // Another application may send messages with the same ids.
+      // Resend from this outbox only if it holds the very same message: another application may use the same ids.
       const [sent] = await run(readMessage(tables, messageId));
       const document = sent?.document as string | undefined;
       const isSame =

@@ -27,7 +27,7 @@ import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
-/** The admin API's reads and updates of outgoing messages. */
+/** The SQL behind the operator methods of `jobs.outbox`: lists, counts, resends and discards outgoing messages. */
 export class MikroOrmOutboxQueries implements OutboxQueries {
   readonly #session: Session;
   readonly #audit: AuditTrail;
@@ -103,7 +103,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     const how = { actor: by.actor ?? null, limit, now: this.#clock.now() };
     const changed = await write(statement(this.#session.tables, filter, how));
     if (changed.length > 0) {
-      // Notify after a discard too, because it unblocks the messages queued behind the discarded one.
+      // Notify after a discard too, because it unblocks the later messages with the same ordering key.
       this.#hints.send({ kind: 'message' });
     }
 

@@ -22,7 +22,7 @@ import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { RefusedRows } from './refused-rows.ts';
 
-/** How long claims resume from the cursor before they scan from the beginning again. */
+/** How long claims resume from `#cursor` before they scan from the beginning again. */
 const cursorTtl: Micros = 1_000_000;
 
 /**
@@ -41,7 +41,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
    */
   #cursor: Micros = 0;
   #cursorSince: Micros = 0;
-  /** The ordering key at which the last scan ended. */
+  /** Where `#claimFirstOfKeys` resumes: the last ordering key (whose messages are sent in order) that it read. */
   #lastKey = '';
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
@@ -113,7 +113,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
       await this.#refused.prune.write(chosen, remove, onRefused);
     }
 
-    // Rejected rows count too, so that the caller continues with the rows after them.
+    // Rows that a constraint or trigger kept from being deleted count too, so that the caller continues with the rows
+    // after them.
     return chosen.length;
   }
 
@@ -128,7 +129,10 @@ export class MikroOrmOutboxStore implements OutboxStore {
     return this.#hints.subscribe(listener);
   }
 
-  /** One statement, unless messages must be skipped: then the ids are read first. */
+  /**
+   * Claims due messages without an ordering key, in one statement. If some must be skipped (`request.except`, or rows
+   * that a constraint or trigger refused), it reads the ids first.
+   */
   async #claimUnordered(claim: Claim): Promise<Row[]> {
     const { mark, limit, skipped } = claim;
     const rows = skipped.size > 0 ? null : await unlessRefused(this.#claimDue(mark, limit));
@@ -164,7 +168,10 @@ export class MikroOrmOutboxStore implements OutboxStore {
     return this.#claimRows({ ...mark, of: 'unordered', from: 0, limit });
   }
 
-  /** Scans the ordering keys, resuming after the last scan, until it claims a message or has seen every key. */
+  /**
+   * Claims the oldest unfinished message of each ordering key, if it is due. Reads the keys in sort order, resuming
+   * after the last scan, until it claims a message or has seen every key.
+   */
   async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
     const { mark, limit, skipped } = claim;
     const { tables, read } = this.#session;

@@ -5,7 +5,10 @@ import { isRowRejected } from '../../sql/database-errors.ts';
 import type { Row } from '../../sql/session.ts';
 
 const skipFor: Micros = 60_000_000;
-/** Bounds the failed statements per minute when every row is refused. */
+/**
+ * With this many refused rows remembered, `write` throws instead of bisecting. That bounds the failed statements per
+ * minute when every row is refused.
+ */
 const maxRows = 2000;
 
 /** Remembers, for up to a minute, the messages whose change an application's constraint or trigger has rejected. */

@@ -11,7 +11,7 @@ import { readOutboxMessages } from '../../sql/outbox/read-outbox-messages.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
 
-/** A message with its creation time, which orders it among the messages with the same key. */
+/** A message with its creation time, which orders it among the messages with the same ordering key (`key`). */
 export interface PendingMessage extends FrozenMessage {
   readonly createdAt: Micros;
 }
@@ -76,8 +76,8 @@ async function orderAfterStored(
       newest.set(key, createdAt);
     }
 
-    // Creation times may run ahead of the clock. Cap the due time at now, because nothing would wake the outbox relay
-    // (`jobs.relay()`) when the message became due.
+    // Creation times are strictly increasing, so they may run ahead of the clock. Cap the due time at now, because
+    // nothing would wake the outbox relay (`jobs.relay()`) when the message became due.
     return { ...message, createdAt, nextSendAt: Math.min(added, now) };
   });
 }

@@ -9,7 +9,10 @@ import { sql, type Statement } from '../../sql/statement.ts';
 /** The maximum number of jobs scanned in an index range (`IndexRange`) that also contains non-matching jobs. */
 const maxScanned = 10_000;
 
-/** Counts matching jobs up to `upTo`, scanning a bounded number of non-matching ones. */
+/**
+ * Counts matching jobs up to `upTo`, trying each index that fits the filter until one gives a complete count. Otherwise
+ * returns the highest partial count, with `isMore` set.
+ */
 export async function boundedCount(
   filter: JobFilter,
   upTo: number,

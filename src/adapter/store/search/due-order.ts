@@ -26,7 +26,7 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
         return read(statements.duePage(tables, { lanes, after, limit }));
       }
 
-      // Only the first `limit + 1` lanes can contain jobs of the next page.
+      // Only the `limit + 1` lanes whose next jobs are due earliest can contain jobs of the next page.
       const part = { most: limit + 1, share: sql`${limit}` };
       // Skip jobs with exactly the cursor's timestamps: they may all be listed already, so they can't fill a page.
       const later = after && { ...after, createdAt: after.createdAt + 1 };
@@ -42,7 +42,10 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
 
 const endOfTime: SearchTimes = { at: Number.MAX_SAFE_INTEGER, createdAt: Number.MAX_SAFE_INTEGER };
 
-/** The timestamps of the job at offset `count` or, if earlier, the last ones read from a lane that may have more. */
+/**
+ * Where a read of about `count` jobs ends: the due and creation times of the job at offset `count` of the merged lanes
+ * or, if earlier, the last times read from a lane that may have more.
+ */
 function mergedEnd(lanes: readonly LaneTimes[], count: number): SearchTimes | null {
   const cut = lanes.filter(({ times, share }) => times.length >= share).map(({ times }) => times.at(-1)!);
   const inOrder = lanes.flatMap(({ times }) => times).sort(compareTimes);

@@ -31,8 +31,8 @@ export interface Found extends Omit<SearchAnswer, 'jobs'> {
 
 /**
  * Finds jobs by any filter, in statements that each scan a bounded number of rows. If an index contains exactly the
- * matches, it reads that index. If a small candidate set contains all matches, it reads the whole set. Otherwise it
- * scans the index of the sort order.
+ * matches, it reads that index. If a few jobs that an index finds (`SmallSet`, for example by id) include all matches,
+ * it reads and sorts them all. Otherwise it scans the index of the sort order.
  */
 export class JobSearch {
   readonly #session: Session;
@@ -122,7 +122,10 @@ export class JobSearch {
     return sets.find((_, index) => Number(counts![`set_${index}`]) <= most) ?? null;
   }
 
-  /** All scope hashes, or null if there are too many scopes to look up the ids in each. */
+  /**
+   * The hashes of all scopes (job namespaces; ids are indexed only within a scope), or null if there are too many
+   * scopes to look up the ids in each.
+   */
   async #scopes({ ids }: JobFilter): Promise<string[] | null> {
     const { read, tables } = this.#session;
     const most = Math.min(maxScopes, Math.floor(this.#statements.maxSmallSetSize / Math.max(1, ids?.length ?? 1)));
@@ -153,7 +156,10 @@ function positionOf(row: Row, order: JobOrder): SearchPosition {
   return { at: Number(at), createdAt: Number(row.created_at), ...key };
 }
 
-/** Rechecks labels exactly. The SQL compares them as text, which over-matches labels made only of punctuation. */
+/**
+ * Rechecks the filter's metadata entries (labels) exactly. The SQL compares them as text, which over-matches labels
+ * made only of punctuation.
+ */
 function hasLabels(row: Row, labels: Readonly<Record<string, string>>): boolean {
   const metadata = storedMetadataOf(row.metadata);
   return Object.entries(labels).every(([label, value]) => metadata[label] === value);

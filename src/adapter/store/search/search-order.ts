@@ -4,13 +4,13 @@ import type { SearchStatements, SearchTimes } from '../../sql/search/search-stat
 import type { Row, Session } from '../../sql/session.ts';
 import type { Statement } from '../../sql/statement.ts';
 
-/** Reads jobs in one sort order, range by range. */
+/** Reads jobs by creation, finish or due time, one time range per call, so that each statement scans few rows. */
 export interface SearchOrder {
-  /** Whether the order's index contains only matching jobs. */
+  /** Whether every job in the index range that is read matches the filter, so that a read needs no end bound. */
   readonly isExact: boolean;
   /** Reads up to `limit` matching jobs between `after` and `to`. @param to null for no end bound */
   read(after: SearchPosition | null, to: SearchTimes | null, limit: number): Promise<Row[]>;
-  /** The timestamps of the job about `count` rows after the cursor, or null if fewer remain. */
+  /** The `to` for the next `read`: the timestamps of the job about `count` rows past `after`. Null if fewer remain. */
   endOf(after: SearchPosition | null, count: number): Promise<SearchTimes | null>;
 }
 

@@ -11,7 +11,7 @@ import type { StoreDeps } from '../store-deps.ts';
 
 const readBatchSize = 500;
 
-/** The attempt statistics that executors store. */
+/** Writes, reads and prunes the job attempt counters, which are stored per executor and time period. */
 export class StoredStatistics {
   readonly #deps: Pick<StoreDeps, 'session'>;
 

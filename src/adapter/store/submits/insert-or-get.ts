@@ -31,7 +31,8 @@ interface Item {
 
 /**
  * Inserts submissions, or returns the existing jobs that hold their ids or unique keys, in input order. On a conflict
- * it deletes the rows that it inserted and throws, so that none of the batch remains even if the caller commits.
+ * (a stored job has the id but differs, for example in its payload) it deletes the rows that it inserted and throws, so
+ * that none of the batch remains even if the caller commits.
  */
 export async function insertOrGet(
   to: {
@@ -257,7 +258,7 @@ function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission)
   }
 }
 
-/** Compares with the original queue, because an operator may have moved the job. */
+/** The stored payload and queue to compare a resubmission with: the original queue, as an operator may move a job. */
 function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
   return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
 }

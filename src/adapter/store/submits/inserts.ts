@@ -20,8 +20,8 @@ interface Sized {
 
 /**
  * Splits a batch into insert statements. A unique key appears at most once per statement, so that the first job in the
- * batch with that key gets it. The statements follow the same lock order as the rows within each, because two batches
- * in opposite orders would deadlock.
+ * batch with that key gets it. Rows are sorted by unique key hash, scope hash and id across the statements, because two
+ * batches in opposite orders would deadlock.
  */
 export function* insertsOf<I extends Item>(items: readonly I[]): Generator<I[]> {
   for (const layer of layersOf(items)) {

@@ -12,8 +12,8 @@ import { chunksOf } from './inserts.ts';
 type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'after' | 'notBefore' | 'trace';
 
 /**
- * The fields that similar submissions share. The record makes the compiler demand every field: all jobs would get the
- * first job's value for a missing one.
+ * The fields that must be equal in all submissions, because every job gets the first one's values. `satisfies` makes
+ * the compiler demand that each field of `Submission` is listed here or in `CheckedApart`.
  */
 const common = Object.keys({
   scope: true,
@@ -31,7 +31,8 @@ const common = Object.keys({
 } satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
 
 /**
- * Fast path for many jobs of one kind, as in a fan-out or an import. Costs a fraction of the general path.
+ * Fast path for many jobs that differ only in payload and generated id, as in a fan-out or an import. Costs a fraction
+ * of the general path (`insertOrGet`).
  *
  * @returns null, with nothing inserted, if the submissions differ or some already exist
  */

@@ -23,13 +23,13 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   readonly primaryKeyOf?: (item: Item) => RowKey;
   /**
    * What to do about a job that is locked or has just changed. An application's transaction can hold a lock
-   * indefinitely, for example after cancelling the job. Inside an already open transaction, the call always waits,
-   * except for `'skip'` with a single job.
+   * indefinitely, for example after cancelling the job. `'wait briefly'` skips the job after 500 ms. Inside an already
+   * open transaction, the call always waits, except for `'skip'` with a single job.
    */
   readonly onConflict: 'skip' | 'wait briefly' | 'wait';
   /** Whether the statements run often enough to be sent as prepared statements. */
   readonly isFrequent?: boolean;
-  /** Runs in the transaction of each write. */
+  /** Writes the audit log entries for the changed jobs, in the transaction that changes them. */
   readonly audit?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
 }
 
@@ -54,10 +54,10 @@ export interface Applied<Item, Result> {
  *    locked job doesn't delay the batch.
  * 2. Locked, for the rest: locks them in key order, and reads and decides again.
  *
- * SQLite needs only the second. So does a batch in an open transaction, which would keep the locks of the first pass
- * and then wait out of key order.
+ * SQLite has a single writer, so it needs only the second. So does a batch in an open transaction, which would keep the
+ * locks of the first pass and then wait out of key order, risking a deadlock.
  *
- * @throws UpdateRefusedError if the database skips the update of a locked job
+ * @throws UpdateRefusedError if the update of a job that this call has locked changes no row
  */
 export async function applyTransitions<Item extends JobKey, Result>(
   deps: Deps,

@@ -7,8 +7,8 @@ import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows, type Applied, type TransitionRequest } from './apply-transitions.ts';
 
 /**
- * Applies any operator action, with its audit entries, and then queues or cancels dependent jobs (children) and
- * notifies executors.
+ * Applies an operator action such as cancel or retry, with its audit entries, and then queues or cancels dependent jobs
+ * (children) and notifies executors.
  */
 export class JobActions {
   readonly #deps: StoreDeps;

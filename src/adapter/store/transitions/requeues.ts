@@ -113,7 +113,8 @@ export class Requeues {
 }
 
 /**
- * Works level by level. A child with another parent that didn't succeed is checked again when that parent is requeued.
+ * Requeues the cancelled children of `root`, then their children, and so on. A child with another parent that didn't
+ * succeed is checked again when that parent is requeued.
  */
 async function requeueDescendants(deps: StoreDeps, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
   const { read, tables } = deps.session;
