@@ -71,8 +71,9 @@ describe('a connection to a former primary that lacks the latest jobs', () => {
   beforeAll(async () => {
     on = await createJobs('postgresql', { pool: { min: 0, max: 1, idleTimeoutMillis: 600_000 } });
     await run('create schema former');
-    for (const table of ['durable_job', 'durable_job_attempt'])
+    for (const table of ['durable_job', 'durable_job_attempt']) {
       await run(`create table former.${table} (like ${table} including all)`);
+    }
   });
   afterAll(() => dropOrm(on.orm));
 

@@ -27,7 +27,7 @@ export interface OperatorAction<Result> {
   /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
   readonly needsParents?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
-  auditNote(job: JobKey, result: Result): AuditNote;
+  auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
 
 /** Cancels a waiting job, or stores a cancel request on a running one. The first request is kept. */
