@@ -20,7 +20,7 @@ class DurableInboxMessage {
   /** Second part of the key: the name of the consumer that processes the message. */
   consumer!: string;
 
-  /** The name of the message. */
+  /** The message type, as its sender named it, such as `order.placed`. */
   name!: string;
   /** The version of the message. */
   version!: string;
