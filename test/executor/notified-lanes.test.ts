@@ -56,7 +56,8 @@ forEachDriver(driver => {
     await until(() => ran.length === 2);
     await turns(200);
 
-    expect(lanes).toEqual([undefined, [{ queue: 'default', name: 'work', version: '1', priority: 0, count: 2 }]]);
+    const lane = { queue: 'default', name: 'work', version: '1', priority: 0, count: 2, since: expect.any(Number) };
+    expect(lanes).toEqual([undefined, [lane]]);
   });
 
   test('jobs of several lanes start in priority order', async () => {

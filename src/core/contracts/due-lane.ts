@@ -1,3 +1,5 @@
+import type { Micros } from '../basics/time.ts';
+
 /** The new due jobs of one lane, which is a combination of queue, definition (name and version) and priority. */
 export interface DueLane {
   readonly queue: string;
@@ -8,5 +10,11 @@ export interface DueLane {
   readonly count: number;
 }
 
+/** A `DueLane` with what the built-in stores add to it. The public type, which custom stores use, is frozen. */
+export interface NotifiedLane extends DueLane {
+  /** None of the jobs was due earlier, so a claim can skip the index entries before this time. */
+  readonly since?: Micros;
+}
+
 /** The lanes that have due jobs, or `'anywhere'` if a poll query must find them. */
-export type DueLanes = 'anywhere' | readonly DueLane[];
+export type DueLanes = 'anywhere' | readonly NotifiedLane[];
