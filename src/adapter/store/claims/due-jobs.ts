@@ -5,17 +5,8 @@ import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-stor
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
 import { isFresh, cacheAfter, cacheExpiry, laneCountFor, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
-import { freeCapacities } from './free-capacities.ts';
-import {
-  bareLane,
-  byFirstJob,
-  earliest,
-  groupsByUrgency,
-  hasCapacity,
-  toLane,
-  type PolledLane,
-} from './polled-lane.ts';
-import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
+import { bareLane, byFirstJob, earliest, hasCapacity, toLane, type PolledLane } from './polled-lane.ts';
+import type { Row, Session } from '../../sql/session.ts';
 import type { Lane, LanePosition, SqlDialect, Start } from '../../sql/dialect.ts';
 import { pollLanes } from '../../sql/claims/poll-lanes.ts';
 import { limitedQueueOf } from '../../sql/claims/queues.ts';
@@ -24,7 +15,7 @@ import { heldAttempt } from '../held-attempts.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
 import { unblockLanes } from './unblock-lanes.ts';
-import { withIdleTimeout } from '../with-idle-timeout.ts';
+import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
@@ -88,15 +79,8 @@ export class DueJobs {
       return null;
     }
 
-    const started = await withIdleTimeout(this.#session, this.#dialect, run => {
-      return this.#startWithinLimit(sessionWithin(this.#session, run), job, capped.name as string);
-    });
+    const started = await startWithinLimit(this.#session, this.#dialect, job, capped.name as string);
     return started === undefined ? null : this.#hold(started, job, true);
-  }
-
-  async #startWithinLimit(session: Session, job: Omit<Start, 'lockedQueue'>, queue: string): Promise<Row | undefined> {
-    const room = (await freeCapacities(session, this.#dialect, [queue])).get(queue) ?? Infinity;
-    return room > 0 ? this.#dialect.startJob(session, { ...job, lockedQueue: queue }) : undefined;
   }
 
   #hold(row: Row, { executorId, now }: Pick<Start, 'executorId' | 'now'>, isBelowCap: boolean): Attempt {
@@ -214,50 +198,17 @@ export class DueJobs {
     from: LanePosition | null = null,
   ): Promise<Claimed> {
     const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
+    const { executorId, limit, maxSuspicion } = request;
+    const claim = { lanes: lanes.map(bareLane), from, executorId, limit, maxSuspicion, now };
     const rows =
       capped.size > 0
-        ? await withIdleTimeout(this.#session, this.#dialect, run =>
-            this.#claimWithinLimits(sessionWithin(this.#session, run), request, lanes, now),
-          )
-        : await this.#claimLanes(request, lanes, now, { from });
+        ? await claimWithinLimits(this.#session, this.#dialect, claim)
+        : (await this.#dialect.claimJobs(this.#session, claim)).sort(byClaimOrder);
 
     return {
-      attempts: rows.map(row =>
-        this.#hold(row, { executorId: request.executorId, now }, capped.has(row.queue as string)),
-      ),
+      attempts: rows.map(row => this.#hold(row, { executorId, now }, capped.has(row.queue as string))),
       last: lanes.length === 1 && capped.size === 0 ? placeOf(rows.at(-1)) : null,
     };
-  }
-
-  /** Claims within the concurrency limits. The queue rows stay locked from the count until the transaction ends. */
-  async #claimWithinLimits(session: Session, request: ClaimRequest, due: readonly Lane[], now: Micros): Promise<Row[]> {
-    const capped = [...new Set(due.filter(lane => lane.hasConcurrencyLimit).map(lane => lane.queue))].sort();
-    const roomOf = await freeCapacities(session, this.#dialect, capped);
-
-    const claimed: Row[] = [];
-    for (const { queue, lanes } of groupsByUrgency(due)) {
-      const room = queue === null ? Infinity : (roomOf.get(queue) ?? Infinity);
-      const limit = Math.min(request.limit - claimed.length, room);
-      if (limit > 0) {
-        const rows = await this.#claimLanes({ ...request, limit }, lanes, now, { session });
-        claimed.push(...rows);
-        if (queue !== null) {
-          roomOf.set(queue, room - rows.length);
-        }
-      }
-    }
-
-    return claimed;
-  }
-
-  async #claimLanes(
-    { executorId, limit, maxSuspicion }: ClaimRequest,
-    lanes: readonly Lane[],
-    now: Micros,
-    { session = this.#session, from = null }: { readonly session?: Session; readonly from?: LanePosition | null } = {},
-  ): Promise<Row[]> {
-    const claim = { lanes: lanes.map(bareLane), from, executorId, limit, maxSuspicion, now };
-    return (await this.#dialect.claimJobs(session, claim)).sort(byClaimOrder);
   }
 }
 
