@@ -3,7 +3,7 @@ import type { MikroORM } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import { TaskClient } from '../../examples/task-outbox/client.ts';
 import { openDatabase } from '../../examples/task-outbox/database.ts';
-import { enqueue, submitTask } from '../../examples/task-outbox/jobs.ts';
+import { submitTask } from '../../examples/task-outbox/jobs.ts';
 import { Report } from '../../examples/task-outbox/report.ts';
 import { Job, JobAttempt, JobExecutor, Jobs, type JobSnapshot, type Submission } from '../../src/index.ts';
 import { spawnNode } from '../support/child.ts';
@@ -145,9 +145,9 @@ forEachDriver(driver => {
 
     test('there is one task for each operation, although senders are killed while they send', async () => {
       const ids = Array.from({ length: 40 }, newId);
-      await place.look(async orm => {
-        for (const id of ids) await enqueue(new Jobs({ orm }), orm.em, new Report(id, 'a.txt'));
-      });
+      // Almost half of all attempts fail. With the example's cap, the unluckiest job would back off for a minute.
+      const retry = { base: '1s', cap: '2s' } as const;
+      await store(place, ...ids.map(id => submitTask.create({ operation: id, source: 'a.txt' }, { id, retry })));
       const { url, stop, answers } = await serve('--lose-answers', '0.3', '--busy', '0.2');
       let cutShort = 0;
 
