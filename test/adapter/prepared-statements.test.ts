@@ -172,9 +172,10 @@ forEachDriver(driver => {
         for (let times = 0; times < 7; times++) await find();
         await orm.em.fork().execute('insert into grown select generate_series(2, 20000)');
 
+        clock.advance(50);
         await find();
         const before = await planOf(orm);
-        clock.advance(100);
+        clock.advance(50);
         await find();
         const after = await planOf(orm);
 
@@ -204,6 +205,31 @@ forEachDriver(driver => {
         }
 
         expect(discardedAt).toEqual([100, 300, 700, 1500, 3100, 6300, 11_300, 16_300]);
+      });
+
+      test('after a rest, a statement avoids its expired plan without an extra round trip', async () => {
+        const clock = new ManualClock();
+        const session = await sessionAt(clock);
+        const read = () => session.read(prepared(sql`select ${1}::integer as one`));
+        await read();
+        const { prototype } = ((await nativeClientOf(orm.em as never)) as Pool).Client;
+        const { query } = prototype;
+        const sent: string[] = [];
+        prototype.query = function (config, ...others) {
+          sent.push(isDiscard(config) ? 'discard' : config.name ? 'named' : 'unnamed');
+          return query.call(this, config, ...others);
+        };
+
+        try {
+          clock.advance(1000);
+          expect(await read()).toEqual([{ one: 1 }]);
+          expect(sent).toEqual(['unnamed']);
+          await read();
+        } finally {
+          prototype.query = query;
+        }
+
+        expect(sent).toEqual(['unnamed', 'discard', 'named']);
       });
 
       test('each query is passed to `pg` with a callback, since one assigned by `pg` would retain the rows', async () => {

@@ -23,6 +23,11 @@ import { sql, type Statement } from '../sql/statement.ts';
  */
 const initialPlanTtl: Micros = 100_000;
 const maxPlanTtl: Micros = 5_000_000;
+/**
+ * A connection counts as idle after this time without a prepared statement. Its next statement, such as the claim of a
+ * single new job, shouldn't wait a round trip for expired plans to be discarded.
+ */
+const idleAfter: Micros = 50_000;
 
 /**
  * The most statements to prepare; later ones are sent as plain SQL. Each costs about 50 KB in every backend process,
@@ -42,10 +47,11 @@ type QueryClass = new (query: NamedQuery & { values: Statement['params']; callba
 
 type QueryCallback = (error: Error | null, result: { readonly rows: Row[] }) => void;
 
-/** When a connection's cached plans were last reset, and how long they are kept. */
+/** When a connection's cached plans were last reset, how long they are kept, and when its last statement ended. */
 interface PlanCache {
-  readonly resetAt: Micros;
-  readonly ttl: Micros;
+  resetAt: Micros;
+  ttl: Micros;
+  usedAt: Micros;
 }
 
 interface NamedQuery {
@@ -106,12 +112,16 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     query: NamedQuery,
     values: Statement['params'],
   ): Promise<Row[]> {
-    const resetAt = this.#clock.now();
-    const plans = this.#plans.get(connection);
-    if (plans === undefined) {
-      this.#plans.set(connection, { resetAt, ttl: initialPlanTtl });
-    } else if (Math.abs(resetAt - plans.resetAt) >= plans.ttl) {
-      this.#plans.set(connection, { resetAt, ttl: Math.min(2 * plans.ttl, maxPlanTtl) });
+    const now = this.#clock.now();
+    const plans = this.#plans.get(connection) ?? { resetAt: now, ttl: initialPlanTtl, usedAt: now };
+    this.#plans.set(connection, plans);
+
+    const hasExpired = Math.abs(now - plans.resetAt) >= plans.ttl;
+    // The server plans an unnamed statement anew, in the same round trip.
+    const name = hasExpired && now - plans.usedAt > idleAfter ? '' : query.name;
+    if (hasExpired && name !== '') {
+      plans.resetAt = now;
+      plans.ttl = Math.min(2 * plans.ttl, maxPlanTtl);
       await connection.executeQuery({ sql: 'discard plans', parameters: [] });
     }
 
@@ -119,8 +129,11 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
       // Pass the callback to the constructor. Otherwise `pg` assigns one to the query later, and V8 retains a function
       // assigned that way, along with the rows, until the next full garbage collection. `executeQuery` resolves without
       // rows once the query is sent.
-      const callback: QueryCallback = (error, result) => (error ? reject(error) : resolve(result.rows));
-      connection.executeQuery({ sql: new Query({ ...query, values, callback }), parameters: [] }).catch(reject);
+      const callback: QueryCallback = (error, result) => {
+        plans.usedAt = this.#clock.now();
+        return error ? reject(error) : resolve(result.rows);
+      };
+      connection.executeQuery({ sql: new Query({ ...query, name, values, callback }), parameters: [] }).catch(reject);
     });
   }
 
