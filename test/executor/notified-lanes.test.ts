@@ -56,8 +56,8 @@ forEachDriver(driver => {
     await until(() => ran.length === 2);
     await turns(200);
 
-    const lane = { queue: 'default', name: 'work', version: '1', priority: 0, count: 2, since: expect.any(Number) };
-    expect(lanes).toEqual([undefined, [lane]]);
+    const lane = { queue: 'default', name: 'work', version: '1', priority: 0, count: 2 };
+    expect(lanes).toMatchObject([undefined, [lane]]);
   });
 
   test('jobs of several lanes start in priority order', async () => {

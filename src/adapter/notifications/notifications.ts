@@ -1,4 +1,3 @@
-import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import type { Hint } from '../../core/contracts/store-hint.ts';
@@ -6,20 +5,7 @@ import type { PostgresqlClient } from '../connection/client-pool.ts';
 import type { Run } from '../sql/session.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 import { Listener } from './listener.ts';
-
-/**
- * The NOTIFY payload. `from` lets the sender ignore its own notifications. The other fields say what happened: jobs are
- * `due`, `recurring` jobs changed, a queue with a concurrency limit has `room`, an outbox `message` can be sent, or
- * running jobs got a `cancel` request.
- */
-interface Notification {
-  readonly from: string;
-  readonly due?: true;
-  readonly recurring?: true;
-  readonly room?: true;
-  readonly message?: true;
-  readonly cancel?: readonly JobKey[];
-}
+import { hintsOf, payloadOf } from './notification-payload.ts';
 
 interface NotificationsDeps {
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
@@ -35,8 +21,6 @@ interface NotificationsDeps {
 }
 
 const coalesceMs = 10;
-/** NOTIFY takes up to 8,000 bytes. */
-const maxPayloadBytes = 7900;
 
 /**
  * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
@@ -46,7 +30,7 @@ const maxPayloadBytes = 7900;
 export class Notifications {
   readonly #deps: NotificationsDeps;
   readonly #listener: Listener;
-  #pending: { due?: true; recurring?: true; room?: true; message?: true; cancel: JobKey[] } | null = null;
+  #pending: Hint[] = [];
   #isCoalescing = false;
   #isSendingBroken = false;
 
@@ -56,7 +40,7 @@ export class Notifications {
       channel: () => this.#channel(this.#run()),
       connect: deps.connect,
       sendHeartbeat: channel => this.#sendHeartbeat(channel),
-      onNotification: payload => this.#handleNotification(payload),
+      onNotification: payload => hintsOf(payload, deps.sender).forEach(hint => deps.onHint(hint)),
       onListening: () => deps.onHint({ kind: 'missed' }),
       logger: deps.logger,
     });
@@ -67,12 +51,7 @@ export class Notifications {
       return;
     }
 
-    this.#pending ??= { cancel: [] };
-    if (hint.kind === 'cancel') {
-      this.#pending.cancel.push(hint.key);
-    } else {
-      this.#pending[hint.kind] = true;
-    }
+    this.#pending.push(hint);
     if (!this.#isCoalescing) {
       this.#flush();
     }
@@ -91,8 +70,8 @@ export class Notifications {
   #flush(): void {
     const pending = this.#pending;
     const run = this.#deps.run();
-    this.#pending = null;
-    if (pending === null || run === null) {
+    this.#pending = [];
+    if (pending.length === 0 || run === null) {
       return;
     }
 
@@ -101,16 +80,10 @@ export class Notifications {
       this.#isCoalescing = false;
       this.#flush();
     }, coalesceMs).unref();
-    void this.#notify(run, { from: this.#deps.sender, ...pending });
+    void this.#notify(run, payloadOf(this.#deps.sender, pending));
   }
 
-  async #notify(run: Run, notification: Notification): Promise<void> {
-    // Cancel requests that don't fit the payload are dropped. The job's executor learns of them when it next renews its
-    // lease.
-    const whole = JSON.stringify(notification);
-    const payload =
-      Buffer.byteLength(whole) <= maxPayloadBytes ? whole : JSON.stringify({ ...notification, cancel: [] });
-
+  async #notify(run: Run, payload: string): Promise<void> {
     try {
       await run(notify(await this.#channel(run), payload));
       this.#isSendingBroken = false;
@@ -144,27 +117,6 @@ export class Notifications {
   async #channel(run: Run): Promise<string> {
     return `durable_job_${sha256(await this.#deps.table(run)).slice(0, 16)}`;
   }
-
-  #handleNotification(payload: string | undefined): void {
-    const { from, due, recurring, room, message, cancel = [] } = parsePayload(payload);
-    if (from === this.#deps.sender) {
-      return;
-    }
-
-    if (due) {
-      this.#deps.onHint({ kind: 'due' });
-    }
-    if (recurring) {
-      this.#deps.onHint({ kind: 'recurring' });
-    }
-    if (room) {
-      this.#deps.onHint({ kind: 'room' });
-    }
-    if (message) {
-      this.#deps.onHint({ kind: 'message' });
-    }
-    cancel.forEach(key => this.#deps.onHint({ kind: 'cancel', key }));
-  }
 }
 
 /**
@@ -173,19 +125,4 @@ export class Notifications {
  */
 function notify(channel: string, payload: string): Statement {
   return sql`select pg_notify(${channel}, ${payload}), set_config('synchronous_commit', 'off', true)`;
-}
-
-/** Ignores malformed payloads, because any database user can send a NOTIFY. */
-function parsePayload(payload: string | undefined): Partial<Notification> {
-  try {
-    const { from, due, recurring, room, message, cancel } = JSON.parse(payload ?? '{}') as Partial<Notification>;
-    return { from, due, recurring, room, message, cancel: Array.isArray(cancel) ? cancel.filter(isKey) : [] };
-  } catch {
-    return {};
-  }
-}
-
-function isKey(key: unknown): key is JobKey {
-  const { scope, id } = (key ?? {}) as Partial<JobKey>;
-  return typeof scope === 'string' && typeof id === 'string';
 }

@@ -14,6 +14,8 @@ export interface DueLane {
 export interface NotifiedLane extends DueLane {
   /** None of the jobs was due earlier, so a claim can skip the index entries before this time. */
   readonly since?: Micros;
+  /** All of the jobs are due by this time. It lies ahead if one is delayed, or if the sender's clock is ahead. */
+  readonly until?: Micros;
 }
 
 /** The lanes that have due jobs, or `'anywhere'` if a poll query must find them. */

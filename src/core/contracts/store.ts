@@ -1,4 +1,4 @@
-import type { JobStore } from './job-store.ts';
+import type { ClaimAnswer, JobStore } from './job-store.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { RecurringStore } from './recurring-store.ts';
 
@@ -8,6 +8,15 @@ import type { RecurringStore } from './recurring-store.ts';
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
 export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {}
+
+/** What the built-in stores add to the result of a claim from notified lanes. */
+export interface NotifiedClaimAnswer extends ClaimAnswer {
+  /**
+   * True if the lanes have no other job that could start now: neither the claim's `limit` nor a concurrency limit held
+   * one back.
+   */
+  readonly isExhausted?: boolean;
+}
 
 /** The internal contract of the built-in recurring job stores, as far as the admin API uses them. */
 export type RecurringAdminStore = RecurringStore & Required<Pick<RecurringStore, 'pageOfRecurring'>>;

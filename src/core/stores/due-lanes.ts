@@ -1,27 +1,21 @@
 import { microsOf } from '../basics/time.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
-import type { DueLane, DueLanes, NotifiedLane } from '../contracts/due-lane.ts';
+import type { DueLane, NotifiedLane } from '../contracts/due-lane.ts';
 
-/**
- * Groups new queued jobs by lane (queue, name, version and priority). Returns `'anywhere'` if any has a `notBefore`:
- * the job may be due later, so executors must find it with their poll query.
- */
+/** Groups new queued jobs by lane (queue, name, version and priority). */
 export function dueLanesOf(
-  jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'notBefore' | 'nextRunAt'>>,
-): DueLanes {
-  const queued = jobs.filter(({ state }) => state === 'queued');
-  if (queued.some(({ notBefore }) => notBefore !== null)) {
-    return 'anywhere';
-  }
-
+  jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'nextRunAt'>>,
+): NotifiedLane[] {
   return mergedLanes(
-    queued.map(({ queue, name, version, priority, nextRunAt }) => {
-      return { queue, name, version, priority, count: 1, since: microsOf(nextRunAt) };
-    }),
+    jobs
+      .filter(({ state }) => state === 'queued')
+      .map(({ queue, name, version, priority, nextRunAt }) => {
+        return { queue, name, version, priority, count: 1, since: microsOf(nextRunAt), until: microsOf(nextRunAt) };
+      }),
   );
 }
 
-/** Merges entries of the same lane: it sums their counts and keeps the earliest `since`. */
+/** Merges entries of the same lane: it sums their counts and spans their due times. */
 export function mergedLanes(lanes: readonly NotifiedLane[]): NotifiedLane[] {
   if (lanes.length < 2) {
     return [...lanes];
@@ -38,10 +32,11 @@ export function mergedLanes(lanes: readonly NotifiedLane[]): NotifiedLane[] {
   return [...merged.values()];
 }
 
-function sumOf({ since, ...lane }: NotifiedLane, other: NotifiedLane): NotifiedLane {
+function sumOf({ since, until, ...lane }: NotifiedLane, other: NotifiedLane): NotifiedLane {
   return {
     ...lane,
     count: lane.count + other.count,
     ...(since !== undefined && other.since !== undefined && { since: Math.min(since, other.since) }),
+    ...(until !== undefined && other.until !== undefined && { until: Math.max(until, other.until) }),
   };
 }

@@ -2,6 +2,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
+import type { NotifiedClaimAnswer } from '../../core/contracts/store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
@@ -39,6 +40,11 @@ const polling: State = { kind: 'polling' };
 const shortestBackoffMs = 50;
 /** This many consecutive empty polls are normal when other executors claim the jobs first. */
 const commonMisses = 2;
+/**
+ * How soon a poll follows a claim that missed notified jobs. Normally another executor has them, but its claim may roll
+ * back, another transaction may have locked them, or the store may have declared this executor dead.
+ */
+const recheckMs = 500;
 
 /**
  * Decides when the next claim is sent, and for which lanes.
@@ -90,13 +96,16 @@ export class PollWaiter {
     this.#capacity.claiming();
     const notified = this.#notified.take();
 
-    return this.#idleLeftMs > 0 ? notified : 'anywhere';
+    return this.#idleLeftMs > 0 && this.#areDue(notified) ? notified : 'anywhere';
   }
 
-  /** Call after each successful claim. Resets the error backoff, and notes whether a concurrency limit blocks jobs. */
+  /** Call after each successful claim. Resets the backoffs, and notes whether a concurrency limit blocks jobs. */
   claimed(lanes: DueLanes, answer: ClaimAnswer): void {
     if (lanes === 'anywhere') {
       this.#capacity.claimed(answer);
+    }
+    if (answer.attempts.length > 0) {
+      this.#misses.reset();
     }
     this.#failures.reset();
   }
@@ -142,20 +151,31 @@ export class PollWaiter {
     this.#capacity.close();
   }
 
+  /** Whether all notified jobs are due by this process's clock. If not, a poll finds out when they are. */
+  #areDue(lanes: DueLanes): boolean {
+    const now = this.#parts.clock.now();
+    return lanes !== 'anywhere' && lanes.every(({ until = now }) => until <= now);
+  }
+
   #startIdling(answer: ClaimAnswer): number {
     const ms = this.#untilNextPollMs(answer);
-    this.#state = { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) };
+    this.#idleFor(ms);
 
     return ms;
   }
 
+  #idleFor(ms: number): void {
+    this.#state = ms > 0 ? { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) } : polling;
+  }
+
   /**
-   * Returns the remaining idle time in ms. Returns 0, to poll now, if the claim returned fewer jobs than were notified:
-   * another executor has them, or a concurrency limit or pause blocks them.
+   * Returns the remaining idle time in ms. If the claim returned fewer jobs than were notified, a concurrency limit may
+   * have blocked them, so the executor polls now, unless the store has ruled that out. All executors get each
+   * notification, so polling after every lost race would double their statements.
    */
-  #resumeIdling(lanes: readonly DueLane[], { attempts }: ClaimAnswer): number {
+  #resumeIdling(lanes: readonly DueLane[], { attempts, isExhausted }: NotifiedClaimAnswer): number {
     if (attempts.length < lanes.reduce((sum, { count }) => sum + count, 0)) {
-      this.#state = polling;
+      this.#idleFor(isExhausted ? Math.min(this.#idleLeftMs, recheckMs) : 0);
     }
 
     return this.#idleLeftMs;
@@ -178,10 +198,8 @@ export class PollWaiter {
 
   #untilNextPollMs({ attempts, nextDueAt }: ClaimAnswer): number {
     const { clock, pollIntervalMs } = this.#parts;
-    if (attempts.length > 0) {
-      this.#misses.reset();
-    }
     if (nextDueAt === null) {
+      this.#misses.reset();
       return pollIntervalMs;
     }
 

@@ -19,6 +19,8 @@ interface Parts {
  */
 const checkEveryMs = 3_600_000;
 const maxNamed = 3;
+/** Any database user can send notifications with made-up names. Further definitions wait for the hourly check. */
+const maxSuspected = 1000;
 
 /**
  * Warns once per job name and version about queued jobs that no active executor handles. Otherwise, a missing handler
@@ -38,7 +40,7 @@ export class UnservedWarning {
   /** Schedules a check soon, because there are new jobs that this executor doesn't handle. */
   suspect(jobs: ReadonlyArray<Pick<UnknownJobs, 'name' | 'version'>>): void {
     const fresh = jobs.map(keyOf).filter(key => !this.#suspected.has(key));
-    if (fresh.length > 0) {
+    if (fresh.length > 0 && this.#suspected.size < maxSuspected) {
       fresh.forEach(key => this.#suspected.add(key));
       this.#nextCheckAt = Math.min(this.#nextCheckAt, this.#soon());
     }

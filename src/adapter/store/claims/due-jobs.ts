@@ -2,6 +2,7 @@ import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Clock } from '../../../core/basics/clock.ts';
 import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
+import type { NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
 import { isFresh, cacheAfter, cacheExpiry, laneCountFor, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
@@ -14,6 +15,7 @@ import { prepared } from '../../sql/statement.ts';
 import { heldAttempt } from '../held-attempts.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
+import { LimitedQueues } from './limited-queues.ts';
 import { unblockLanes } from './unblock-lanes.ts';
 import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
 
@@ -38,6 +40,7 @@ export class DueJobs {
   readonly #dialect: SqlDialect;
   readonly #clock: Clock;
   readonly #held: StoreDeps['held'];
+  readonly #limited: LimitedQueues;
   readonly #unblock: (lanes: readonly PolledLane[], now: Micros) => Promise<boolean>;
   readonly #laneCaches = new Map<string, LaneCache>();
 
@@ -47,6 +50,7 @@ export class DueJobs {
     this.#dialect = dialect;
     this.#clock = clock;
     this.#held = held;
+    this.#limited = new LimitedQueues(session);
     this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
 
@@ -118,11 +122,19 @@ export class DueJobs {
    * Claims from the lanes that a notification has named, skipping the poll query. Queues with a concurrency limit yield
    * no jobs here.
    */
-  async #claimNotified(request: ClaimRequest, notified: readonly DueLane[], now: Micros): Promise<ClaimAnswer> {
-    const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
-    const { attempts } = lanes.length > 0 && request.limit > 0 ? await this.#claimFrom(request, lanes, now) : nothing;
+  async #claimNotified(request: ClaimRequest, notified: readonly DueLane[], now: Micros): Promise<NotifiedClaimAnswer> {
+    if (notified.length === 0 || request.limit < 1 || this.#limited.includeAny(notified)) {
+      return { attempts: [], nextDueAt: null, isHeldBack: false };
+    }
 
-    return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false };
+    const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
+    const { attempts } = await this.#claimFrom(request, lanes, now);
+    if (attempts.length === 0) {
+      await this.#limited.refresh();
+    }
+
+    const isExhausted = attempts.length < request.limit && this.#limited.excludeAll(notified);
+    return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false, isExhausted };
   }
 
   async #pollAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
@@ -135,6 +147,7 @@ export class DueJobs {
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
       .filter(lane => !lane.isPaused);
+    this.#limited.polled(seen);
     const blocked = seen.filter(lane => lane.isBlocked);
     if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
       return this.#pollAndClaim(request, this.#clock.now());

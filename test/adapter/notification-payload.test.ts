@@ -1,0 +1,108 @@
+import { expect, test } from '@jest/globals';
+import { hintsOf, payloadOf } from '../../src/adapter/notifications/notification-payload.ts';
+import { latestInstant } from '../../src/core/basics/time.ts';
+import type { NotifiedLane } from '../../src/core/contracts/due-lane.ts';
+import type { Hint } from '../../src/core/contracts/store-hint.ts';
+import { checkedName, checkedPriority } from '../../src/core/job/submission-checks.ts';
+import { forSeeds, type Random } from '../support/property.ts';
+
+const lane = { queue: 'mails', name: 'mail.send', version: '1', priority: 0, count: 1, since: 10, until: 20 };
+const cancel: Hint = { kind: 'cancel', key: { scope: '', id: 'a' } };
+const due = (...lanes: NotifiedLane[]): Hint => ({ kind: 'due', lanes });
+const received = (...hints: Hint[]) => hintsOf(payloadOf('sender', hints), 'receiver');
+
+test('a notification carries the lanes of its jobs, merged', () => {
+  const urgent = { ...lane, priority: 5 };
+
+  expect(received(due(lane), due({ ...lane, count: 2, since: 5, until: 15 }, urgent))).toEqual([
+    due({ ...lane, count: 3, since: 5, until: 20 }, urgent),
+  ]);
+});
+
+test('a notification with lanes also has the flag that older versions read', () => {
+  expect(JSON.parse(payloadOf('sender', [due(lane)]))).toMatchObject({ due: true });
+});
+
+test('a notification of an older version makes executors poll', () => {
+  expect(hintsOf('{"from":"older","cancel":[],"due":true}', 'receiver')).toEqual([{ kind: 'due' }]);
+});
+
+test('a notification has no lanes if some of its jobs may be anywhere', () => {
+  expect(received(due(lane), { kind: 'due' }, due(lane))).toEqual([{ kind: 'due' }]);
+});
+
+test('lanes that do not fit are dropped before cancel requests are', () => {
+  const lanes = Array.from({ length: 100 }, (_, priority) => ({ ...lane, priority }));
+
+  expect(received(due(...lanes), cancel)).toEqual([{ kind: 'due' }, cancel]);
+});
+
+test.each<[string, unknown]>([
+  ['queue', ''],
+  ['queue', 'a\u0000'],
+  ['name', '\ud800'],
+  ['name', 'n'.repeat(256)],
+  ['version', 1],
+  ['priority', 2 ** 31],
+  ['priority', '0'],
+  ['count', 0],
+  ['since', -1],
+  ['since', 0.5],
+  ['until', 9],
+  ['until', 1e300],
+  ['until', undefined],
+])('a lane with the %s %j makes executors poll, even beside a valid one', (field, value) => {
+  const payload = JSON.stringify({ due: true, lanes: [lane, { ...lane, [field]: value }] });
+
+  expect(hintsOf(payload, 'receiver')).toEqual([{ kind: 'due' }]);
+});
+
+test('any hints fit a NOTIFY, and arrive with all of their lanes or none', () =>
+  forSeeds(300, random => {
+    const lanes = random.array(1, 40, () => aLane(random)).map((each, priority) => ({ ...each, priority }));
+    const payload = payloadOf('sender', [...lanes.map(each => due(each)), cancel]);
+
+    expect(Buffer.byteLength(payload)).toBeLessThan(8000);
+    expect([
+      [due(...lanes), cancel],
+      [{ kind: 'due' }, cancel],
+    ]).toContainEqual(hintsOf(payload, 'receiver'));
+  }));
+
+test('a damaged payload never throws, and yields only lanes that a job could have', () =>
+  forSeeds(2000, random => {
+    const pieces = [
+      '"',
+      '-',
+      '.5',
+      'e99',
+      '9999999999',
+      '\\u0000',
+      '\\ud800',
+      'null',
+      '[',
+      ']',
+      '{',
+      '}',
+      ',',
+      '"x":1,',
+    ];
+    const whole = payloadOf('sender', [due(...random.array(1, 2, () => aLane(random, 3)))]);
+    const damaged = random.array(1, 2, () => 0).reduce(text => random.mutate(text, pieces), whole);
+
+    const lanes: NotifiedLane[] = hintsOf(damaged, 'receiver').flatMap(hint => ('lanes' in hint && hint.lanes) || []);
+
+    for (const { queue, name, version, priority, count, since, until, ...others } of lanes) {
+      [queue, name, version].forEach(text => checkedName('name', text));
+      checkedPriority(priority);
+      expect([count - 1, since, until! - since!].every(each => Number.isSafeInteger(each) && each! >= 0)).toBe(true);
+      expect(others).toEqual({});
+    }
+  }));
+
+function aLane(random: Random, maxLength = 60): NotifiedLane {
+  const text = () => random.array(1, maxLength, () => random.oneOf(['a', '"', "'", '\\', '?', 'ü', '🙂'])).join('');
+  const since = random.integer(0, latestInstant - 1000);
+
+  return { ...lane, queue: text(), name: text(), count: random.integer(1, 5000), since, until: since + 1000 };
+}

@@ -1,0 +1,89 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { ManualClock } from '../../src/conformance/manual-clock.ts';
+import type { Attempt } from '../../src/core/contracts/attempt.ts';
+import type { DueLanes, NotifiedLane } from '../../src/core/contracts/due-lane.ts';
+import type { NotifiedClaimAnswer } from '../../src/core/contracts/store.ts';
+import { PollWaiter } from '../../src/executor/claims/poll-waiter.ts';
+
+let clock: ManualClock;
+let waiter: PollWaiter;
+let renewals: number;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  renewals = 0;
+  waiter = new PollWaiter({ clock, pollIntervalMs: 5000, onEmptyClaims: () => renewals++ });
+  claim({});
+});
+
+test('after a lost race for a notified job, the next poll waits half a second', () => {
+  waiter.wake([aLane()]);
+
+  expect(claim({ isExhausted: true }).wait).toEqual({ kind: 'notification', ms: 500 });
+});
+
+test('further lost races do not postpone that poll', () => {
+  const claims = Array.from({ length: 4 }, () => {
+    waiter.wake([aLane()]);
+    const { lanes } = claim({ isExhausted: true });
+    clock.advance(200);
+
+    return lanes === 'anywhere' ? 'poll' : 'notified';
+  });
+
+  expect(claims).toEqual(['notified', 'notified', 'notified', 'poll']);
+});
+
+test('a poll follows at once if a concurrency limit may have blocked a notified job', () => {
+  waiter.wake([aLane()]);
+
+  expect(claim({}).wait).toBeNull();
+  waiter.wake([aLane()]);
+  expect(claim({}).lanes).toBe('anywhere');
+});
+
+test("a notified job that is not due by this process's clock is polled for, and awaited exactly", () => {
+  const dueAt = clock.now() + 30_000;
+  waiter.wake([aLane({ until: dueAt })]);
+
+  expect(claim({ nextDueAt: dueAt })).toEqual({ lanes: 'anywhere', wait: { kind: 'notification', ms: 31 } });
+});
+
+test('polls that lose races do not renew the lease if the queue is empty between them', () => {
+  for (let race = 0; race < 10; race++) {
+    claim({ nextDueAt: clock.now() });
+    claim({ nextDueAt: null });
+  }
+
+  expect(renewals).toBe(0);
+});
+
+test('polls that lose races do not renew the lease if notified claims succeed between them', () => {
+  for (let race = 0; race < 10; race++) {
+    claim({ nextDueAt: clock.now() });
+    waiter.wake([aLane()]);
+    claim({ attempts: [{} as Attempt] });
+  }
+
+  expect(renewals).toBe(0);
+});
+
+test('the third poll in a row that cannot claim a due job renews the lease', () => {
+  for (let poll = 0; poll < 3; poll++) claim({ nextDueAt: clock.now() });
+
+  expect(renewals).toBe(1);
+});
+
+function aLane(given: Partial<NotifiedLane> = {}): NotifiedLane {
+  const now = clock.now();
+  return { queue: 'default', name: 'work', version: '1', priority: 0, count: 1, since: now, until: now, ...given };
+}
+
+/** One step of the claim loop, with a claim that leaves slots free. */
+function claim(given: Partial<NotifiedClaimAnswer>): { lanes: DueLanes; wait: unknown } {
+  const answer = { attempts: [], nextDueAt: null, isHeldBack: false, ...given };
+  const lanes = waiter.takeLanes();
+  waiter.claimed(lanes, answer);
+
+  return { lanes, wait: waiter.afterPartialClaim(lanes, answer) };
+}
