@@ -3,6 +3,7 @@ import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { byteLength } from '../basics/text.ts';
 import { bufferBytes, JsonSize } from './json-size.ts';
+import { hasNoJson, isPlainData } from './plain-data.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
 const maxPayloadBytes = 1_000_000;
@@ -22,11 +23,18 @@ export function payloadText(value: unknown): string {
 }
 
 /**
- * Serializes a value in one pass, so getters and `toJSON` run only during this call. Rejects undefined, a function or a
+ * Serializes a value. Getters and `toJSON` run once, during this call. Rejects undefined, a function or a
  * symbol at the top level, and NaN or an invalid Date anywhere.
  * @returns null if the JSON would exceed `maxBytes`
  */
 export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refuseChanged): string | null {
+  const text = isPlainData(value, maxBytes) ? JSON.stringify(value) : checkedText(value, maxBytes, refuse);
+
+  return text === null || byteLength(text) > maxBytes ? null : text;
+}
+
+/** Serializes with a replacer that checks each value. Returns null once the JSON is known to exceed `maxBytes`. */
+function checkedText(value: unknown, maxBytes: number, refuse: Refuse): string | null {
   if (bufferBytes(value) > maxBytes) {
     return null;
   }
@@ -54,7 +62,7 @@ export function jsonText(value: unknown, maxBytes: number, refuse: Refuse = refu
     throw new InvalidSubmissionError('payload', 'be JSON-serializable: not undefined, a function or a symbol');
   }
 
-  return byteLength(text) > maxBytes ? null : text;
+  return text;
 }
 
 /** Thrown by the replacer to stop `JSON.stringify`. */
@@ -177,7 +185,7 @@ function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath
       `not contain undefined, a function or a symbol in an array; ${String(path)} is ${typeof value}`,
     );
   }
-  if (typeof value === 'object' && withoutJson.some(isOne => isOne(value))) {
+  if (typeof value === 'object' && hasNoJson(value)) {
     const tag = Object.prototype.toString.call(value);
     throw new InvalidSubmissionError(
       'payload',
@@ -187,20 +195,6 @@ function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath
 
   refuseChanged(holder, key, value, path);
 }
-
-/** Types that JSON serializes as an empty object, or as an object keyed by index. */
-const withoutJson: ReadonlyArray<(value: unknown) => boolean> = [
-  types.isMap,
-  types.isSet,
-  types.isWeakMap,
-  types.isWeakSet,
-  types.isPromise,
-  types.isNativeError,
-  types.isRegExp,
-  types.isArrayBufferView,
-  types.isAnyArrayBuffer,
-  types.isSymbolObject,
-];
 
 /** Tracks the path of the value that `JSON.stringify` is visiting, for error messages: `lines[1].price`. */
 class JsonPath {
