@@ -135,11 +135,12 @@ const notBeforeMs = Symbol.for('mikro-orm-jobs.submission.notBeforeMs');
  */
 const notBeforeOnRead = {
   enumerable: true,
-  get(this: { readonly [notBeforeMs]: number | null }): Date | null {
-    return this[notBeforeMs] === null ? null : new Date(this[notBeforeMs]);
+  get(this: { readonly [notBeforeMs]?: number }): Date | null {
+    return this[notBeforeMs] === undefined ? null : new Date(this[notBeforeMs]);
   },
 };
 const maxParents = 100;
+const noParents: readonly string[] = Object.freeze([]);
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
   'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
@@ -155,7 +156,7 @@ export function createSubmission<Name extends string>(
   // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
   const { scope = '', queue = defaults.queue, priority = defaults.priority } = options;
   const { maxAttempts = defaults.maxAttempts, onInterrupt = defaults.onInterrupt } = options;
-  const { id, retry, timeout, uniqueKey, metadata, after = [], trace } = options;
+  const { id, retry, timeout, uniqueKey, metadata, after, trace } = options;
   const retryPolicy = retry === undefined ? null : asSubmission('retry', () => resolveRetryPolicy(retry));
   const effectiveRetry = retryPolicy ?? defaults.retryPolicy;
   const notBefore = notBeforeOf(options, now);
@@ -177,17 +178,21 @@ export function createSubmission<Name extends string>(
     lifetimeMs: effectiveRetry === false ? null : effectiveRetry.lifetimeMs,
     uniqueKey: uniqueKey === undefined ? null : checkedName('uniqueKey', uniqueKey),
     metadata: metadata === undefined ? null : checkedMetadata(metadata),
-    after: checkedParents(key, after),
+    after: after === undefined ? noParents : checkedParents(key, after),
     trace: traceContextOf(trace),
   };
 
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
-  Object.defineProperty(submission, notBeforeMs, { value: notBefore });
   Object.defineProperty(submission, brand, { value: true });
+  if (notBefore !== null) {
+    Object.defineProperty(submission, notBeforeMs, { value: notBefore });
+  }
   if (options.delay !== undefined) {
     Object.defineProperty(submission, delayMs, { value: delayMsOf(options) });
   }
-  Object.defineProperty(submission, generatedId, { value: id === undefined });
+  if (id === undefined) {
+    Object.defineProperty(submission, generatedId, { value: true });
+  }
 
   return Object.freeze(submission) as Submission<Name>;
 }
