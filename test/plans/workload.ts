@@ -42,6 +42,9 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
   async 'submit and stage'({ orm, jobs }) {
     await jobs.submit(sendMail.create({}));
     await jobs.submit(Array.from({ length: 5 }, () => sendMail.create({})));
+    await jobs.submit(
+      Array.from({ length: 100 }, (_, n) => sendMail.create({}, { id: `import-${n}`, queue: 'imports' })),
+    );
     await jobs.submit([aSubmission({ uniqueKey: 'k' }), aSubmission({ uniqueKey: 'k' })]);
     await expect(jobs.submit([aSubmission(), aSubmission({ id: 'due-1', payload: 1 })])).rejects.toThrow();
     await orm.em.fork().transactional(em => jobs.stage(em, [aSubmission(), childOf('running-1')]));

@@ -46,6 +46,17 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
+    test('a large batch of similar jobs with explicit ids fails too, and stores nothing', async () => {
+      const skippingOne = skipping[driver].map(ddl => ddl.replace('new.queue', 'new.id'));
+      const host = await hostWith(driver, { ...skipping, [driver]: skippingOne });
+      const batch = Array.from({ length: 100 }, (_, n) => aSubmission({ id: n === 50 ? 'guarded' : `job-${n}` }));
+
+      await expect(host.jobs.submit(batch)).rejects.toMatchObject({ code: 'INSERT_REFUSED', key: { id: 'guarded' } });
+
+      expect(await jobIds(host)).toEqual([]);
+      await dropOrm(host.orm);
+    });
+
     test('stage() undoes its batch and leaves the transaction usable', async () => {
       const host = await hostWith(driver, skipping);
 

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { testBench } from '../../../src/core/contracts/test-bench.ts';
 import { defineJob } from '../../../src/index.ts';
 import { forEachDriver } from '../../support/orm.ts';
-import { jobIds, sentDuring, useHost, type Host } from './host.ts';
+import { jobIds, sentDuring, untilBlocked, useHost, type Host } from './host.ts';
 
 const report = defineJob<unknown>()({
   name: 'report.build',
@@ -65,7 +65,79 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toHaveLength(4);
   });
 
+  test('similar jobs with explicit ids are created in the order of the batch', async () => {
+    const batch = imports(1200).toReversed();
+
+    const results = await host.jobs.submit(batch);
+
+    expect((await rowsIn(host)).map(({ id, payload }) => [id, payload])).toEqual(
+      batch.map(job => [job.id, job.payload]),
+    );
+    expect(results.map(({ created, job }) => created && job.id)).toEqual(batch.map(({ id }) => id));
+    expect(results.at(-1)!.job).toEqual(await host.jobs.get(batch.at(-1)!.id));
+  });
+
+  test('when one of many explicit ids exists or is repeated, the others are added once', async () => {
+    const batch = imports(1300);
+    await host.jobs.submit(batch[1199]!);
+
+    const sent = await sentDuring(host, async () => {
+      const existing = await host.jobs.submit(batch.slice(0, 1200));
+      const repeated = await host.jobs.submit([...batch.slice(1200), batch[1200]!]);
+
+      expect([existing, repeated].map(results => results.findIndex(({ created }) => !created))).toEqual([1199, 100]);
+    });
+
+    expect(await jobIds(host)).toEqual(batch.map(({ id }) => id));
+    expect(sent.filter(statement => statement.includes('rollback'))).toHaveLength(driver === 'postgresql' ? 1 : 0);
+  });
+
+  test('when one of many explicit ids belongs to a different request, nothing is stored', async () => {
+    await host.jobs.submit(report.create('other', { id: 'import-1199' }));
+
+    await expect(host.jobs.submit(imports(1200))).rejects.toMatchObject({ code: 'JOB_IDENTITY_CONFLICT' });
+
+    expect(await jobIds(host)).toEqual(['import-1199']);
+  });
+
   if (driver === 'postgresql') {
+    test('a hundred similar jobs with explicit ids are sent without JSON rows', async () => {
+      const sent = await sentDuring(host, () => host.jobs.submit(imports(100)));
+
+      expect(sent.filter(statement => statement.includes('durable_job'))).toEqual([expect.stringContaining('unnest(')]);
+    });
+
+    test('repeating a batch does not wait for a transaction that has updated one of its jobs', async () => {
+      await host.jobs.submit(imports(100));
+      const updating = host.orm.em.fork();
+      await updating.begin();
+      await updating.execute(`update durable_job set progress = 1 where id = 'import-0000'`);
+
+      const again = await host.jobs.submit(imports(100));
+
+      await updating.rollback();
+      expect(again.filter(({ created }) => created)).toEqual([]);
+    });
+
+    test('a batch waits for an uncommitted job without locking later ids, and returns that job', async () => {
+      const batch = imports(100);
+      const staging = host.orm.em.fork();
+      await staging.begin();
+      await host.jobs.stage(staging, batch[0]!);
+      const submitted = host.jobs.submit(batch.toReversed());
+      await untilBlocked(host);
+
+      await staging.execute(`set local lock_timeout = '1ms'`);
+      await host.jobs.stage(staging, batch[99]!);
+      await staging.commit();
+
+      expect((await submitted).filter(({ created }) => !created).map(({ job }) => job.id)).toEqual([
+        'import-0099',
+        'import-0000',
+      ]);
+      expect(await jobIds(host)).toHaveLength(100);
+    });
+
     test('a thousand similar jobs take one statement, which contains each id once', async () => {
       const batch = reports(1000);
 
@@ -78,6 +150,10 @@ forEachDriver(driver => {
 
 function reports(count: number) {
   return Array.from({ length: count }, (_, n) => report.create({ n }));
+}
+
+function imports(count: number) {
+  return Array.from({ length: count }, (_, n) => report.create({ n }, { id: `import-${String(n).padStart(4, '0')}` }));
 }
 
 function rowsIn({ orm }: Host): Promise<Record<string, unknown>[]> {

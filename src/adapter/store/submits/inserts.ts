@@ -34,6 +34,11 @@ export function chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
   return chunksBy(items, ({ row }) => row.payload.length, maxCharacters);
 }
 
+/** Like `chunksOf`, for jobs that have no row of their own. */
+export function payloadChunksOf<I extends Sized['row']>(jobs: readonly I[]): Generator<I[]> {
+  return chunksBy(jobs, ({ payload }) => payload.length, maxCharacters);
+}
+
 /** Splits awaiting jobs into statements by the number of jobs and of their parents. */
 export function childChunksOf<I extends Child>(items: readonly I[]): Generator<I[]> {
   return chunksBy(items, ({ submission }) => submission.after.length, maxDependencies);
