@@ -4,6 +4,7 @@ import { latestInstant } from '../../src/core/basics/time.ts';
 import type { NotifiedLane } from '../../src/core/contracts/due-lane.ts';
 import type { Hint } from '../../src/core/contracts/store-hint.ts';
 import { checkedName, checkedPriority } from '../../src/core/job/submission-checks.ts';
+import { dueLanesOf } from '../../src/core/stores/due-lanes.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 
 const lane = { queue: 'mails', name: 'mail.send', version: '1', priority: 0, count: 1, since: 10, until: 20 };
@@ -16,6 +17,20 @@ test('a notification carries the lanes of its jobs, merged', () => {
 
   expect(received(due(lane), due({ ...lane, count: 2, since: 5, until: 15 }, urgent))).toEqual([
     due({ ...lane, count: 3, since: 5, until: 20 }, urgent),
+  ]);
+});
+
+test('the lanes of new jobs span the due times of the queued ones', () => {
+  const job = (dueAtMs: number, given = {}) => ({
+    ...lane,
+    state: 'queued' as const,
+    nextRunAt: new Date(dueAtMs),
+    ...given,
+  });
+
+  expect(dueLanesOf([job(5), job(2), job(9), job(4, { priority: 1 }), job(1, { state: 'awaiting' }), job(3)])).toEqual([
+    { ...lane, count: 4, since: 2000, until: 9000 },
+    { ...lane, priority: 1, since: 4000, until: 4000 },
   ]);
 });
 

@@ -16,17 +16,17 @@ beforeEach(() => {
   claim({});
 });
 
-test('after a lost race for a notified job, the next poll waits half a second', () => {
+test('after a lost race for a notified job, the next poll waits a second', () => {
   waiter.wake([aLane()]);
 
-  expect(claim({ isExhausted: true }).wait).toEqual({ kind: 'notification', ms: 500 });
+  expect(claim({ isExhausted: true }).wait).toEqual({ kind: 'notification', ms: 1000 });
 });
 
 test('further lost races do not postpone that poll', () => {
   const claims = Array.from({ length: 4 }, () => {
     waiter.wake([aLane()]);
     const { lanes } = claim({ isExhausted: true });
-    clock.advance(200);
+    clock.advance(400);
 
     return lanes === 'anywhere' ? 'poll' : 'notified';
   });

@@ -31,6 +31,8 @@ export class Notifications {
   readonly #deps: NotificationsDeps;
   readonly #listener: Listener;
   #pending: Hint[] = [];
+  /** The last channel name, because hashing it for each notification is a measurable part of an enqueue. */
+  #named: { readonly table: string; readonly channel: string } | null = null;
   #isCoalescing = false;
   #isSendingBroken = false;
 
@@ -115,7 +117,12 @@ export class Notifications {
   }
 
   async #channel(run: Run): Promise<string> {
-    return `durable_job_${sha256(await this.#deps.table(run)).slice(0, 16)}`;
+    const table = await this.#deps.table(run);
+    if (this.#named?.table !== table) {
+      this.#named = { table, channel: `durable_job_${sha256(table).slice(0, 16)}` };
+    }
+
+    return this.#named.channel;
   }
 }
 

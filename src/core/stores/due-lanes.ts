@@ -6,13 +6,23 @@ import type { DueLane, NotifiedLane } from '../contracts/due-lane.ts';
 export function dueLanesOf(
   jobs: ReadonlyArray<Pick<JobSnapshot, (keyof DueLane & keyof JobSnapshot) | 'state' | 'nextRunAt'>>,
 ): NotifiedLane[] {
-  return mergedLanes(
-    jobs
-      .filter(({ state }) => state === 'queued')
-      .map(({ queue, name, version, priority, nextRunAt }) => {
-        return { queue, name, version, priority, count: 1, since: microsOf(nextRunAt), until: microsOf(nextRunAt) };
-      }),
-  );
+  const runs: Array<{ -readonly [Field in keyof NotifiedLane]-?: NotifiedLane[Field] }> = [];
+
+  // Neighbours in a bulk insert mostly share their lane, and counting them in place is much cheaper than merging.
+  for (const job of jobs.filter(({ state }) => state === 'queued')) {
+    const { queue, name, version, priority } = job;
+    const dueAt = microsOf(job.nextRunAt);
+    const run = runs.at(-1);
+    if (run?.queue === queue && run.name === name && run.version === version && run.priority === priority) {
+      run.count++;
+      run.since = Math.min(run.since, dueAt);
+      run.until = Math.max(run.until, dueAt);
+    } else {
+      runs.push({ queue, name, version, priority, count: 1, since: dueAt, until: dueAt });
+    }
+  }
+
+  return mergedLanes(runs);
 }
 
 /** Merges entries of the same lane: it sums their counts and spans their due times. */

@@ -44,7 +44,7 @@ const commonMisses = 2;
  * How soon a poll follows a claim that missed notified jobs. Normally another executor has them, but its claim may roll
  * back, another transaction may have locked them, or the store may have declared this executor dead.
  */
-const recheckMs = 500;
+const recheckMs = 1000;
 
 /**
  * Decides when the next claim is sent, and for which lanes.

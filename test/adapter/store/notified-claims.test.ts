@@ -15,12 +15,14 @@ forEachDriver(driver => {
     );
   };
 
-  test('lost races for notified jobs read the queue settings once between two polls', async () => {
-    await poll();
+  test('lost races for notified jobs read the queue settings once, even if polls lie between them', async () => {
     const answers: NotifiedClaimAnswer[] = [];
 
     const statements = await log.of(async () => {
-      for (const queue of ['a', 'b', 'a', 'c']) answers.push(await claimNotified(queue));
+      for (const queue of ['a', 'b', 'a', 'c']) {
+        answers.push(await claimNotified(queue));
+        await poll();
+      }
     });
 
     expect(answers.map(({ isExhausted }) => isExhausted)).toEqual([true, true, true, true]);
@@ -34,13 +36,24 @@ forEachDriver(driver => {
     expect(await claimNotified('full', 1)).toMatchObject({ attempts: [{ queue: 'full' }], isExhausted: false });
   });
 
-  test('a limit that was set while its queue was empty is noticed after the next poll', async () => {
+  test('a limit that was set while its queue was empty is noticed by its notification', async () => {
+    const unsubscribe = on.store.subscribe(() => {});
     await claimNotified('limited');
     await on.jobs.queues.limit('limited', 5);
-    await poll();
     await dueJobs(on, [aSubmission({ queue: 'limited' })]);
 
-    expect(await claimNotified('limited')).toMatchObject({ attempts: [], isExhausted: false });
+    const answer = await claimNotified('limited').finally(unsubscribe);
+
+    expect(answer).toMatchObject({ attempts: [], isExhausted: false });
+  });
+
+  test('a limit whose notification was lost is noticed within five seconds', async () => {
+    await claimNotified('unannounced');
+    await on.jobs.queues.limit('unannounced', 5);
+    await dueJobs(on, [aSubmission({ queue: 'unannounced' })]);
+    on.clock.advance(5000);
+
+    expect(await claimNotified('unannounced')).toMatchObject({ attempts: [], isExhausted: false });
   });
 
   test('a queue that is known to have a limit costs no statement before the poll', async () => {

@@ -2,6 +2,7 @@ import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Clock } from '../../../core/basics/clock.ts';
 import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
+import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import type { NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
@@ -71,6 +72,11 @@ export class DueJobs {
     this.#held.forget(executorId);
   }
 
+  /** Call with each notification, before executors react to it. */
+  notified(hint: StoreHint): void {
+    this.#limited.notified(hint);
+  }
+
   /** Starts one job by key. Like a claim, it locks the queue if that has a concurrency limit. */
   async start(job: Omit<Start, 'lockedQueue'>): Promise<Attempt | null> {
     const row = await this.#dialect.startJob(this.#session, { ...job, lockedQueue: null });
@@ -130,10 +136,10 @@ export class DueJobs {
     const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
     const { attempts } = await this.#claimFrom(request, lanes, now);
     if (attempts.length === 0) {
-      await this.#limited.refresh();
+      await this.#limited.refresh(now);
     }
 
-    const isExhausted = attempts.length < request.limit && this.#limited.excludeAll(notified);
+    const isExhausted = attempts.length < request.limit && this.#limited.excludeAll(notified, now);
     return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false, isExhausted };
   }
 
