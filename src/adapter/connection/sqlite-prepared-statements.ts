@@ -22,10 +22,7 @@ interface CompiledStatement {
   run(values: readonly unknown[]): unknown;
 }
 
-/**
- * Bounds the cache: the statement that claims jobs has different SQL for each number of lanes (queue + name + version +
- * priority) that it reads.
- */
+/** Bounds the cache: some statements have different SQL for each length of a list. */
 const maxStatements = 100;
 
 /**

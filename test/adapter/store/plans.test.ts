@@ -115,13 +115,26 @@ forEachDriver(driver => {
         },
       );
 
-      test('the poll query for many definitions in all queues stays below the JIT cost threshold', async () => {
-        const definitions = Array.from({ length: 20 }, (_, index) => ({ name: `work-${index}`, version: '1' }));
+      test.each([
+        ['all queues', null],
+        ['500 queues', Array.from({ length: 500 }, (_, index) => `tenant-${index}`)],
+      ])('the poll query for 1,000 definitions in %s stays below the JIT cost threshold', async (_, queues) => {
+        const definitions = Array.from({ length: 1000 }, (_, index) => ({ name: `work-${index}`, version: '1' }));
 
-        const [look] = (await log.of(() => on.store.claim(aClaim({ definitions })))).filter(isQuery);
+        const [poll] = (await log.of(() => on.store.claim(aClaim({ definitions, queues })))).filter(isQuery);
 
         const [settings] = await on.orm.em.fork().execute('show jit_above_cost');
-        expect((await postgresPlan(look!)).cost).toBeLessThan(Number(settings!.jit_above_cost));
+        expect((await postgresPlan(poll!)).cost).toBeLessThan(Number(settings!.jit_above_cost));
+      });
+
+      test.each([10, 500])('a claim of %i jobs of several lanes stays below the JIT cost threshold', async limit => {
+        const lane = { queue: 'mail', name: 'mail.send', version: '1', count: 1 };
+        const lanes = [0, 1, 2].map(priority => ({ ...lane, priority }));
+
+        const [claim] = (await log.of(() => on.store.claim(aClaim({ lanes, limit })))).filter(isQuery);
+
+        const [settings] = await on.orm.em.fork().execute('show jit_above_cost');
+        expect((await postgresPlan(claim!)).cost).toBeLessThan(Number(settings!.jit_above_cost));
       });
 
       test('the statements that list lanes or their jobs stay below the JIT cost threshold', async () => {

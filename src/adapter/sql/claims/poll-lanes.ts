@@ -1,70 +1,81 @@
 import type { Tables } from '../tables.ts';
-import type { PollRequest } from '../dialect.ts';
+import type { Poll, QueuedRange, SqlDialect } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
-import type { Micros } from '../../../core/basics/time.ts';
 import { isStartable } from './may-start.ts';
 
 /**
- * Equivalent to `is not null` for a priority, but PostgreSQL estimates a range as selective. With `is not null` it
- * expects 10,000 lanes (see `pollLanes`) per job definition and JIT-compiles the query on every poll, which takes
- * hundreds of times longer than running it.
+ * Always true, but PostgreSQL estimates a range as selective. Without it, it expects a hundred lanes per queue and may
+ * JIT-compile the query on every poll, which takes hundreds of times longer than running it.
  */
-const isAnyPriority = new Raw('between -2147483648 and 2147483647');
+const isAnyLane = new Raw('lanes.priority between -2147483648 and 2147483647');
 
 /**
  * The query with which an executor polls for jobs. For each lane (the queued jobs with one queue, name, version and
  * priority) that matches the request, it returns the due and creation time of the job that is due first, and the
- * queue's settings. It takes no locks and skip-scans `durable_job_claim`, so its cost depends on the number of lanes,
- * not jobs; `queue in (…) order by …` would sort every due row.
+ * queue's settings. It takes no locks and skip-scans `durable_job_claim` from one lane's first job to the next lane's,
+ * so its cost depends on the number of lanes that exist, not on jobs or on queues × definitions.
  *
- * `first_position` is one string, `<next_run_at> <created_at>`, because each column would cost another index lookup. It
- * ends in `blocked` if that job is due but can't start, because it has a cancel request or no attempt left.
+ * `is_blocked`: the first job is due but can't start, because it has a cancel request or no attempt left. `is_cutoff`:
+ * the lane is the last of `depth` due lanes of its queue and definition, whose lower priorities are left out.
+ *
+ * The empty select gives `definitions` the columns' collation, so that its names sort as they do in the index.
  */
-export function pollLanes(t: Tables, { definitions, queues }: PollRequest, now: Micros): Statement {
+export function pollLanes(t: Tables, { joinFirstQueued }: Pick<SqlDialect, 'joinFirstQueued'>, poll: Poll): Statement {
+  const { definitions, queues, depth, now } = poll;
+  const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = queues.queue`;
+  const isDue = sql`case when j.next_run_at <= ${now} then 1 else 0 end`;
+
   return sql`
     with recursive
-    queues(queue) as (${queues === null ? queuedQueues(t) : values(queues.map(queue => [queue]))}),
-    definitions(name, version) as (${values(definitions.map(({ name, version }) => [name, version]))}),
-    lanes(queue, name, version, priority) as (
-      select queues.queue, definitions.name, definitions.version, (
-        select j.priority from ${t.job} j
-        where j.queue = queues.queue and j.name = definitions.name and j.version = definitions.version and j.state = 'queued'
-        order by j.priority desc limit 1
-      )
-      from queues cross join definitions
-      where queues.queue is not null
+    queues(queue) as (${values((queues ?? ['']).map(queue => [queue]))}),
+    definitions(name, version) as (
+      select name, version from ${t.job} where 1 = 0
       union all
-      select lanes.queue, lanes.name, lanes.version, (
-        select j.priority from ${t.job} j
-        where j.queue = lanes.queue and j.name = lanes.name and j.version = lanes.version and j.state = 'queued'
-          and j.priority < lanes.priority
-        order by j.priority desc limit 1
-      )
-      from lanes
-      where lanes.priority ${isAnyPriority}
+      select * from (${values(definitions.map(({ name, version }) => [name, version]))}) as requested
+    ),
+    lanes(queue, name, version, priority, next_run_at, created_at, is_startable, is_requested, depth) as (
+      select ${laneColumns}, ${isDue}
+      from queues ${joinFirstQueued(t, [{ when: always, where: inQueue }])}
+      union all
+      select ${laneColumns}, ${isDue} + case when ${inDefinition} then lanes.depth else 0 end
+      from lanes ${joinFirstQueued(t, rangesAfterLane(poll))}
+      where ${isAnyLane}
     )
-    select lanes.queue, lanes.name, lanes.version, lanes.priority, (
-      select j.next_run_at || ' ' || j.created_at
-        || case when j.next_run_at <= ${now} and not ${isStartable('j')} then ' blocked' else '' end
-      from ${t.job} j
-      where j.queue = lanes.queue and j.name = lanes.name and j.version = lanes.version and j.priority = lanes.priority
-        and j.state = 'queued'
-      order by j.next_run_at, j.created_at limit 1
-    ) as first_position, settings.paused, settings.max_running, (
-      select count(*) from ${t.job} j where settings.max_running is not null and j.queue = lanes.queue and j.state = 'running'
-    ) as running
+    select lanes.queue, lanes.name, lanes.version, lanes.priority, lanes.next_run_at, lanes.created_at,
+      lanes.next_run_at <= ${now} and not lanes.is_startable as is_blocked, lanes.depth >= ${depth} as is_cutoff,
+      settings.paused, settings.max_running, (
+        select count(*) from ${t.job} j where settings.max_running is not null and j.queue = lanes.queue and j.state = 'running'
+      ) as running
     from lanes left join ${t.queue} settings on settings.name = lanes.queue
-    where lanes.priority ${isAnyPriority}
+    where lanes.is_requested and ${isAnyLane}
   `;
 }
 
-/** Every queue with queued jobs, at one index lookup per queue. */
-function queuedQueues(t: Tables): Statement {
-  return sql`
-    select * from (select j.queue from ${t.job} j where j.state = 'queued' order by j.queue limit 1) as first_queue
-    union all
-    select (select j.queue from ${t.job} j where j.state = 'queued' and j.queue > queues.queue order by j.queue limit 1)
-    from queues
-    where queues.queue is not null
-  `;
+const always = sql`1 = 1`;
+const inName = sql`j.queue = lanes.queue and j.name = lanes.name`;
+const inDefinition = sql`${inName} and j.version = lanes.version`;
+
+const laneColumns = sql`
+  j.queue, j.name, j.version, j.priority, j.next_run_at, j.created_at, ${isStartable('j')},
+  case when (j.name, j.version) in (select name, version from definitions) then true else false end
+`;
+
+/**
+ * Where the lane after the current row of `lanes` may be, in index order. After a lane that wasn't requested, the scan
+ * jumps to the next requested name, so that an executor with few definitions doesn't visit those of all the others.
+ */
+function rangesAfterLane({ queues, depth }: Poll): QueuedRange[] {
+  const hasOtherVersions = sql`lanes.name in (select name from definitions group by name having count(*) > 1)`;
+  const nextRequestedName = sql`(select min(d.name) from definitions d where d.name > lanes.name)`;
+
+  return [
+    {
+      when: sql`lanes.is_requested and lanes.depth < ${depth}`,
+      where: sql`${inDefinition} and j.priority < lanes.priority`,
+    },
+    { when: sql`not lanes.is_requested or ${hasOtherVersions}`, where: sql`${inName} and j.version > lanes.version` },
+    { when: sql`lanes.is_requested`, where: sql`j.queue = lanes.queue and j.name > lanes.name` },
+    { when: sql`not lanes.is_requested`, where: sql`j.queue = lanes.queue and j.name >= ${nextRequestedName}` },
+    ...(queues === null ? [{ when: always, where: sql`j.queue > lanes.queue` }] : []),
+  ];
 }

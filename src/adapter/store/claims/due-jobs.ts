@@ -1,13 +1,22 @@
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Clock } from '../../../core/basics/clock.ts';
-import type { DueLane } from '../../../core/contracts/due-lane.ts';
+import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import type { NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
-import { isFresh, cacheAfter, cacheExpiry, laneCountFor, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
-import { bareLane, byFirstJob, earliest, hasCapacity, toLane, type PolledLane } from './polled-lane.ts';
+import { isFresh, cacheAfter, cacheExpiry, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
+import {
+  byFirstJob,
+  dueInOrder,
+  earliest,
+  hasCapacity,
+  positionOf,
+  toLane,
+  type FirstJob,
+  type PolledLane,
+} from './polled-lane.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import type { Lane, LanePosition, SqlDialect, Start } from '../../sql/dialect.ts';
 import { pollLanes } from '../../sql/claims/poll-lanes.ts';
@@ -22,11 +31,14 @@ import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
 
 interface Claimed {
   readonly attempts: Attempt[];
-  /** The due and creation times of the last claimed job, if the claim covered a single lane (see `DueJobs`). */
-  readonly last: LanePosition | null;
+  /** The priority and position of the claimed job that sorts last. Null if there is none. */
+  readonly last: FirstJob | null;
 }
 
 const nothing: Claimed = { attempts: [], last: null };
+
+/** How many priorities a poll lists per queue and definition beyond the claim's limit, for the claims that follow. */
+const sparePriorities = 50;
 
 /**
  * Claims due jobs by lane (queue + name + version + priority), in two steps: a read-only poll query (`pollLanes`),
@@ -116,7 +128,7 @@ export class DueJobs {
       return this.#pollAndClaim(request, now);
     }
     if (attempts.length === limit) {
-      this.#laneCaches.set(executorId, cacheAfter(cache, lanes!.length, attempts, last));
+      this.#laneCaches.set(executorId, cacheAfter(cache, last!));
     } else {
       this.#laneCaches.delete(executorId);
     }
@@ -126,14 +138,22 @@ export class DueJobs {
 
   /**
    * Claims from the lanes that a notification has named, skipping the poll query. Queues with a concurrency limit yield
-   * no jobs here.
+   * no jobs here. Jobs that were due before a lane's `since` are left to the next poll.
    */
-  async #claimNotified(request: ClaimRequest, notified: readonly DueLane[], now: Micros): Promise<NotifiedClaimAnswer> {
+  async #claimNotified(
+    request: ClaimRequest,
+    notified: readonly NotifiedLane[],
+    now: Micros,
+  ): Promise<NotifiedClaimAnswer> {
     if (notified.length === 0 || request.limit < 1 || this.#limited.includeAny(notified)) {
       return { attempts: [], nextDueAt: null, isHeldBack: false };
     }
 
-    const lanes = notified.map(lane => ({ ...lane, hasConcurrencyLimit: false }));
+    const lanes = notified.map(lane => ({
+      ...lane,
+      hasConcurrencyLimit: false,
+      first: { nextRunAt: lane.since ?? 0, createdAt: 0 },
+    }));
     const { attempts } = await this.#claimFrom(request, lanes, now);
     if (attempts.length === 0) {
       await this.#limited.refresh(now);
@@ -143,9 +163,13 @@ export class DueJobs {
     return { attempts, nextDueAt: attempts.length > 0 ? now : null, isHeldBack: false, isExhausted };
   }
 
-  async #pollAndClaim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
-    const { executorId, limit } = request;
-    const statement = pollLanes(this.#session.tables, request, now);
+  async #pollAndClaim(
+    request: ClaimRequest,
+    now: Micros,
+    depth = request.limit + sparePriorities,
+  ): Promise<ClaimAnswer> {
+    const { executorId, limit, definitions, queues } = request;
+    const statement = pollLanes(this.#session.tables, this.#dialect, { definitions, queues, depth, now });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
     // pay an extra statement per poll to discard them.
     const isBusy = this.#laneCaches.has(executorId);
@@ -156,21 +180,25 @@ export class DueJobs {
     this.#limited.polled(seen);
     const blocked = seen.filter(lane => lane.isBlocked);
     if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
-      return this.#pollAndClaim(request, this.#clock.now());
+      return this.#pollAndClaim(request, this.#clock.now(), depth);
     }
 
     const until = cacheExpiry(now, this.#clock.now());
     const lanes = seen.filter(hasCapacity);
     const isHeldBack = seen.some(lane => !hasCapacity(lane) && lane.first.nextRunAt <= now);
-    const due = lanes.filter(lane => lane.first.nextRunAt <= now).sort(byFirstJob);
+    const due = dueInOrder(lanes, now);
     if (due.length === 0 || limit < 1) {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
     }
 
-    const { attempts, last, begun } = await this.#claimInSteps(request, due, now);
+    const { attempts, last } = await this.#claimInSteps(request, due, now);
+    if (attempts.length === 0 && due.some(lane => lane.isCutoff)) {
+      // Other callers hold or took all that the poll query listed, but it left out lower priorities.
+      return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
+    }
     if (attempts.length === limit && !due.some(lane => lane.hasConcurrencyLimit)) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
-      this.#laneCaches.set(executorId, cacheAfter(cache, begun, attempts, last));
+      this.#laneCaches.set(executorId, cacheAfter(cache, last!));
     }
 
     // A lane that yielded jobs may have more than the poll query saw, so poll again immediately. A due job that wasn't
@@ -183,30 +211,22 @@ export class DueJobs {
    * their n next jobs precede all jobs of later lanes. Moves on to later lanes only if jobs are locked by other callers
    * or held back by a concurrency limit.
    */
-  async #claimInSteps(
-    request: ClaimRequest,
-    due: readonly PolledLane[],
-    now: Micros,
-  ): Promise<Claimed & { readonly begun: number }> {
+  async #claimInSteps(request: ClaimRequest, due: readonly PolledLane[], now: Micros): Promise<Claimed> {
     // If the lanes don't fit one statement, reduce the batch size. The next claim gets the rest.
     const limit = due.length > maxLanes ? Math.min(request.limit, maxLanes) : request.limit;
     const claimed: Attempt[] = [];
-    let last: LanePosition | null = null;
+    let last: FirstJob | null = null;
     let begun = 0;
 
-    for (
-      let count = laneCountFor(limit);
-      begun < due.length && claimed.length < limit;
-      count = laneCountFor(2 * count)
-    ) {
-      const lanes = due.slice(begun, begun + count);
+    for (let count = limit; begun < due.length && claimed.length < limit; count *= 2) {
+      const lanes = due.slice(begun, begun + Math.min(count, maxLanes));
       const step = await this.#claimFrom({ ...request, limit: limit - claimed.length }, lanes, now);
       claimed.push(...step.attempts);
-      last = step.last;
+      last = later(last, step.last);
       begun += lanes.length;
     }
 
-    return { attempts: claimed.sort(byDueTime), last, begun };
+    return { attempts: claimed.sort(byDueTime), last };
   }
 
   /** Claims from the given lanes in one transaction. */
@@ -218,15 +238,16 @@ export class DueJobs {
   ): Promise<Claimed> {
     const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
     const { executorId, limit, maxSuspicion } = request;
-    const claim = { lanes: lanes.map(bareLane), from, executorId, limit, maxSuspicion, now };
+    const claim = { lanes, from, executorId, limit, maxSuspicion, now };
     const rows =
       capped.size > 0
         ? await claimWithinLimits(this.#session, this.#dialect, claim)
         : (await this.#dialect.claimJobs(this.#session, claim)).sort(byClaimOrder);
+    const last = rows.at(-1);
 
     return {
       attempts: rows.map(row => this.#hold(row, { executorId, now }, capped.has(row.queue as string))),
-      last: lanes.length === 1 && capped.size === 0 ? placeOf(rows.at(-1)) : null,
+      last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
     };
   }
 }
@@ -246,6 +267,6 @@ function byDueTime(a: Attempt, b: Attempt): number {
   return b.priority - a.priority || a.scheduledFor - b.scheduledFor;
 }
 
-function placeOf(row: Row | undefined): LanePosition | null {
-  return row === undefined ? null : { nextRunAt: Number(row.next_run_at), createdAt: Number(row.created_at) };
+function later(a: FirstJob | null, b: FirstJob | null): FirstJob | null {
+  return a === null || (b !== null && byFirstJob(a, b) < 0) ? b : a;
 }

@@ -1,6 +1,5 @@
-import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { PolledLane } from './polled-lane.ts';
+import { byFirstJob, type FirstJob, type PolledLane } from './polled-lane.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 
 /**
@@ -10,7 +9,7 @@ import type { LanePosition } from '../../sql/dialect.ts';
 export interface LaneCache {
   /** Sorted by each lane's next job as the poll query saw it: highest priority, then earliest due time, then oldest. */
   readonly lanes: readonly PolledLane[];
-  /** How many of the first `lanes` were already claimed from. The due times of their next jobs are unknown. */
+  /** How many of the first `lanes` the claims have reached. The due times of their next jobs are unknown. */
   readonly begun: number;
   /** The due and creation times of the last claimed job, where the next claim resumes. Only for a single lane. */
   readonly from: LanePosition | null;
@@ -19,7 +18,7 @@ export interface LaneCache {
   readonly until: Micros;
 }
 
-/** Lanes per claim. SQLite reads each lane in a separate term of a compound select, which allows at most 500. */
+/** Lanes per claim, each of which costs an index lookup. */
 export const maxLanes = 200;
 
 const minCacheTtl: Micros = 50_000;
@@ -41,32 +40,23 @@ export function isFresh({ since, until }: LaneCache, now: Micros): boolean {
   return now >= since && now < until;
 }
 
-/** Rounds a lane count up to a power of two, because SQLite compiles a separate claim statement for each count. */
-export function laneCountFor(count: number): number {
-  return Math.min(maxLanes, 2 ** Math.ceil(Math.log2(count)));
-}
-
 /**
  * The lanes that are certain to contain the next `limit` jobs. Null if they exceed `maxLanes`, which calls for a new
  * poll query.
  */
 export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonly PolledLane[] | null {
   const count = Math.min(lanes.length, begun + limit);
-  return count > maxLanes ? null : lanes.slice(0, laneCountFor(count));
+  return count > maxLanes ? null : lanes.slice(0, count);
 }
 
 /**
  * Updates the cache after a claim that got all the jobs it asked for. Lanes with a higher priority than its last job
- * must be empty, so they are dropped.
+ * must be empty, so they are dropped. Lanes whose first job comes after its last job are untouched.
  */
-export function cacheAfter(
-  cache: LaneCache,
-  claimedFrom: number,
-  attempts: readonly Attempt[],
-  from: LanePosition | null,
-): LaneCache {
-  const lowest = Math.min(...attempts.map(({ priority }) => priority));
-  const emptied = cache.lanes.findIndex(({ priority }) => priority <= lowest);
+export function cacheAfter(cache: LaneCache, last: FirstJob): LaneCache {
+  const lanes = cache.lanes.filter(({ priority }) => priority <= last.priority);
+  const begun = lanes.findLastIndex(lane => byFirstJob(lane, last) <= 0) + 1;
+  const stillBegun = cache.begun - (cache.lanes.length - lanes.length);
 
-  return { ...cache, lanes: cache.lanes.slice(emptied), begun: claimedFrom - emptied, from };
+  return { ...cache, lanes, begun: Math.max(begun, stillBegun), from: lanes.length === 1 ? last.first : null };
 }

@@ -11,6 +11,8 @@ export interface PolledLane extends Lane {
   readonly first: LanePosition;
   /** Whether the first job is due but can't be started, because it has no attempts left or has a cancel request. */
   readonly isBlocked: boolean;
+  /** Whether the poll query left out the lower priorities of this queue and definition. */
+  readonly isCutoff: boolean;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;
   /** The number of running jobs in the queue. Counted only if it has a concurrency limit. */
@@ -18,15 +20,14 @@ export interface PolledLane extends Lane {
 }
 
 export function toLane(row: Row): PolledLane {
-  const [nextRunAt, createdAt, blocked] = (row.first_position as string).split(' ');
-
   return {
     queue: row.queue as string,
     name: row.name as string,
     version: row.version as string,
     priority: Number(row.priority),
-    first: { nextRunAt: Number(nextRunAt), createdAt: Number(createdAt) },
-    isBlocked: blocked !== undefined,
+    first: positionOf(row),
+    isBlocked: Boolean(row.is_blocked),
+    isCutoff: Boolean(row.is_cutoff),
     isPaused: Boolean(row.paused),
     hasConcurrencyLimit: row.max_running !== null,
     maxRunning: row.max_running === null ? null : Number(row.max_running),
@@ -34,16 +35,29 @@ export function toLane(row: Row): PolledLane {
   };
 }
 
-export function bareLane({ queue, name, version, priority, hasConcurrencyLimit }: Lane): Lane {
-  return { queue, name, version, priority, hasConcurrencyLimit };
+export function positionOf(row: Row): LanePosition {
+  return { nextRunAt: Number(row.next_run_at), createdAt: Number(row.created_at) };
+}
+
+/**
+ * The lanes with a due job, in `byFirstJob` order. Priorities below a cutoff are dropped, because lanes that the poll
+ * query left out may precede them.
+ */
+export function dueInOrder(lanes: readonly PolledLane[], now: Micros): PolledLane[] {
+  const due = lanes.filter(lane => lane.first.nextRunAt <= now).sort(byFirstJob);
+  const lowest = due.find(lane => lane.isCutoff)?.priority ?? -Infinity;
+
+  return due.filter(lane => lane.priority >= lowest);
 }
 
 export function hasCapacity({ maxRunning, running }: PolledLane): boolean {
   return maxRunning === null || running < maxRunning;
 }
 
+export type FirstJob = Pick<PolledLane, 'priority' | 'first'>;
+
 /** Orders lanes by their first jobs: highest priority, then earliest due time, then oldest. */
-export function byFirstJob(a: PolledLane, b: PolledLane): number {
+export function byFirstJob(a: FirstJob, b: FirstJob): number {
   return b.priority - a.priority || a.first.nextRunAt - b.first.nextRunAt || a.first.createdAt - b.first.createdAt;
 }
 

@@ -23,38 +23,62 @@ const newToken = new Raw(
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
   const { lanes, executorId, limit, now } = claim;
-  const due = lanes.map(lane => dueInLane(t, lane, claim));
+  const due = lanes.length === 1 ? sql`${dueInLane(t, lanes[0]!, claim)} limit ${limit}` : dueInLanes(t, claim);
 
   return prepared(sql`
     update ${t.job}
     set state = 'running', attempt_token = ${newToken}, executor_id = ${executorId}, attempt_count = attempt_count + 1,
         started_at = ${now}, progress = 0, progress_message = null, revision = revision + 1
-    where rowid in (
-      select due_rowid
-      from (${due.reduce((all, lane) => sql`${all} union all ${lane}`)})
-      order by priority desc, next_run_at, created_at
-      limit ${limit}
-    )
+    where rowid in (${due})
       and ${isStartable()}
       and ${executorMayStart(t, executorId)}
     returning ${attemptColumns}, rowid as row_id
   `);
 }
 
+/** The first `limit` jobs of several lanes. Only the `limit` lanes whose first jobs come first can have any of them. */
+function dueInLanes(t: Tables, claim: Claim): Statement {
+  const { lanes, limit } = claim;
+  const rows = lanes.map(lane => [lane.queue, lane.name, lane.version, lane.priority, lane.hasConcurrencyLimit]);
+
+  return sql`
+    select due.rowid
+    from (
+      select lane.value
+      from json_each(${JSON.stringify(rows)}) lane
+      cross join ${t.job} head on head.rowid = (${dueInLane(t, listed, claim)} limit 1)
+      order by head.priority desc, head.next_run_at, head.created_at
+      limit ${limit}
+    ) lane
+    cross join ${t.job} due on due.rowid in (${dueInLane(t, listed, claim)} limit ${limit})
+    order by due.priority desc, due.next_run_at, due.created_at
+    limit ${limit}
+  `;
+}
+
+type LaneInSql = { readonly [Column in Exclude<keyof Lane, 'first'>]: Lane[Column] | Raw };
+
+/** The fields of the JSON array `lane.value`, in a claim of several lanes. */
+const listed: LaneInSql = {
+  queue: new Raw(`json_extract(lane.value, '$[0]')`),
+  name: new Raw(`json_extract(lane.value, '$[1]')`),
+  version: new Raw(`json_extract(lane.value, '$[2]')`),
+  priority: new Raw(`json_extract(lane.value, '$[3]')`),
+  hasConcurrencyLimit: new Raw(`json_extract(lane.value, '$[4]')`),
+};
+
+/** A `case` tests the queue once. As a plain condition, it would be tested for each job of a paused queue. */
 function dueInLane(
   t: Tables,
-  { queue, name, version, priority, hasConcurrencyLimit }: Lane,
-  { now, limit, maxSuspicion }: Claim,
+  { queue, name, version, priority, hasConcurrencyLimit }: LaneInSql,
+  { now, maxSuspicion }: Claim,
 ): Statement {
   return sql`
-    select * from (
-      select j.rowid as due_rowid, j.priority, j.next_run_at, j.created_at
-      from ${t.job} j
-      where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-        and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
-        and ${queueMayStart(t, queue, hasConcurrencyLimit)}
-      order by j.next_run_at, j.created_at
-      limit ${limit}
-    )
+    select j.rowid
+    from ${t.job} j
+    where j.queue = case when ${queueMayStart(t, queue, hasConcurrencyLimit)} then ${queue} end
+      and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
+      and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
+    order by j.next_run_at, j.created_at
   `;
 }

@@ -1,0 +1,127 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
+import { Jobs } from '../../src/jobs.ts';
+import { Log } from '../executor/support/log.ts';
+import { aClaim, anExecutor } from '../support/builders.ts';
+import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import type { Database, Reading } from './database.ts';
+import { addJobs } from './rows.ts';
+
+const databases = await Promise.all(
+  drivers.map(async driver => {
+    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
+    return { driver, database };
+  }),
+);
+
+describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+  let orm: TestOrm;
+  let readings: Reading[];
+  beforeEach(async () => {
+    orm = await database.create();
+    readings = [];
+    await database.measure(orm, reading => void readings.push(reading));
+  });
+  afterEach(() => dropOrm(orm));
+
+  test.each([
+    ['definitions', { name: `'a-' || i` }, {}],
+    ['definitions that sort later', { name: `'z-' || i` }, {}],
+    ['queues', { queue: `'tenant-' || i` }, { queues: ['default'] }],
+    ['priorities of another version', { version: `'2'`, priority: 'i' }, {}],
+  ])('a poll passes over 5,000 %s that the executor does not serve', async (_, columns, request) => {
+    await addJobs(orm, 'foreign', 5000, columns);
+    await addJobs(orm, 'due', 1, {});
+
+    const { ids, poll } = await claim(request);
+
+    expect(ids).toEqual(['due-1']);
+    expect(poll).toBeLessThan(60);
+  });
+
+  test('a poll does not read the priorities far below those that the next claims take', async () => {
+    await addJobs(orm, 'due', 5000, { priority: '-i' });
+
+    const { ids, poll } = await claim({ limit: 2 });
+
+    expect(ids).toEqual(['due-1', 'due-2']);
+    expect(poll).toBeLessThan(400);
+  });
+
+  test('a claim of 10 jobs from 200 lanes costs less than five times as much as from one', async () => {
+    await addJobs(orm, 'alone', 4000, { queue: `'alone'` });
+    await addJobs(orm, 'spread', 4000, { name: `'work-' || (i % 200)` });
+
+    const alone = await claim({ limit: 10 });
+    const spread = await claim({ limit: 10, definitions: definitions(200) });
+
+    expect(spread.ids).toHaveLength(10);
+    expect(spread.claim).toBeLessThan(5 * alone.claim);
+  });
+
+  if (driver === 'postgresql') {
+    test('a poll reads the lanes that exist, not every definition in every queue', async () => {
+      await addJobs(orm, 'due', 200, { name: `'work-' || (i % 200)`, queue: `'queue-' || (i % 20)` });
+
+      const { poll } = await claim({ definitions: definitions(200) });
+
+      expect(poll).toBeLessThan(10 * 200);
+    });
+
+    test.each([
+      ['one lane', 1],
+      ['several lanes', 2],
+    ])('under an old snapshot, a claim of %s reads no dead index entries', async (_, count) => {
+      const name = `'work-' || (i % ${count})`;
+      await addJobs(orm, 'old', 10_000, { name, next_run_at: 'i' });
+      const report = orm.em.fork();
+      await report.begin();
+      await report.execute('set transaction isolation level repeatable read; select 1');
+
+      try {
+        await orm.em.fork().execute(`update durable_job set state = 'cancelled'`);
+        await addJobs(orm, 'due', 4, { name, next_run_at: '20000 + i' });
+        const request = { definitions: definitions(count), limit: 2 };
+        const lanes = request.definitions.map(of => ({
+          ...of,
+          queue: 'default',
+          priority: 0,
+          count: 1,
+          since: 20_000,
+        }));
+
+        const notified = await claim({ ...request, lanes });
+        const polled = await claim(request);
+
+        expect([...notified.ids, ...polled.ids]).toEqual(['due-1', 'due-2', 'due-3', 'due-4']);
+        expect(polled.poll).toBeGreaterThan(200);
+        expect(notified.claim).toBeLessThan(100);
+        expect(polled.claim).toBeLessThan(100);
+      } finally {
+        await report.rollback();
+      }
+    });
+  }
+
+  /** One claim through a new store, and the cost of its poll query and of its other statements. */
+  async function claim(request: Partial<ClaimRequest>) {
+    const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
+    const executor = anExecutor({ leaseUntil: Number.MAX_SAFE_INTEGER });
+    await store.register(executor);
+    readings.length = 0;
+
+    const { attempts } = await store.claim(aClaim({ executorId: executor.id, ...request }));
+
+    const costOf = (pattern: RegExp) =>
+      readings.filter(({ statement }) => pattern.test(statement)).reduce((sum, { cost }) => sum + cost, 0);
+    return {
+      ids: attempts.map(({ id }) => id),
+      poll: costOf(/with recursive/),
+      claim: costOf(/set state = 'running'/),
+    };
+  }
+});
+
+function definitions(count: number) {
+  return Array.from({ length: count }, (_, index) => ({ name: `work-${index}`, version: '1' }));
+}
