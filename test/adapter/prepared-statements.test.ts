@@ -96,6 +96,24 @@ forEachDriver(driver => {
     await expect(jobsWith({ preparedStatements: 'yes' as never })).rejects.toThrow(InvalidOptionError);
   });
 
+  if (driver === 'sqlite') {
+    test('a claim has no bound LIMIT, for which SQLite would recompile it each time', async () => {
+      const seen: string[] = [];
+      const jobs = await jobsWith({}, { onQuery: query => (seen.push(query), query) } as OrmOptions);
+      const executorId = randomUUID();
+      await jobs.store.register(anExecutor({ id: executorId }));
+
+      for (const priorities of [[0], [0, 1]]) {
+        await jobs.submit(priorities.map(priority => aSubmission({ priority })));
+        await jobs.store.claim(aClaim({ executorId }));
+      }
+
+      const claims = [...new Set(seen.filter(query => query.includes("set state = 'running'")))];
+      expect(claims).toHaveLength(2);
+      expect(claims.filter(query => query.includes('limit ?'))).toEqual([]);
+    });
+  }
+
   if (driver === 'postgresql') {
     test('frequent statements are prepared on MikroORM 7 and sent unprepared on 6', async () => {
       await useAll(await jobsWith());

@@ -1,6 +1,7 @@
 import { attemptColumns } from '../../job-row.ts';
 import type { Tables } from '../../tables.ts';
 import type { Claim, Lane } from '../../dialect.ts';
+import { opaqueLimit } from '../../opaque-limit.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
 import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
 import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
@@ -22,7 +23,8 @@ const newToken = new Raw(
  * limit: sorting all due jobs would make draining a backlog quadratic.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
-  const { lanes, executorId, limit, now } = claim;
+  const { lanes, executorId, now } = claim;
+  const limit = opaqueLimit(claim.limit);
   const due = lanes.length === 1 ? sql`${dueInLane(t, lanes[0]!, claim)} limit ${limit}` : dueInLanes(t, claim);
 
   return prepared(sql`
@@ -38,8 +40,8 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
 
 /** The first `limit` jobs of several lanes. Only the `limit` lanes whose first jobs come first can have any of them. */
 function dueInLanes(t: Tables, claim: Claim): Statement {
-  const { lanes, limit } = claim;
-  const rows = lanes.map(lane => [lane.queue, lane.name, lane.version, lane.priority, lane.hasConcurrencyLimit]);
+  const limit = opaqueLimit(claim.limit);
+  const rows = claim.lanes.map(lane => [lane.queue, lane.name, lane.version, lane.priority, lane.hasConcurrencyLimit]);
 
   return sql`
     select due.rowid
