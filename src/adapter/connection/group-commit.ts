@@ -8,14 +8,11 @@ type Work<T> = (run: Run) => Promise<T>;
 interface Entry {
   /** Cancels the call's timeout for getting a connection. Throws if the call has already timed out. */
   readonly onAcquired: () => void;
+  /** The call's async context, so that the application's query hooks see the request that a statement belongs to. */
+  readonly context: AsyncResource;
   readonly work: Work<unknown>;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
-  /**
-   * Runs the next group of waiting transactions, which starts with this one, under one commit. Bound to this call's
-   * async context, so the application's hooks see the begin and the commit in that context.
-   */
-  readonly send: () => Promise<void>;
 }
 
 /** The maximum number of transactions per commit. The group holds the only connection while it runs. */
@@ -37,9 +34,9 @@ export class GroupCommit {
 
   run<T>(work: Work<T>, onAcquired: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
-      // Bind the async context, so that the application's query hooks see the request that a statement belongs to.
-      const send = AsyncResource.bind(() => this.#sendGroup());
-      this.#waiting.push({ onAcquired, work: AsyncResource.bind(work), resolve, reject, send });
+      const context = new AsyncResource('GroupCommit');
+      const workInContext = (run: Run) => context.runInAsyncScope(work, undefined, run);
+      this.#waiting.push({ onAcquired, context, work: workInContext, resolve, reject });
       this.#sending ??= this.#sendAll();
     });
   }
@@ -47,7 +44,8 @@ export class GroupCommit {
   async #sendAll(): Promise<void> {
     while (this.#waiting.length > 0) {
       await nextTurn();
-      await this.#waiting[0]!.send();
+      // The begin and the commit run in the context of the group's first transaction.
+      await this.#waiting[0]!.context.runInAsyncScope(() => this.#sendGroup());
     }
     this.#sending = null;
   }

@@ -4,6 +4,7 @@ import {
   isUnchangedByOnQuery,
   kyselyConnectionOf,
   onConnection,
+  type Kysely,
   type KyselyConnection,
   type PreparedStatements,
   type SendOptions,
@@ -34,6 +35,8 @@ export class SqlitePreparedStatements implements PreparedStatements {
   readonly #connection: KyselyConnection | null;
   /** Keyed by database object, because a closed ORM may reconnect with a new one. */
   readonly #compiled = new WeakMap<Database, Map<string, CompiledStatement>>();
+  /** The database of each open transaction, which saves an asynchronous lookup per statement. */
+  readonly #databases = new WeakMap<Kysely, Database>();
 
   constructor(em: EntityManager) {
     this.#em = em;
@@ -41,22 +44,34 @@ export class SqlitePreparedStatements implements PreparedStatements {
   }
 
   async send(statement: Statement, options: SendOptions): Promise<Row[]> {
-    const database = isUnchangedByOnQuery(this.#em, statement) ? await this.#database() : null;
+    const { on } = options;
+    const database = isUnchangedByOnQuery(this.#em, statement)
+      ? ((on && this.#databases.get(on)) ?? (await this.#findDatabase(on)))
+      : null;
     if (database === null) {
       return options.sendUnprepared();
     }
+    if (statement.sql.startsWith('pragma ')) {
+      // A pragma takes effect when it is compiled, so it isn't cached. A transaction holds the only connection, so
+      // there it can skip the ORM's query path, which takes far longer than the pragma.
+      return on === undefined ? options.sendUnprepared() : execute(database.prepare(statement.sql), statement);
+    }
 
-    return onConnection(this.#em, this.#connection!, statement, options, async () => {
-      const compiled = this.#compile(database, statement.sql);
-      const values = statement.params.map(toBindable);
-
-      return compiled.reader ? compiled.all(values) : (compiled.run(values), []);
-    });
+    return onConnection(this.#em, this.#connection!, statement, options, async () =>
+      execute(this.#compile(database, statement.sql), statement),
+    );
   }
 
-  async #database(): Promise<Database | null> {
+  async #findDatabase(transaction: Kysely | undefined): Promise<Database | null> {
     const client = await nativeClientOf(this.#em);
-    return isDatabase(client) ? client : null;
+    if (!isDatabase(client)) {
+      return null;
+    }
+    if (transaction !== undefined) {
+      this.#databases.set(transaction, client);
+    }
+
+    return client;
   }
 
   #compile(database: Database, sql: string): CompiledStatement {
@@ -74,6 +89,11 @@ export class SqlitePreparedStatements implements PreparedStatements {
 
     return compiled;
   }
+}
+
+function execute(compiled: CompiledStatement, { params }: Statement): Row[] {
+  const values = params.map(toBindable);
+  return compiled.reader ? compiled.all(values) : (compiled.run(values), []);
 }
 
 function isDatabase(client: Partial<Database> | undefined): client is Database {

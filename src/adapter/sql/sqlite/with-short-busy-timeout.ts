@@ -1,6 +1,6 @@
 import type { Run } from '../session.ts';
 import type { DatabaseSetup } from '../dialect.ts';
-import { Raw, sql } from '../statement.ts';
+import { prepared, Raw, sql } from '../statement.ts';
 
 /**
  * Runs one of the library's transactions with a busy timeout of 10 ms, after which it fails and is retried.
@@ -45,11 +45,11 @@ export async function canSetBusyTimeout(run: Run): Promise<boolean> {
 }
 
 async function busyTimeoutOf(run: Run): Promise<number> {
-  const [row] = await run(sql`pragma busy_timeout`);
+  const [row] = await run(prepared(sql`pragma busy_timeout`));
 
   return Number(Object.values(row ?? {})[0] ?? 0);
 }
 
 function setBusyTimeout(ms: number) {
-  return sql`pragma busy_timeout = ${new Raw(String(ms))}`;
+  return prepared(sql`pragma busy_timeout = ${new Raw(String(ms))}`);
 }
