@@ -117,12 +117,15 @@ export function toBriefJob(row: Row): BriefJob {
   };
 }
 
-/** The job columns that a statement returns when it starts a job, for `toAttempt`. */
-export const attemptColumns = new Raw(
-  `scope, id, attempt_count, attempt_token, name, version, queue, priority, coalesce(payload_override, payload) as payload,
+const storedAttemptColumns = `scope, id, attempt_count, attempt_token, name, version, queue, priority,
    max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,
-   created_at, keep, failure_reason`,
-);
+   created_at, keep, failure_reason`;
+
+/** The job columns that a statement returns when it starts a job, for `toAttempt`. */
+export const attemptColumns = new Raw(`${storedAttemptColumns}, coalesce(payload_override, payload) as payload`);
+
+/** Selects `attemptColumns` from a step that has returned them. */
+export const attemptColumnNames = new Raw(`${storedAttemptColumns}, payload`);
 
 export function toAttempt(row: Row, startedAt: Micros): Attempt {
   const { metadata, retryPolicy, unreadable } = storedFieldsOf(row.metadata, row.retry_policy);

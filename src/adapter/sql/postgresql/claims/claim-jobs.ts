@@ -43,5 +43,5 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
  * derived from the row's `ctid`. Takes a third of the time of `gen_random_uuid` per row.
  */
 function claimToken(): Statement {
-  return sql`${uuidV4().slice(0, 24)} || right('00000000000' || translate(j.ctid::text, ',()', 'f'), 12)`;
+  return sql`${uuidV4().slice(0, 24)} || encode(tidsend(j.ctid), 'hex')`;
 }

@@ -1,4 +1,4 @@
-import { attemptColumns } from '../../job-row.ts';
+import { attemptColumnNames, attemptColumns } from '../../job-row.ts';
 import { recordStarts } from '../../attempts/record-attempts.ts';
 import { sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
@@ -12,6 +12,6 @@ export function startedJobs(t: Tables, update: Statement): Statement {
   return sql`
     started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, ctid as row_id),
     attempts as (${recordStarts(t, sql`started j where true`)})
-    select * from started
+    select ${attemptColumnNames}, row_id from started
   `;
 }
