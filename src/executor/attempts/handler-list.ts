@@ -8,6 +8,7 @@ interface Definition {
 
 /** The handlers of one executor, by name and version. */
 export class HandlerList<Em> {
+  readonly definitions: readonly Definition[];
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
   /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */
@@ -19,10 +20,9 @@ export class HandlerList<Em> {
     for (const handler of handlers as ReadonlyArray<RegisteredHandler<Em> | undefined>) {
       this.#add(handler);
     }
-  }
-
-  get definitions(): readonly Definition[] {
-    return [...this.#byName].flatMap(([name, byVersion]) => [...byVersion.keys()].map(version => ({ name, version })));
+    this.definitions = [...this.#byName].flatMap(([name, byVersion]) =>
+      [...byVersion.keys()].map(version => ({ name, version })),
+    );
   }
 
   has(definition: Definition): boolean {

@@ -143,7 +143,10 @@ export class Settler {
       const isTime = this.#due.length < maxGroup ? this.#full.wait(groupEveryMs, this.#closing.signal) : null;
 
       await this.#sendGroup(group);
-      await nextTurn();
+      // A full batch doesn't yield: it would wait for the handlers of a whole claim while the database is idle.
+      if (this.#due.length < maxGroup) {
+        await nextTurn();
+      }
       await isTime;
     }
     this.#sending = null;
