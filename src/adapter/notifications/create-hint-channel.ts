@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { HintListener } from '../../core/contracts/store-hint.ts';
 import { NotificationChannel } from '../../core/stores/notification-channel.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { runDetached } from '../../core/loops/run-detached.ts';
 import { Notifications } from './notifications.ts';
 import { connectListener } from './connect-listener.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
@@ -47,7 +48,8 @@ export function createHintChannel(
         connect: stopped => connectListener(em, notifications.connectionString, stopped),
         sender,
         onHint: hint => hints.deliver(hint),
-        table: async run => (await session.locatedTables(run)).job.sql,
+        // Inside the committing code's context, finding the ORM's own tables would fork an EntityManager.
+        table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
         logger,
       }),
     );

@@ -25,7 +25,7 @@ const coalesceMs = 10;
 /**
  * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
  * any that are lost. They are sent after the commit, never in the application's transaction, where NOTIFY takes a
- * server-wide commit lock (measured: from 15,000 down to 5,000 commits per second). At most one is sent per 10 ms.
+ * server-wide lock until the commit is on disk. At most one is sent per 10 ms.
  */
 export class Notifications {
   readonly #deps: NotificationsDeps;
