@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
-import { aClaim, anExecutor } from '../support/builders.ts';
+import { aClaim, anExecutor, ManualClock } from '../support/builders.ts';
 import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import type { Database, Reading } from './database.ts';
 import { addJobs } from './rows.ts';
@@ -66,6 +66,22 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       const { poll } = await claim({ definitions: definitions(200) });
 
       expect(poll).toBeLessThan(10 * 200);
+    });
+
+    test('a prepared claim of several lanes is not planned anew each time', async () => {
+      await addJobs(orm, 'due', 4000, { name: `'work-' || (i % 2)`, next_run_at: 'i' });
+      await database.analyze(orm);
+      const { store } = new Jobs({ orm, clock: new ManualClock(), logger: new Log(), notifications: false });
+      await store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
+
+      for (let claims = 0; claims < 10; claims++) {
+        await store.claim(aClaim({ definitions: definitions(2), limit: 10 }));
+      }
+
+      // PostgreSQL 13 lacks the column.
+      const customPlans = `select max((to_json(p) ->> 'custom_plans')::integer) as custom from pg_prepared_statements p`;
+      const plans = await orm.em.fork().execute(customPlans, [], 'all');
+      expect(Number(plans[0]!.custom)).toBeLessThanOrEqual(5);
     });
 
     test.each([

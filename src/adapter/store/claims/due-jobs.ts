@@ -254,9 +254,11 @@ export class DueJobs {
 
 /** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
 function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
-  return ({ queue, name, version }) =>
-    (queues === null || queues.includes(queue)) &&
-    definitions.some(definition => definition.name === name && definition.version === version);
+  const keyOf = ({ name, version }: Pick<Lane, 'name' | 'version'>) => `${name.length}:${name}${version}`;
+  const keys = new Set(definitions.map(keyOf));
+  const served = queues === null ? null : new Set(queues);
+
+  return lane => (served?.has(lane.queue) ?? true) && keys.has(keyOf(lane));
 }
 
 /**

@@ -40,7 +40,7 @@ export function claimJobs(t: Tables, claim: Claim): Statement {
 
 /**
  * A fencing token in UUIDv4 format for each job `j` of a claim: 24 random characters shared by the claim, then 12
- * derived from the row's `ctid`. Takes a third of the time of `gen_random_uuid` per row.
+ * hex digits of the row's `ctid`. Takes a third of the time of `gen_random_uuid` per row.
  */
 function claimToken(): Statement {
   return sql`${uuidV4().slice(0, 24)} || encode(tidsend(j.ctid), 'hex')`;

@@ -1,3 +1,4 @@
+import type { Micros } from '../../../../core/basics/time.ts';
 import type { Tables } from '../../tables.ts';
 import type { Claim, Lane, LanePosition } from '../../dialect.ts';
 import { Raw, sql, type Statement } from '../../statement.ts';
@@ -13,8 +14,9 @@ import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
  * @param atMost a literal that is at least `limit`, for the planner's row estimates
  */
 export function lockDueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
-  const due = claim.lanes.length === 1 ? lockInLane(t, claim, atMost) : lockInLanes(t, claim, atMost);
-  return sql`select ctid from (${due}) due limit ${claim.limit}`;
+  return claim.lanes.length === 1
+    ? sql`select ctid from (${lockInLane(t, claim, atMost)}) due limit ${claim.limit}`
+    : sql`select ctid from (${lockInLanes(t, claim, atMost)}) due limit ${hidden(claim.limit)}`;
 }
 
 /** Most claims have a single lane, which needs no merge and a fraction of the planning work. */
@@ -25,7 +27,7 @@ function lockInLane(t: Tables, claim: Claim, atMost: Raw): Statement {
   return sql`
     select j.ctid from ${t.job} j
     where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-      and (j.next_run_at, j.created_at) >= (${nextRunAt}, ${createdAt}) and ${isDue(claim)}
+      and (j.next_run_at, j.created_at) >= (${nextRunAt}, ${createdAt}) and ${isDue(claim.now, claim)}
       and ${queueMayStart(t, queue, hasConcurrencyLimit)}
     order by j.next_run_at, j.created_at
     limit ${atMost}
@@ -47,7 +49,8 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
   const dueInLane = (condition = sql``) => sql`
     select j.ctid, j.next_run_at, j.created_at from ${t.job} j
     where j.queue = lane.queue and j.name = lane.name and j.version = lane.version and j.priority = levels.priority
-      and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at) and ${isDue(claim)} ${condition}
+      and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at)
+      and ${isDue(hidden(claim.now), claim)} ${condition}
     order by j.next_run_at, j.created_at
     limit ${atMost}
   `;
@@ -73,7 +76,7 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
         union
         select more.* from open_lanes lane
         cross join lateral (select * from (${dueInLane()}) due limit ${claim.limit} - lane.rank + 1) more
-        where lane.rank < ${claim.limit}
+        where lane.rank < ${hidden(claim.limit)}
       )
       select job.ctid
       from (select ctid from candidates order by next_run_at, created_at) candidate
@@ -94,7 +97,15 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
 
 const beginning: LanePosition = { nextRunAt: 0, createdAt: 0 };
 
-function isDue({ now, maxSuspicion }: Claim): Statement {
+/**
+ * Hides a value from the planner. A custom plan that knows it looks cheaper than the generic plan, so PostgreSQL would
+ * plan the prepared statement anew for each claim, which takes longer than running it.
+ */
+function hidden(value: number): Statement {
+  return sql`(select ${value}::bigint)`;
+}
+
+function isDue(now: Micros | Statement, { maxSuspicion }: Claim): Statement {
   return sql`j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}`;
 }
 
