@@ -1,83 +1,103 @@
-/*
- * Job libraries side by side.
- *
- *   npm run bench -- [--quick] [--repeats 3] [--only <text>[,<text>]…] [--write] [--out <file>]
- *   npm run bench -- --report <file> [--write]
- *
- * `--quick` compares only what has a main target, with fewer jobs, twice. `--only` takes targets, groups and systems by a part of
- * their names. `--write` puts the tables into the documentation. `--scale 0.01` makes everything small, to try the harness.
- */
-import fs from 'node:fs';
+// Compares job libraries side by side. The options are described in README.md.
+import { execFileSync } from 'node:child_process';
 import path from 'node:path';
-import { parseArgs } from 'node:util';
-import { startServer } from './database/server.mjs';
+import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { environmentOf } from './measure/environment.mjs';
-import { plansOf } from './plan.mjs';
+import { planOf } from './plan.mjs';
+import { judge } from './report/judge.mjs';
 import { report } from './report/report.mjs';
+import { format } from './report/table.mjs';
 import { writePages } from './report/write-pages.mjs';
-import { runCell } from './run-cell.mjs';
+import { readResults, saveResults, withRow } from './results-file.mjs';
+import { runVariant } from './rig/run-variant.mjs';
+import { startCountingServer } from './rig/with-database.mjs';
+import { minRepeats, targets } from './targets.mjs';
 
-const { values: options } = parseArgs({
-  options: {
-    quick: { type: 'boolean', default: false },
-    repeats: { type: 'string' },
-    only: { type: 'string', default: '' },
-    scale: { type: 'string' },
-    out: { type: 'string', default: path.join(import.meta.dirname, 'results', 'latest.jsonl') },
-    report: { type: 'string' },
-    write: { type: 'boolean', default: false },
-  },
-});
+const published = path.join(import.meta.dirname, 'results.jsonl');
+const scratch = path.join(import.meta.dirname, 'results', 'latest.jsonl');
 
-if (options.report === undefined) await measure();
-const [{ environment }, ...rows] = read(options.report ?? options.out);
-if (rows.length === 0) throw new Error('nothing was measured');
+const options = parseOptions();
+const file = options.results ?? (options.write || options.report ? published : scratch);
+let results = file === scratch && !options.missing ? { runs: [], rows: [] } : readResults(file);
+const plan = planOf(options);
 
-console.log(report(environment, rows));
-if (options.write) writePages(environment, rows);
+if (!options.report) await measure(options.missing ? withoutCompleteCells(plan) : plan);
+const selected = { ...results, rows: results.rows.filter(row => plan.some(({ cell }) => cell.name === row.cell)) };
+if (selected.rows.length === 0) throw new Error(`There are no results for this selection in ${file}.`);
 
-/** Repeat by repeat, so that what disturbs the machine for a while disturbs all alike. */
-async function measure() {
-  const repeats = Number(options.repeats ?? (options.quick ? 2 : 3));
-  const scale = Number(options.scale ?? (options.quick ? 0.5 : 1));
-  const only = options.only.split(',').filter(Boolean);
-  const plans = plansOf({ repeats, only, isQuick: options.quick, scale });
-  const server = await startServer();
+console.log(report(selected));
+if (options.write) writePages(results);
+conclude(selected.rows);
+
+function parseOptions() {
+  const flag = { type: 'boolean', default: false };
+  const { values } = parseArgs({
+    options: {
+      only: { type: 'string', default: '' },
+      must: flag,
+      missing: flag,
+      systems: { type: 'string', default: '' },
+      repeats: { type: 'string', default: String(minRepeats) },
+      scale: { type: 'string', default: '1' },
+      statements: flag,
+      results: { type: 'string' },
+      report: flag,
+      write: flag,
+    },
+  });
+  const [only, systems] = [values.only, values.systems].map(list => list.split(',').filter(Boolean));
+  const [repeats, scale] = [values.repeats, values.scale].map(Number);
+
+  if (!Number.isInteger(repeats) || repeats < 1 || !(scale > 0)) {
+    throw new Error('--repeats must be a positive integer, and --scale a positive number.');
+  }
+  if (values.write && (scale !== 1 || repeats < minRepeats || systems.length > 0 || values.results !== undefined)) {
+    throw new Error(`--write needs ${minRepeats} or more repeats, and excludes --scale, --systems and --results.`);
+  }
+  return { ...values, only, systems, repeats, scale };
+}
+
+function withoutCompleteCells(measurements) {
+  const isStored = ({ cell, variant, repeat }) =>
+    results.rows.some(
+      row => row.figures && row.cell === cell.name && row.variant === variant.name && row.repeat === repeat,
+    );
+  const incomplete = new Set(measurements.filter(each => !isStored(each)).map(({ cell }) => cell));
+
+  return measurements.filter(({ cell }) => incomplete.has(cell));
+}
+
+async function measure(measurements) {
+  if (measurements.some(({ variant }) => variant.mikroOrm === 6)) {
+    execFileSync(process.execPath, [path.join(import.meta.dirname, '../scripts/install-mikro-orm-6.mjs')]);
+  }
+  const server = await startCountingServer();
 
   try {
-    fs.mkdirSync(path.dirname(options.out), { recursive: true });
-    fs.writeFileSync(options.out, '');
-    write({ environment: await environmentOf(server) });
+    const run = { id: new Date().toISOString(), scale: options.scale, ...(await environmentOf(server)) };
+    for (const [index, { cell, variant, repeat }] of measurements.entries()) {
+      const { error, ...outcome } = await runVariant(server, cell, variant, options);
+      const failure = error && { error: stripVTControlCharacters(error.message).split('\n')[0] };
+      results = withRow(results, run, { cell: cell.name, variant: variant.name, repeat, ...outcome, ...failure });
+      saveResults(file, results);
 
-    for (const [index, plan] of plans.entries()) {
-      for (const together of plan) await Promise.all(together.map(cell => measureOne(cell, index + 1, server)));
+      const [[figure, value] = []] = Object.entries(outcome.figures ?? {});
+      const progress = `${index + 1}/${measurements.length} ${cell.name}: ${variant.name} (${format(outcome.seconds)} s):`;
+      console.error(progress, error ?? `${figure} ${format(value)}`);
     }
   } finally {
     await server.stop();
   }
 }
 
-async function measureOne(cell, repeat, server) {
-  const result = await runCell(cell, server);
-  const name = `${repeat}: ${cell.group}, ${cell.system}, ${cell.setting}, ${cell.keep} kept`;
+/** Targets are calibrated for the full scale, so a smaller run fails only if a measurement does. */
+function conclude(rows) {
+  const failed = new Set(rows.filter(row => row.error !== undefined).map(row => row.cell));
+  // A published target must also have been measured often enough to be judged.
+  const isMissed = ({ isMet = !options.write }) => !isMet;
+  const missed = options.scale === 1 ? judge(targets, rows).filter(isMissed) : [];
 
-  if (result === null) {
-    console.error(`${name}: failed`);
-    process.exitCode = 1;
-    return;
-  }
-  console.error(`${name}: ${result.perSecond?.toFixed(0) ?? result.p50?.toFixed(2) ?? result.statementsPerSecond}`);
-  write({ repeat, cell, result });
-}
-
-function write(line) {
-  fs.appendFileSync(options.out, `${JSON.stringify(line)}\n`);
-}
-
-function read(file) {
-  return fs
-    .readFileSync(file, 'utf8')
-    .split('\n')
-    .filter(Boolean)
-    .map(line => JSON.parse(line));
+  if (failed.size > 0) console.error(`Failed cells: ${[...failed].join(',')}`);
+  if (missed.length > 0) console.error(`Missed: ${missed.map(({ name }) => name).join('; ')}`);
+  if (failed.size > 0 || missed.length > 0) process.exitCode = 1;
 }

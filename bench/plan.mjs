@@ -1,48 +1,41 @@
 import { cells } from './cells.mjs';
-import { isComparedBy, mainTargets, targets } from './targets.mjs';
+import { range } from './measure/numbers.mjs';
+import { isAvailable } from './rig/with-database.mjs';
+import { mainTargets, targets } from './targets.mjs';
 
 /**
- * For each repeat the cells to measure, in their order; those of one list at the same time.
- *
- * @param only parts of the names of targets, groups or systems; none: everything
- * @param isQuick only what the main targets compare
- * @throws Error when nothing has such a name
+ * Returns the measurements in their order. A cell's repeats are adjacent, so that an interrupted run leaves complete cells
+ * behind. Cells with a target on a ratio of times are repeated, and come first.
  */
-export function plansOf({ repeats, ...options }) {
-  const plans = Array.from({ length: repeats }, (_, index) => planOf({ repeat: index + 1, repeats, ...options }));
-  if (plans.some(plan => plan.length > 0)) return plans;
+export function planOf({ only, must, systems, repeats }) {
+  const unknown = only.filter(name => !cells.some(cell => cell.name === name));
+  if (unknown.length > 0) {
+    throw new Error(`Unknown cell ${unknown.join(', ')}. Use ${cells.map(cell => cell.name).join(', ')}.`);
+  }
 
-  const names = new Set([...targets, ...cells].map(({ name, group }) => name ?? group));
-  throw new Error(`nothing to measure; what there is: ${[...names].join(', ')}`);
+  return cells
+    .filter(({ name }) => only.length === 0 || only.includes(name))
+    .filter(({ name }) => !must || mainTargets.some(target => target.cell === name))
+    .toSorted((a, b) => isRepeated(b) - isRepeated(a))
+    .flatMap(cell => measurementsOf(cell, isRepeated(cell) ? repeats : 1, systems));
 }
 
-function planOf({ repeat, repeats, only, isQuick, scale }) {
-  const wanted = cells
-    .filter(cell => !isQuick || mainTargets.some(target => isComparedBy(target, cell)))
-    .filter(cell => only.length === 0 || only.some(part => isNamed(part, cell)))
-    .filter(({ scenario }) => scenario !== 'idle' || repeat === 1)
-    .map(cell => scaled(cell, scale));
-  const groups = [...new Set(wanted.map(({ group }) => group))];
+function isRepeated({ name }) {
+  return targets.some(target => target.cell === name && !target.isCount);
+}
 
-  return groups.flatMap(name => {
-    const group = wanted.filter(cell => cell.group === name);
-    if (name === 'idle') return [group];
+function measurementsOf(cell, repeats, systems) {
+  const variants = cell.variants
+    .filter(isAvailable)
+    .filter(({ system }) => systems.length === 0 || systems.includes(system));
 
-    return rotated(group, Math.ceil(((repeat - 1) * group.length) / repeats)).map(cell => [cell]);
+  return range(repeats).flatMap(index => {
+    const wanted = variants.filter(({ isMeasuredOnce }) => index === 0 || !isMeasuredOnce);
+    return rotated(wanted, index % wanted.length).map(variant => ({ cell, variant, repeat: index + 1 }));
   });
 }
 
-function isNamed(part, cell) {
-  const compared = targets.filter(({ name }) => name.includes(part));
-  return cell.group.includes(part) || cell.system.includes(part) || compared.some(target => isComparedBy(target, cell));
-}
-
-/** Each system has another place in each repeat, as whoever comes first may find a quieter machine. */
-function rotated(group, by) {
-  return [...group.slice(by), ...group.slice(0, by)];
-}
-
-function scaled(cell, scale) {
-  const sizes = ['count', 'warmUps', 'seconds'].filter(size => cell[size] !== undefined);
-  return { ...cell, ...Object.fromEntries(sizes.map(size => [size, Math.ceil(cell[size] * scale)])) };
+/** Each variant has another position in each repeat, because the first may find a quieter machine. */
+function rotated(variants, by) {
+  return [...variants.slice(by), ...variants.slice(0, by)];
 }

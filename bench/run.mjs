@@ -12,7 +12,10 @@ const [program, args] = programOf(Object.fromEntries(names.map(name => [name, `b
 if (!isInstalled()) {
   run('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'], import.meta.dirname);
 }
-run('npx', ['tsdown', '--log-level', 'error', '--no-dts', '--format', 'esm', '--out-dir', 'bench/dist'], root);
+// A report renders stored results, so it needs no build.
+if (!args.includes('--report')) {
+  run('npx', ['tsdown', '--log-level', 'error', '--no-dts', '--format', 'esm', '--out-dir', 'bench/dist'], root);
+}
 await runProgram(program, args);
 
 function isInstalled() {

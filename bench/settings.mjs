@@ -1,42 +1,27 @@
-/**
- * Options of each system's worker, by the name of the setting. `best` is what we found fastest for handlers that end at once,
- * `writing` for handlers that write a row.
- */
+const burst = { pollingIntervalSeconds: 0.5, burstWhenBatchFull: true };
+const notify = { notify: true, notifyPollingIntervalSeconds: 5 };
+
+/** Each system's worker options, by the name of the setting. `tuned` is the fastest that we found for empty handlers. */
 export const settings = {
   ours: {
     default: {},
-    best: { concurrency: 2000 },
-    writing: { concurrency: 100 },
-    'exactly once': { concurrency: 24 },
-  },
-  'ours-sqlite': {
-    default: {},
-    best: { concurrency: 500 },
+    tuned: { concurrency: 2000 },
+    'tuned for writes': { concurrency: 100 },
+    transactional: { concurrency: 24 },
   },
   'graphile-worker': {
     default: { concurrentJobs: 10 },
-    best: {
-      concurrentJobs: 24,
-      maxPoolSize: 25,
-      localQueue: { size: 500 },
-      completeJobBatchDelay: 0,
-      failJobBatchDelay: 0,
-    },
+    tuned: { concurrentJobs: 24, localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 },
   },
   'pg-boss': {
-    default: { localConcurrency: 10 },
-    notify: { localConcurrency: 10, burstWhenBatchFull: true },
-    'batches of 100': {
-      localConcurrency: 10,
-      batchSize: 100,
-      pollingIntervalSeconds: 0.5,
-      burstWhenBatchFull: true,
-    },
-    best: { localConcurrency: 4, batchSize: 1000, pollingIntervalSeconds: 0.5, burstWhenBatchFull: true },
+    default: {},
+    'batches of ten': { batchSize: 10, ...burst, ...notify },
+    tuned: { localConcurrency: 4, batchSize: 1000, ...burst },
+    transactional: { transactional: true, localConcurrency: 24, batchSize: 1, pollingIntervalSeconds: 0.5 },
   },
   bullmq: {
     default: { concurrency: 10 },
-    'on Redis': { concurrency: 10 },
+    tuned: { concurrency: 100 },
   },
   plainjob: {
     default: {},

@@ -1,48 +1,74 @@
-const faster = { metric: 'perSecond', isHigherBetter: true };
-const p50 = { metric: 'p50', isHigherBetter: false };
-const p95 = { metric: 'p95', isHigherBetter: false };
-const statements = { metric: 'statementsPerJob', isHigherBetter: false };
-const memory = { metric: 'memoryGrownMiB', isHigherBetter: false };
+/** How a target's value follows from our figure and the peer's, and whether `must` is a floor or a ceiling. */
+const rate = { prefers: 'higher', valueOf: (ours, peer) => ours / peer, isFloor: true };
+const latency = { prefers: 'lower', valueOf: (ours, peer) => peer / ours, isFloor: true };
+const cost = { prefers: 'lower', valueOf: (ours, peer) => ours / peer, isFloor: false };
+const count = { valueOf: ours => ours, isFloor: false };
 
-const ours = (setting, keep = 'everything') => ({ system: 'ours', setting, keep });
-const sqlite = { system: 'ours-sqlite', setting: 'best' };
-const peer = (system, setting = 'default') => ({ system, setting });
+/** Compares one of our variants with the peers that keep at least the job, or with all peers if it keeps nothing. */
+const keeping = (setting, keep) => ({
+  ours: `ours, ${setting}, ${keep} kept`,
+  isPeer: peer => keep === 'nothing' || peer.keep !== 'nothing',
+});
 
-/** What a change may not fall below, and what we aim at: ours divided by the best peer that keeps as much, or the next less. */
+/** Ratios to the best peer on the same database. `must` is the floor for any change; a run that misses one fails. */
 export const mainTargets = [
-  target('drain with everything kept', 'drain', faster, ours('best'), peer('pg-boss', 'best'), 0.85, 1),
-  target('drain with the job kept', 'drain', faster, ours('best', 'job'), peer('pg-boss', 'best'), 0.9, 1.05),
-  target('drain with nothing kept', 'drain', faster, ours('best', 'nothing'), peer('graphile-worker', 'best'), 1, 1.15),
-  target('writing drain with everything kept', 'writing drain', faster, ours('writing'), peer('pg-boss', 'best'), 0.9, 1.05),
-  target('writing drain with nothing kept', 'writing drain', faster, ours('writing', 'nothing'), peer('graphile-worker', 'best'), 0.9, 1.05),
-  target('latency p50', 'latency', p50, ours('default'), peer('bullmq'), 0.7, 0.4),
-  target('latency p95', 'latency', p95, ours('default'), peer('bullmq'), 0.6, 0.3),
-  target('SQLite drain', 'SQLite drain', faster, sqlite, peer('plainjob'), 6.5, 10),
-  target('bulk insert', 'bulk insert', faster, ours('default'), peer('graphile-worker'), 0.95, 1.1),
-  target('submit one by one', 'submit one by one', faster, ours('default'), peer('bullmq'), 1.2, 1.3),
-  target('stage one by one', 'stage one by one', faster, ours('default'), peer('pg-boss'), 1.1, 1.2),
+  target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.5, 2),
+  target('Burst after a quiet period', 'burst', 'jobs/s', rate, 1.2, 2),
+  target('Backlog of 200 definitions', 'definitions', 'jobs/s', rate, 0.95, 1.2),
+  target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.7, 1),
+  target('SQLite, default options', 'sqlite', 'jobs/s', rate, 3, 5),
+  target('Resident memory in the default drain', 'drain', 'peak memory, MiB', cost, 1.2, 1),
+  target('Stage', 'stage', 'jobs/s', rate, 1.2, 1.5),
+  target('Submit', 'submit', 'jobs/s', rate, 1.2, 1.5),
+  target('Bulk insert', 'bulk', 'jobs/s', rate, 1, 1.5),
+  target('Tuned drain, everything kept', 'tuned', 'jobs/s', rate, 0.85, 1, keeping('tuned', 'everything')),
+  target('Tuned drain, job kept', 'tuned', 'jobs/s', rate, 1, 1.2, keeping('tuned', 'job')),
+  target('Tuned drain, nothing kept', 'tuned', 'jobs/s', rate, 0.9, 1, keeping('tuned', 'nothing')),
+  target('Handlers that write, everything kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'everything')),
+  target('Handlers that write, nothing kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'nothing')),
+  target('`job.transactional()`', 'transactional', 'jobs/s', rate, 1, 1.3, { ours: 'ours, transactional' }),
 ]; // prettier-ignore
 
-/** What else may not get worse. Only the full benchmark measures it. */
-export const otherTargets = [
-  target('submit from ten', 'submit from ten', faster, ours('default'), peer('bullmq'), 2, 2.5),
-  target('stage from ten', 'stage from ten', faster, ours('default'), peer('pg-boss'), 1.4, 1.6),
-  target('drain by default', 'drain', faster, ours('default'), peer('graphile-worker'), 2, 3),
-  target('statements per job', 'drain', statements, ours('default'), null, 0.4, 0.2),
-  target('memory grown', 'drain', memory, ours('default'), peer('graphile-worker'), 1, 0.7),
+/** Limits on the cost per job under production conditions. Counts hardly depend on the machine, so one repeat is enough. */
+export const conditionTargets = [
+  target('Default drain: WAL bytes', 'drain', 'WAL bytes', count, 3300),
+  target('Default drain: server CPU', 'drain', 'server CPU, µs', cost, 1.2),
+  target('Burst: buffers', 'burst', 'buffers', count, 45),
+  target('200 definitions, backlog: buffers', 'definitions', 'buffers', count, 130),
+  target('200 definitions, backlog: WAL bytes', 'definitions', 'WAL bytes', count, 2500),
+  target('200 definitions, single job: buffers', 'definitions', 'single job: buffers', count, 500),
+  target('200 definitions, single job: latency', 'definitions', 'single job: p50, ms', cost, 2),
+  target('Growth from an empty table: buffers', 'growth', 'buffers', count, 45),
+  target('5,000 priorities: buffers', 'priorities', 'buffers', count, 120),
+  target('Held snapshot, single job: buffers', 'snapshot', 'buffers', count, 2000),
+  target('Large payloads: WAL bytes', 'payloads', 'WAL bytes', cost, 1.2, undefined, { isCount: true }),
+  target('Retry storm: buffers', 'storm', 'buffers', count, 60),
+  target('Fan-in: buffers', 'fan-in', 'buffers', count, 150),
+  target('Retention: jobs left after 15 s', 'retention', 'jobs left after 15 s', count, 0),
+  target('Network delay: slots busy', 'network', 'slots busy, %', rate, 0.87),
+  target('Round trips until a job starts', 'round-trips', 'round trips', count, 3.8),
+  target('4 executors: busiest ÷ mean', 'executors-4', 'busiest executor ÷ mean', count, 1.5),
+  target('16 executors, single job: statements', 'executors-16', 'single job: statements', count, 25),
+  target('16 executors, single job: lease renewals', 'executors-16', 'single job: lease renewals', count, 0.5),
+  target('Executors of other queues: statements', 'bystanders', 'statements', count, 0.5),
 ]; // prettier-ignore
 
-export const targets = [...mainTargets, ...otherTargets];
+export const targets = [...mainTargets, ...conditionTargets];
 
-/** Whether a target compares this cell. */
-export function isComparedBy({ group, ours, theirs }, cell) {
-  return cell.group === group && [ours, theirs].some(side => side !== null && isSide(side, cell));
-}
+/** The fewest repeats from which a ratio of times is judged. */
+export const minRepeats = 3;
 
-export function isSide(side, cell) {
-  return Object.entries(side).every(([name, value]) => cell[name] === value);
-}
-
-function target(name, group, { metric, isHigherBetter }, ours, theirs, must, aim) {
-  return { name, group, metric, isHigherBetter, ours, theirs, must, aim };
+function target(name, cell, figure, kind, must, goal, overrides) {
+  return {
+    name,
+    cell,
+    figure,
+    ...kind,
+    must,
+    goal,
+    ours: 'ours',
+    isPeer: () => true,
+    isCount: kind === count,
+    ...overrides,
+  };
 }

@@ -31,7 +31,7 @@ export async function versionOf(server) {
 }
 
 /** The rows of the last statement. */
-async function run(server, database, ...statements) {
+export async function run(server, database, ...statements) {
   const client = new pg.Client({ connectionString: `${server}/${database}` });
   await client.connect();
 

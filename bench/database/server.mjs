@@ -10,11 +10,11 @@ const settings = {
 };
 
 /** A server of our own, the same for every system. */
-export async function startServer() {
+export async function startServer(overrides = {}) {
   const { folder, remove } = temporaryFolder();
   const data = path.join(folder, 'postgresql');
   PostgresServer.initialise(data);
-  const server = await PostgresServer.start(data, settings);
+  const server = await PostgresServer.start(data, { ...settings, ...overrides });
 
   return {
     url: server.url.replace(/\/postgres$/, ''),

@@ -13,3 +13,11 @@ export function quantile(values, share) {
 function sorted(values) {
   return [...values].sort((a, b) => a - b);
 }
+
+export function sum(values, valueOf = value => value) {
+  return values.reduce((total, value) => total + Number(valueOf(value)), 0);
+}
+
+export function range(count) {
+  return Array.from({ length: count }, (_, index) => index);
+}

@@ -1,9 +1,14 @@
 import fs from 'node:fs';
+import { sum } from './numbers.mjs';
 
 const ticksPerSecond = 100;
 
-/** CPU seconds that everything on this machine has used, or that its host took away. Linux only; elsewhere null. */
-export function machineCpu() {
+/** CPU seconds that programs outside the benchmark have used, or that the machine's host took. Linux only; elsewhere NaN. */
+export function othersCpu() {
+  return machineCpu() - serverCpu(process.pid);
+}
+
+function machineCpu() {
   try {
     const [user, nice, system, , , irq, softirq, steal] = fs
       .readFileSync('/proc/stat', 'utf8')
@@ -14,7 +19,7 @@ export function machineCpu() {
 
     return (user + nice + system + irq + softirq + steal) / ticksPerSecond;
   } catch {
-    return null;
+    return NaN;
   }
 }
 
@@ -24,33 +29,44 @@ export function ownCpu() {
   return (user + system) / 1e6;
 }
 
-/** CPU seconds that a server and all its children, dead or alive, have used. Linux only; elsewhere null. */
+/** CPU seconds that a server and all its descendants, dead or alive, have used. Linux only; elsewhere NaN. */
 export function serverCpu(pid) {
-  const server = stat(pid);
-  if (server === null) return null;
+  // A reading misses a process that ends meanwhile, so take the higher of two.
+  return stat(pid) === null ? NaN : Math.max(readTree(pid), readTree(pid));
+}
 
-  const children = fs
+function readTree(pid) {
+  const all = fs
     .readdirSync('/proc')
     .filter(name => /^\d+$/.test(name))
     .map(stat)
-    .filter(child => child?.parent === Number(pid));
+    .filter(Boolean);
+  const cpuOf = ({ id, own, reaped }) =>
+    own +
+    reaped +
+    sum(
+      all.filter(({ parent }) => parent === id),
+      cpuOf,
+    );
 
-  return [server, ...children].reduce((sum, { own, reaped }) => sum + own + reaped, 0);
+  return sum(
+    all.filter(({ id }) => id === pid),
+    cpuOf,
+  );
 }
 
-/** Forgets the peak so far and takes the memory that is in use now. Linux only; elsewhere null. */
+/** Resets the peak of resident memory, and returns a function that reads it, in MiB. Linux only; elsewhere empty. */
 export function startMemory() {
   globalThis.gc?.();
 
   try {
     fs.writeFileSync('/proc/self/clear_refs', '5');
   } catch {
-    return () => null;
+    return () => ({});
   }
   const before = memory('VmRSS');
 
-  /** How many MiB the peak since then is above it. */
-  return () => (memory('VmHWM') - before) / 1024;
+  return () => ({ peakMiB: memory('VmHWM') / 1024, grownMiB: (memory('VmHWM') - before) / 1024 });
 }
 
 function memory(line) {
@@ -66,6 +82,7 @@ function stat(pid) {
       .map(Number);
 
     return {
+      id: Number(pid),
       parent: fields[1],
       own: (fields[11] + fields[12]) / ticksPerSecond,
       reaped: (fields[13] + fields[14]) / ticksPerSecond,

@@ -1,61 +1,37 @@
+import { cells } from '../cells.mjs';
 import { median } from '../measure/numbers.mjs';
+import { seriesOf } from './judge.mjs';
 import { format, spread, table } from './table.mjs';
 
-const cpu = ['nodeCpuMicros', 'serverCpuMicros'];
-const columnsOf = {
-  submit: ['perSecond', ...cpu, 'statementsPerJob'],
-  submitMany: ['perSecond', ...cpu],
-  stage: ['perSecond', ...cpu, 'statementsPerJob'],
-  drain: ['perSecond', ...cpu, 'statementsPerJob', 'memoryGrownMiB'],
-  latency: ['p50', 'p95', 'p99', ...cpu, 'statementsPerJob'],
-  idle: ['statementsPerSecond'],
-};
+/** Rates and latencies vary between repeats, so they are shown with their range. */
+const hasRange = /jobs\/s|p\d\d, ms|%/;
 
-const titleOf = {
-  perSecond: 'jobs/s',
-  statementsPerJob: 'statements per job',
-  nodeCpuMicros: 'Node CPU per job, µs',
-  serverCpuMicros: 'server CPU per job, µs',
-  memoryGrownMiB: 'memory grown, MiB',
-  p50: 'p50, ms',
-  p95: 'p95, ms',
-  p99: 'p99, ms',
-  statementsPerSecond: 'statements/s',
-};
-
-/** They hardly differ between repeats. */
-const steady = ['statementsPerJob', 'memoryGrownMiB'];
-
-/** One table for each group: median and range of each system and setting. */
+/** A section for each cell that has rows. */
 export function measurements(rows) {
-  return [...groupBy(rows, ({ cell }) => cell.group)]
-    .map(([group, of]) => `### ${group}\n\n${measured(of)}\n`)
-    .join('\n');
+  return cells
+    .map(cell => [cell, rows.filter(row => row.cell === cell.name)])
+    .filter(([, ofCell]) => ofCell.length > 0)
+    .flatMap(([cell, ofCell]) => [`### ${cell.title}`, cell.description, figures(cell, ofCell), ...failures(ofCell)]);
 }
 
-function measured(rows) {
-  const { scenario } = rows[0].cell;
-  const columns = columnsOf[scenario].filter(column => rows.some(({ result }) => Number.isFinite(result[column])));
-  const keeps = scenario === 'drain' ? ['what remains'] : [];
-  const bySetting = groupBy(rows, ({ cell }) => [cell.system, cell.setting, ...keeps.map(() => cell.keep)].join(' | '));
+function figures(cell, rows) {
+  const columns = [...new Set(rows.flatMap(row => Object.keys(row.figures ?? {})))];
+  const names = cell.variants.map(({ name }) => name).filter(name => rows.some(row => row.variant === name));
+  const textOf = (name, column) => {
+    const values = [...seriesOf(rows, cell.name, name, column).values()];
+    if (values.length === 0) return '–';
+    return hasRange.test(column) ? spread(values) : format(median(values));
+  };
 
   return table(
-    ['system', 'setting', ...keeps, ...columns.map(column => titleOf[column])],
-    [...bySetting].map(([name, of]) => [name, ...columns.map(column => summary(of, column))]),
-    2 + keeps.length,
+    ['system', ...columns],
+    names.map(name => [name, ...columns.map(column => textOf(name, column))]),
+    1,
   );
 }
 
-function summary(rows, column) {
-  const values = rows.map(({ result }) => result[column]).filter(Number.isFinite);
-  if (values.length === 0) return '–';
-
-  return steady.includes(column) ? format(median(values)) : spread(values);
-}
-
-function groupBy(rows, keyOf) {
-  const groups = new Map();
-  for (const row of rows) groups.set(keyOf(row), [...(groups.get(keyOf(row)) ?? []), row]);
-
-  return groups;
+function failures(rows) {
+  return rows
+    .filter(({ error }) => error !== undefined)
+    .map(({ variant, repeat, error }) => `**Failed:** ${variant}, repeat ${repeat}: ${error}`);
 }

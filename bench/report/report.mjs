@@ -1,30 +1,82 @@
+import { conditionTargets, mainTargets, minRepeats } from '../targets.mjs';
+import { judge } from './judge.mjs';
 import { measurements } from './measurements.mjs';
-import { spread } from './table.mjs';
-import { verdicts } from './verdicts.mjs';
+import { spread, table } from './table.mjs';
 
-/** What the program says at its end. */
-export function report(environment, rows) {
-  return [
-    conditions(environment, rows),
-    '',
-    measurements(rows),
-    '### Targets: ratios of each repeat, their median and range',
-    '',
-    verdicts(rows),
-  ].join('\n');
+/** The terminal's report, which ends with the verdicts. */
+export function report(results) {
+  return [...measurements(results.rows), ...verdicts(results.rows), conditions(results)].join('\n\n');
 }
 
-/** On what and with what it was measured, and how quiet the machine was. */
-export function conditions({ machine, versions }, rows) {
-  const repeats = Math.max(...rows.map(({ repeat }) => repeat));
-  const others = rows.map(({ result }) => result.othersPercent).filter(Number.isFinite);
+/** The machine, the versions, and how quiet the machine was, for each run that contributed. */
+export function conditions({ runs, rows }) {
+  const lines = runs.flatMap(({ id, commit, scale, machine, versions }) => {
+    const ofRun = rows.filter(({ run }) => run === id);
+    if (ofRun.length === 0) return [];
+    const names = [...new Set(ofRun.map(({ cell }) => `\`${cell}\``))];
+    const others = ofRun.map(({ othersPercent }) => othersPercent).filter(Number.isFinite);
 
+    return [
+      `- Measured on ${id.slice(0, 10)} at commit ${commit}${scale === 1 ? '' : `, at scale ${scale}`}`,
+      id === runs[0].id ? '.' : ` (only ${names.join(', ')}).`,
+      ` ${machine}.`,
+      others.length === 0 ? '' : ` Other programs used ${spread(others)} % of the CPU.`,
+      `\n  ${Object.entries(versions)
+        .map(version => version.join(' '))
+        .join(', ')}.\n`,
+    ];
+  });
+
+  return lines.join('').trimEnd();
+}
+
+export function verdicts(rows) {
+  const [main, others] = [mainTargets, conditionTargets].map(targets => judge(targets, rows));
+
+  return [...(main.length > 0 ? summary(main) : []), ...(others.length > 0 ? limits(others) : [])];
+}
+
+function summary(judged) {
   return [
-    `- ${machine}`,
-    ...(others.length === 0 ? [] : [`- other programs took ${spread(others)} % of it while it measured`]),
-    `- ${Object.entries(versions)
-      .map(version => version.join(' '))
-      .join(', ')}`,
-    `- ${repeats === 1 ? 'one run' : `${repeats} repeats: median (lowest–highest)`}`,
-  ].join('\n');
+    '### Summary',
+    "Each ratio is our speed divided by the best peer's, so above 1 we are faster. For memory, it is ours divided by the lowest peer's.",
+    table(
+      ['scenario', 'best peer', 'ratio: median (range)', 'must', 'goal', 'result'],
+      judged.map(each => [
+        each.name,
+        each.peer ?? '–',
+        valueText(each),
+        limit(each, each.must),
+        limit(each, each.goal),
+        result(each),
+      ]),
+      2,
+    ),
+  ];
+}
+
+function limits(judged) {
+  return [
+    '### Limits under production conditions',
+    "A value is our cost per job. If the row names a peer, it is our figure divided by that peer's.",
+    table(
+      ['condition', 'best peer', 'value', 'must', 'result'],
+      judged.map(each => [each.name, each.peer ?? '–', valueText(each), limit(each, each.must), result(each)]),
+      2,
+    ),
+  ];
+}
+
+function valueText({ values }) {
+  return spread(values) || '–';
+}
+
+function limit({ isFloor }, value) {
+  return `${isFloor ? '≥' : '≤'} ${value.toLocaleString('en')}`;
+}
+
+function result({ values, isMet, isGoalMet }) {
+  if (isMet === undefined) return values.length === 0 ? 'not measured' : `needs ${minRepeats} repeats`;
+  if (!isMet) return '**missed**';
+  return isGoalMet ? 'goal met' : 'must met';
 }

@@ -2,27 +2,21 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { median } from '../measure/numbers.mjs';
 import { settings } from '../settings.mjs';
-import { mainTargets } from '../targets.mjs';
-import { comparisons } from './comparisons.mjs';
+import { seriesOf } from './judge.mjs';
 import { measurements } from './measurements.mjs';
-import { conditions } from './report.mjs';
-import { spread, table } from './table.mjs';
+import { conditions, verdicts } from './report.mjs';
+import { table } from './table.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 
-/** Ratios against one fixed peer would mislead here: another peer has a lower latency, and plainjob isn't tuned. */
-const groupsWithoutRatio = ['latency', 'SQLite drain'];
+/** Replaces the text between the markers of every page that states a figure. */
+export function writePages(results) {
+  const { rows } = results;
+  const sections = [conditions(results), ...verdicts(rows), ...measurements(rows), '### Settings', settingsTable()];
+  writeBetweenMarkers('docs/benchmarks.md', sections);
 
-/** Replaces the results between the markers of docs/benchmarks.md. */
-export function writePages(environment, rows) {
-  writeBetweenMarkers('docs/benchmarks.md', [
-    conditions(environment, rows),
-    '### Summary',
-    summary(rows),
-    measurements(rows).trimEnd(),
-    '### Settings',
-    optionsOf(rows),
-  ]);
+  const sentence = headline(results);
+  if (sentence !== undefined) writeBetweenMarkers('README.md', [sentence]);
 }
 
 function writeBetweenMarkers(page, parts) {
@@ -35,42 +29,26 @@ function writeBetweenMarkers(page, parts) {
   fs.writeFileSync(file, `${before}${[begin, ...parts, end].join('\n\n')}${after}`);
 }
 
-function summary(rows) {
-  const targets = mainTargets.filter(({ group }) => !groupsWithoutRatio.includes(group));
+/** Undefined until both of its figures have been measured. */
+function headline({ runs, rows }) {
+  const ours = (cell, figure) => median([...seriesOf(rows, cell, 'ours', figure).values()]);
+  const [latency, rate] = [ours('latency', 'p50, ms'), ours('drain', 'jobs/s')];
+  if (Number.isNaN(latency + rate)) return undefined;
+  const { machine, versions } = runs.find(({ id }) => id === rows.find(({ cell }) => cell === 'latency').run);
 
-  return table(
-    ['scenario', 'our setting', 'compared with', 'speed, ours ÷ theirs', 'CPU per job, ours ÷ theirs', 'result'],
-    comparisons(targets, rows).map(({ name, ratios, cpuRatios, sides: [ours, theirs], isHigherBetter }) => {
-      const speeds = isHigherBetter ? ratios : ratios.map(ratio => 1 / ratio);
-      return [name, ours.setting, peerLabel(theirs), spread(speeds), spread(cpuRatios), standing(speeds)];
-    }),
-    3,
-  );
+  return [
+    `With default options, a job staged in one process starts in another after ${latency.toFixed(1)} ms (median, including the commit), and one`,
+    `executor runs about ${rate.toLocaleString('en', { maximumSignificantDigits: 2 })} empty jobs per second. Measured on ${machine.split(',')[0]} shared with PostgreSQL ${parseInt(versions.PostgreSQL)}, with \`fsync\` on and no`,
+    'network delay; see [Benchmarks](docs/benchmarks.md).',
+  ].join('\n');
 }
 
-function peerLabel({ system, setting, scenario, keep }) {
-  return scenario === 'drain' ? `${system}, ${setting}, ${keep} kept` : `${system}, ${setting}`;
-}
-
-/** The result is unqualified only if every repeat agrees. */
-function standing(speeds) {
-  if (Math.min(...speeds) > 1) return 'faster';
-  if (Math.max(...speeds) < 1) return '**slower**';
-  return median(speeds) > 1 ? 'faster in most repeats' : 'slower in most repeats';
-}
-
-/** The options behind each setting that was measured. */
-function optionsOf(rows) {
-  const used = new Set(rows.map(({ cell }) => `${cell.system} | ${cell.setting}`));
-  const all = Object.entries(settings).flatMap(([system, bySetting]) =>
-    Object.entries(bySetting).map(([setting, options]) => [`${system} | ${setting}`, textOf(options)]),
+function settingsTable() {
+  const rows = Object.entries(settings).flatMap(([system, bySetting]) =>
+    Object.entries(bySetting).map(([setting, options]) => [system, setting, textOf(options)]),
   );
 
-  return table(
-    ['system', 'setting', 'options'],
-    all.filter(([name]) => used.has(name)),
-    3,
-  );
+  return table(['system', 'setting', 'options'], rows, 3);
 }
 
 function textOf(options) {

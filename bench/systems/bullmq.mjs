@@ -1,43 +1,36 @@
 import { createPostgresBackend, Queue, runMigrations, Worker } from 'bullmq';
 import pg from 'pg';
-import { payload, payloads } from '../payload.mjs';
 
-/** On its PostgreSQL backend, or on Redis if there is a `redisPort`. */
-export async function open({ url, redisPort, orm, options: { concurrency } }) {
+/** One queue on the PostgreSQL backend, or on Redis if there is a `redisPort`. It can't join the caller's transaction. */
+export async function open({ url, redisPort, role, connections, options }) {
   const [connection, backend] =
     redisPort === undefined
-      ? [{ connectionString: url, max: concurrency + 1 }, createPostgresBackend]
+      ? [{ connectionString: url, max: connections }, createPostgresBackend]
       : [{ host: '127.0.0.1', port: redisPort }, undefined];
+  const jobOf = ({ kind, data, id }) => ({ name: `kind${kind}`, data, opts: { jobId: id } });
   let queue;
   let worker;
+  if (role === 'producer') {
+    // A queue needs its tables when it connects.
+    if (redisPort === undefined) await migrate(url);
+    queue = new Queue('bench', { connection }, backend);
+  }
 
   return {
-    async prepare() {
-      if (redisPort === undefined) await migrate(url);
-      queue = new Queue('bench', { connection }, backend);
-      await queue.waitUntilReady();
-    },
-    submit: n => queue.add('bench', payload(n)),
-    submitMany: (count, first) => queue.addBulk(payloads(count, first).map(data => ({ name: 'bench', data }))),
+    prepare: async () => void (await queue.waitUntilReady()),
+    submit: ({ kind, data, id }) => queue.add(`kind${kind}`, data, { jobId: id }),
+    submitMany: list => queue.addBulk(list.map(jobOf)),
 
-    async work({ onJob, write }) {
-      const run = async ({ data: { n } }) => {
-        if (write !== undefined) await orm.em.fork().transactional(em => write(em, n));
-        onJob(n);
-      };
-      worker = new Worker('bench', run, { connection, concurrency }, backend);
-      worker.on('error', error => console.error('bullmq', error.message));
+    async work(run) {
+      worker = new Worker('bench', ({ data }) => run(data), { connection, ...options }, backend);
+      worker.on('error', error => console.error('bullmq:', error.message));
     },
 
-    async unfinished() {
-      const counts = await queue.getJobCounts('waiting', 'active', 'delayed', 'prioritized');
-      return Object.values(counts).reduce((sum, count) => sum + count, 0);
-    },
-
+    unfinished: () => queue.getJobCountByTypes('waiting', 'active', 'delayed', 'prioritized'),
     remaining: async () => ({ jobs: await queue.getCompletedCount() }),
 
     async close() {
-      await worker?.close(true);
+      await worker?.close();
       await queue?.close();
     },
   };

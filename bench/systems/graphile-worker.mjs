@@ -1,58 +1,48 @@
-import { Logger, makeWorkerUtils, run } from 'graphile-worker';
+import { Logger, makeWorkerUtils, run as runWorker } from 'graphile-worker';
 import { CompiledQuery } from 'kysely';
 import pg from 'pg';
-import { UncountedClient } from '../measure/statements.mjs';
-import { payload, payloads } from '../payload.mjs';
 
 process.env.NO_LOG_SUCCESS = '1';
 const logger = new Logger(() => () => {});
+const addJob = 'select id from graphile_worker.add_job($1, $2::json, job_key => $3)';
 
-export async function open({ url, orm, options }) {
-  const utils = await makeWorkerUtils({ connectionString: url, logger });
-  const side = new pg.Pool({ connectionString: url, max: 1, Client: UncountedClient });
+export async function open({ url, connections, options }) {
+  const logError = error => console.error('graphile-worker:', error.message);
+  const pgPool = new pg.Pool({ connectionString: url, max: connections });
+  pgPool.on('error', logError).on('connect', client => client.on('error', logError));
+  const utils = await makeWorkerUtils({ pgPool, logger });
+  const count = async () =>
+    (await pgPool.query('select count(*)::int from graphile_worker._private_jobs')).rows[0].count;
   let runner;
 
   return {
     prepare: () => utils.migrate(),
-    submit: n => utils.addJob('bench', payload(n)),
-    submitMany: (count, first) =>
-      utils.addJobs(payloads(count, first).map(each => ({ identifier: 'bench', payload: each }))),
-    // Its documented way into an open transaction is its SQL function.
-    stage: (em, n) =>
-      em
-        .getTransactionContext()
-        .executeQuery(
-          CompiledQuery.raw('select graphile_worker.add_job($1, $2::json)', ['bench', JSON.stringify(payload(n))]),
-        ),
+    submit: ({ kind, data, id }) => utils.addJob(`kind${kind}`, data, { jobKey: id }),
+    submitMany: list =>
+      utils.addJobs(
+        list.map(({ kind, data, priority, id }) => ({
+          identifier: `kind${kind}`,
+          payload: data,
+          priority: priority && -priority,
+          jobKey: id,
+        })),
+      ),
+    // Its SQL function is the documented way into an open transaction.
+    stage: (em, { kind, data, id = null }) =>
+      em.getTransactionContext().executeQuery(CompiledQuery.raw(addJob, [`kind${kind}`, JSON.stringify(data), id])),
 
-    async work({ onJob, write }) {
-      const task = async ({ n }) => {
-        if (write !== undefined) await orm.em.fork().transactional(em => write(em, n));
-        onJob(n);
-      };
-      runner = await run({
-        preset: { worker: { connectionString: url, ...options, logger } },
-        noHandleSignals: true,
-        logger,
-        taskList: { bench: task },
-      });
+    async work(run, served) {
+      const taskList = Object.fromEntries(served.map(kind => [`kind${kind}`, data => run(data)]));
+      runner = await runWorker({ pgPool, logger, taskList, noHandleSignals: true, preset: { worker: options } });
     },
 
-    unfinished: async () => {
-      const { rows } = await side.query('select count(*) from graphile_worker._private_jobs');
-      return Number(rows[0].count);
-    },
-
-    // Its unfinished jobs are all there are.
-    remaining: async () => {
-      const { rows } = await side.query('select count(*)::int as jobs from graphile_worker._private_jobs');
-      return rows[0];
-    },
+    unfinished: count,
+    remaining: async () => ({ jobs: await count() }),
 
     async close() {
       await runner?.stop();
       await utils.release();
-      await side.end();
+      await pgPool.end();
     },
   };
 }

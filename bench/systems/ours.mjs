@@ -1,64 +1,52 @@
-import { MikroORM } from '@mikro-orm/postgresql';
-import pg from 'pg';
-import { Jobs } from '../dist/index.mjs';
-import { UncountedClient } from '../measure/statements.mjs';
-import { payload, payloads } from '../payload.mjs';
-import { ourDefinition } from './our-definition.mjs';
-import { ormOptions } from './our-orm-options.mjs';
+import { defineJob, jobEntities, Jobs } from '../dist/index.mjs';
+import { range } from '../measure/numbers.mjs';
 
-const quiet = { debug() {}, info() {}, warn() {}, error: console.error };
+const logger = {
+  info() {},
+  warn() {},
+  error: (fields, message) => console.error('ours:', message, fields.error ?? ''),
+};
 
-export { ormOptions };
+/** The tables come from the shipped migrations, which set storage options that the schema generator doesn't know. */
+export async function ormOptions({ role }) {
+  if (role !== 'producer') return { entities: jobEntities };
 
-/**
- * With the setting `exactly once` a handler that writes does it by `job.transactional`, so that its row and the end of its job commit
- * together.
- */
-export async function open({ url, orm: application, setting, options, keep, isPrepared, connections = 12 }) {
-  const job = ourDefinition(keep);
-  const orm =
-    application ?? (await MikroORM.init({ ...ormOptions, clientUrl: url, pool: { min: 0, max: connections } }));
-  const side = new pg.Pool({ connectionString: url, max: 1, Client: UncountedClient });
-  const jobs = new Jobs({ orm, logger: quiet });
+  const { Migrator } = await import('@mikro-orm/migrations');
+  const { jobMigrations } = await import('../dist/migrations.mjs');
+  return {
+    entities: jobEntities,
+    extensions: [Migrator],
+    migrations: { migrationsList: jobMigrations, snapshot: false, silent: true },
+  };
+}
+
+export async function open({ orm, kinds, queues, keep, options, listenUrl }) {
+  const jobs = new Jobs({ orm, logger, ...(listenUrl && { notifications: { connectionString: listenUrl } }) });
+  const definitions = range(kinds).map(kind =>
+    defineJob()({ name: `kind${kind}`, queue: `queue${kind % queues}`, keep }),
+  );
+  const create = ({ kind, data, ...jobOptions }) => definitions[kind].create(data, jobOptions);
+  const count = async from => Number((await orm.em.execute(`select count(*) as n from ${from}`))[0].n);
   let executor;
 
   return {
-    prepare: async () => {
-      if (!isPrepared) await orm.migrator.up();
-    },
-    submit: n => jobs.submit(job.create(payload(n))),
-    submitMany: (count, first) => jobs.submit(payloads(count, first).map(each => job.create(each))),
-    stage: (em, n) => jobs.stage(em, job.create(payload(n))),
+    prepare: async () => void (await orm.migrator.up()),
+    submit: job => jobs.submit(create(job)),
+    submitMany: list => jobs.submit(list.map(create)),
+    stage: (em, job) => jobs.stage(em, create(job)),
 
-    async work({ onJob, write }) {
-      const run =
-        write === undefined
-          ? async ({ payload: { n } }) => onJob(n)
-          : async ({ payload: { n }, em, transactional }) => {
-              await (setting === 'exactly once'
-                ? transactional(em => write(em, n))
-                : em.transactional(em => write(em, n)));
-              onJob(n);
-            };
-      executor = jobs.executor({ handlers: [jobs.handler(job, run)], ...options });
+    async work(run, served) {
+      const handle = job => run(job.payload, sql => job.transactional(async em => void (await em.execute(sql))));
+      executor = jobs.executor({ handlers: served.map(kind => jobs.handler(definitions[kind], handle)), ...options });
       await executor.start();
     },
 
-    unfinished: async () => {
-      const { rows } = await side.query(`select count(*) from durable_job where state in ('queued', 'running')`);
-      return Number(rows[0].count);
-    },
-    remaining: async () => {
-      const { rows } = await side.query(
-        'select (select count(*)::int from durable_job) as jobs, (select count(*)::int from durable_job_attempt) as attempts',
-      );
-      return rows[0];
-    },
+    unfinished: () => count(`durable_job where state in ('queued', 'running')`),
+    remaining: async () => ({ jobs: await count('durable_job'), attempts: await count('durable_job_attempt') }),
+    limit: async concurrency => void (await jobs.queues.limit('queue0', concurrency, { actor: 'bench' })),
 
     async close() {
       await executor?.stop();
-      if (application === undefined) await orm.close();
-      await side.end();
     },
   };
 }

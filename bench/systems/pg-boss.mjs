@@ -1,53 +1,59 @@
 import { fromKysely, PgBoss } from 'pg-boss';
-import pg from 'pg';
-import { UncountedClient } from '../measure/statements.mjs';
-import { payload, payloads } from '../payload.mjs';
+import { range } from '../measure/numbers.mjs';
 
-/** The setting `notify` also turns the queue's and the instance's notifications on. */
-export async function open({ url, orm, setting, options }) {
-  const notify = setting === 'notify';
-  const boss = new PgBoss({ connectionString: url, useListenNotify: notify });
-  const side = new pg.Pool({ connectionString: url, max: 1, Client: UncountedClient });
-  boss.on('error', error => console.error('pg-boss', error.message));
-  boss.on('warning', () => {});
+/** pg-boss has queues but no definitions, so the definitions of a queue share its workers. */
+export async function open({ url, queues, connections, options: { notify = false, ...options } }) {
+  const boss = new PgBoss({
+    connectionString: url,
+    max: connections,
+    useListenNotify: notify,
+    schedule: false,
+    supervise: false,
+  });
+  boss.on('error', error => console.error('pg-boss:', error.message)).on('warning', () => {});
   await boss.start();
+  const queueOf = kind => `queue${kind % queues}`;
+  const count = async where =>
+    (await boss.getDb().executeSql(`select count(*)::int from pgboss.job where ${where}`)).rows[0].count;
 
   return {
-    prepare: async () => {
-      if (!(await boss.getQueue('bench'))) await boss.createQueue('bench', { notify });
+    async prepare() {
+      const retries = { retryLimit: 9, retryDelay: 2, retryBackoff: true };
+      for (const queue of range(queues)) await boss.createQueue(queueOf(queue), { notify, ...retries });
     },
-    submit: n => boss.send('bench', payload(n)),
-    submitMany: (count, first) =>
-      boss.insert(
-        'bench',
-        payloads(count, first).map(data => ({ data })),
-      ),
-    stage: (em, n) => boss.send('bench', payload(n), { db: fromKysely(em.getTransactionContext()) }),
+    submit: ({ kind, data, ...job }) => boss.send(queueOf(kind), data, job),
+    async submitMany(list) {
+      for (const [queue, jobs] of Map.groupBy(list, ({ kind }) => queueOf(kind))) await boss.insert(queue, jobs);
+    },
+    stage: (em, { kind, data, ...job }) =>
+      boss.send(queueOf(kind), data, { ...job, db: fromKysely(em.getTransactionContext()) }),
 
-    async work({ onJob, write }) {
-      const run = async ({ data: { n } }) => {
-        if (write !== undefined) await orm.em.fork().transactional(em => write(em, n));
-        onJob(n);
-      };
-      await boss.work('bench', options, async jobs => {
-        if (write === undefined) jobs.forEach(({ data: { n } }) => onJob(n));
-        else await Promise.all(jobs.map(run));
-      });
+    async work(run, served) {
+      if (options.batchSize === 1) return workOneByOne(run);
+
+      const names = new Set(served.map(queueOf));
+      // The queues share the slots. A batch of one would turn `burstWhenBatchFull` off.
+      const batchSize = Math.max(2, Math.ceil(options.batchSize / names.size));
+      for (const name of names) await boss.work(name, { ...options, batchSize }, (jobs, tx) => runAll(run, jobs, tx));
     },
 
-    unfinished: async () => {
-      const { rows } = await side.query(`select count(*) from pgboss.job where name = 'bench' and state < 'completed'`);
-      return Number(rows[0].count);
-    },
-
-    remaining: async () => {
-      const { rows } = await side.query(`select count(*)::int as jobs from pgboss.job where name = 'bench'`);
-      return rows[0];
-    },
-
-    async close() {
-      await boss.stop({ graceful: false });
-      await side.end();
-    },
+    unfinished: () => count(`state < 'completed'`),
+    remaining: async () => ({ jobs: await count('true') }),
+    close: () => boss.stop({ timeout: 5000 }),
   };
+
+  /** A worker that fetches single jobs sleeps after each one, unless it is notified. */
+  async function workOneByOne(run) {
+    const start = async () => {
+      const id = await boss.work(queueOf(0), { ...options, localConcurrency: 1 }, async (jobs, tx) => {
+        await runAll(run, jobs, tx);
+        boss.notifyWorker(id);
+      });
+    };
+    await Promise.all(range(options.localConcurrency).map(start));
+  }
+}
+
+async function runAll(run, jobs, tx) {
+  await Promise.all(jobs.map(({ data }) => run(data, sql => tx.executeSql(sql))));
 }

@@ -1,30 +1,45 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import Database from 'better-sqlite3';
 import { better, defineQueue, defineWorker } from 'plainjob';
-import { payloads } from '../payload.mjs';
 
-const quiet = { debug() {}, info() {}, warn() {}, error: console.error };
+const logger = { debug() {}, info() {}, warn() {}, error: console.error };
 
+/** plainjob has one worker per job type, which runs one job at a time. */
 export async function open({ file }) {
   const database = new Database(file);
-  const queue = defineQueue({ connection: better(database), logger: quiet });
-  // It asks for NORMAL, under which a power failure takes back what was committed.
+  const queue = defineQueue({ connection: better(database), logger });
+  // It sets NORMAL, under which a power failure can undo a commit.
   database.pragma('synchronous = full');
-  let worker;
+  const count = where => database.prepare(`select count(*) from plainjob_jobs where ${where}`).pluck().get();
+  let workers = [];
 
   return {
-    submitMany: async (count, first) => void queue.addMany('bench', payloads(count, first)),
-
-    async work({ onJob }) {
-      worker = defineWorker('bench', async ({ data }) => onJob(JSON.parse(data).n), { queue, logger: quiet });
-      void worker.start();
+    prepare() {},
+    submitMany(list) {
+      for (const [kind, jobs] of Map.groupBy(list, job => job.kind)) {
+        queue.addMany(
+          `kind${kind}`,
+          jobs.map(job => job.data),
+        );
+      }
     },
 
-    unfinished: async () => database.prepare('select count(*) as c from plainjob_jobs where status < 2').get().c,
+    work(run, served) {
+      let handled = 0;
+      const handle = async ({ data }) => {
+        await run(JSON.parse(data));
+        // A busy worker never yields to the event loop, so the process wouldn't answer the rig.
+        if (++handled % 50 === 0) await nextTurn();
+      };
+      workers = served.map(kind => defineWorker(`kind${kind}`, handle, { queue, logger }));
+      for (const worker of workers) void worker.start();
+    },
 
-    remaining: async () => database.prepare('select count(*) as jobs from plainjob_jobs').get(),
+    unfinished: () => count('status < 2'),
+    remaining: () => ({ jobs: count('true') }),
 
     async close() {
-      await worker?.stop();
+      await Promise.all(workers.map(worker => worker.stop()));
       queue.close();
     },
   };

@@ -1,0 +1,102 @@
+import { addAnalyzed, addHistory, drainBacklog, rateAndBuffers, rateAndCpu } from './steps.mjs';
+import { tenAtOnce, variant } from './variants.mjs';
+
+/** Statements that delay all queued jobs by a day, as reminders and retries are. */
+const postpone = {
+  ours: `update durable_job set next_run_at = next_run_at + 86400e6 where state = 'queued'`,
+  'graphile-worker': `update graphile_worker._private_jobs set run_at = run_at + interval '1 day'`,
+  'pg-boss': `update pgboss.job set start_after = start_after + interval '1 day' where state < 'active'`,
+};
+
+export const sqliteVariants = ['ours', 'plainjob'].map(system => variant(system, 'default', { database: 'sqlite' }));
+
+export const defaultCells = {
+  drain: {
+    title: 'Default drain',
+    description:
+      'One executor runs a backlog of 20,000 empty jobs with random ids, ten at once. On PostgreSQL, every process has loaded MikroORM, as the application would. WAL includes the insert.',
+    shape: { hasOwnIds: true, hasApplication: true },
+    variants: [
+      ...tenAtOnce,
+      variant('bullmq'),
+      variant('bullmq', 'default', {
+        note: 'on Redis',
+        database: 'redis',
+        hasApplication: false,
+        isMeasuredOnce: true,
+      }),
+    ],
+    async run(rig, { keep }) {
+      const added = await rig.produce('add', { count: 20_000 });
+      await rig.sql('analyze');
+      const drained = await drainBacklog(rig, keep, 20_000, { limitMs: 4000 });
+      const [{ peakMiB, grownMiB }] = drained.reports;
+
+      return {
+        ...rateAndCpu(drained),
+        statements: drained.statements,
+        'WAL bytes': added.wal + drained.wal,
+        'peak memory, MiB': peakMiB,
+        'of which growth, MiB': grownMiB,
+      };
+    },
+  },
+
+  latency: {
+    title: 'Start latency',
+    description:
+      "The producer stages a job every 10 ms on average. Latency runs from the end of the transaction's callback, so before the commit, to the handler's start in another process.",
+    shape: { hasOwnIds: true, stages: true },
+    variants: tenAtOnce,
+    async run(rig) {
+      await rig.sql('vacuum analyze');
+      const { p50, p95, statements } = await rig.trickle(200, { gapMs: 10, warmUps: 400 });
+      return { 'p50, ms': p50, 'p95, ms': p95, statements };
+    },
+  },
+
+  burst: {
+    title: 'Burst after a quiet period',
+    description: '30,000 jobs arrive after 20,000 have finished. The statistics still say that no job is queued.',
+    variants: tenAtOnce,
+    async run(rig) {
+      await addHistory(rig, 20_000);
+      await rig.add(30_000);
+      return rateAndBuffers(await rig.drain(10_000, { limitMs: 2000 }));
+    },
+  },
+
+  definitions: {
+    title: '200 definitions',
+    description:
+      'A backlog of 200 definitions in 20 queues. The rest of it is then delayed by a day, and single jobs are staged. pg-boss fetches batches of two per queue.',
+    shape: { kinds: 200, queues: 20, stages: true },
+    variants: tenAtOnce,
+    async run(rig) {
+      await addAnalyzed(rig, 12_000);
+      await rig.drain(1500, { limitMs: 700 });
+      const backlog = await rig.drain(5000, { limitMs: 2000 });
+      await rig.sql(postpone[rig.system]);
+      await rig.sql('vacuum analyze');
+      const single = await rig.trickle(15);
+
+      return {
+        'jobs/s': backlog.rate,
+        buffers: backlog.buffers,
+        'WAL bytes': backlog.wal,
+        'single job: p50, ms': single.p50,
+        'single job: buffers': single.buffers,
+      };
+    },
+  },
+
+  sqlite: {
+    title: 'SQLite',
+    description: 'One executor runs a backlog of 20,000 empty jobs. plainjob has no concurrency option.',
+    variants: sqliteVariants,
+    async run(rig, { keep }) {
+      await rig.add(20_000);
+      return rateAndCpu(await drainBacklog(rig, keep, 20_000, { limitMs: 2500 }));
+    },
+  },
+};
