@@ -294,12 +294,11 @@ test('a pruning run deletes batches of a thousand until none is left, then sleep
     clockCheck: trusting(clock),
     logger: log,
   });
-  const { signal } = new AbortController();
   const now = clock.now();
 
-  await pruner.run(signal);
+  await pruner.run(() => true);
   clock.advance(10 * minute - 1);
-  await pruner.run(signal);
+  await pruner.run(() => true);
   expect(store.asked.map(({ limit }) => limit)).toEqual([1000, 1000, 1000]);
   expect(store.asked[0]).toMatchObject({
     finishedBefore: {
@@ -313,7 +312,7 @@ test('a pruning run deletes batches of a thousand until none is left, then sleep
   expect(log.of('pruned')).toMatchObject([{ jobs: 2500, executors: 0 }]);
 
   clock.advance(1);
-  await pruner.run(signal);
+  await pruner.run(() => true);
   expect(store.asked).toHaveLength(4);
 });
 
@@ -326,13 +325,12 @@ test('a pruning run ends after twenty batches, and the next one starts immediate
     clockCheck: trusting(clock),
     logger: new Log(),
   });
-  const { signal } = new AbortController();
 
-  await pruner.run(signal);
+  expect(await pruner.run(() => true)).toBe('backlog');
   expect(store.asked).toHaveLength(20);
-  await pruner.run(signal);
+  expect(await pruner.run(() => true)).toBe('done');
   expect(store.asked).toHaveLength(21);
-  await pruner.run(signal);
+  await pruner.run(() => true);
   expect(store.asked).toHaveLength(21);
 });
 
@@ -345,11 +343,10 @@ test('pruning continues after the clock was set back by a year', async () => {
     clockCheck: trusting(clock),
     logger: new Log(),
   });
-  const { signal } = new AbortController();
-  await pruner.run(signal);
+  await pruner.run(() => true);
 
   clock.advance(-365 * day);
-  await pruner.run(signal);
+  await pruner.run(() => true);
 
   expect(store.asked).toHaveLength(2);
 });
@@ -366,7 +363,7 @@ test('a stop ends a pruning run after the current batch', async () => {
     logger: new Log(),
   });
 
-  await pruner.run(stopping.signal);
+  await pruner.run(() => !stopping.signal.aborted);
 
   expect(asked).toHaveLength(1);
 });

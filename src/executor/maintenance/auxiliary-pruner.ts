@@ -6,7 +6,7 @@ import type { StatisticsQueries } from '../../core/contracts/queries/statistics-
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
-import { turnBudget } from './pruner.ts';
+import type { TaskProgress } from './maintenance.ts';
 
 const statisticsKeptMs = 7 * 86_400_000;
 
@@ -17,10 +17,7 @@ export interface AuxiliaryPrunerParts {
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
-/**
- * Prunes idempotency keys, statistics and the audit trail. Each method returns false if rows may be left to prune, so
- * that it should run again soon.
- */
+/** Prunes idempotency keys, statistics and the audit trail. */
 export class AuxiliaryPruner {
   readonly #parts: AuxiliaryPrunerParts;
   readonly #keys = new PruneBatches();
@@ -35,38 +32,38 @@ export class AuxiliaryPruner {
    * Prunes expired `job.once()` keys. The store reads the clock itself, so this does nothing until `ClockCheck` has
    * confirmed that the clock isn't ahead (`isNow`).
    */
-  pruneKeys(stopping: AbortSignal): Promise<boolean> {
+  pruneKeys(mayContinue: () => boolean): Promise<TaskProgress> {
     const { idempotency } = this.#parts;
-    return this.#prune(this.#keys, stopping, async ({ isNow }, limit) => (isNow ? idempotency.pruneKeys(limit) : 0));
+    return this.#prune(this.#keys, mayContinue, async ({ isNow }, limit) => (isNow ? idempotency.pruneKeys(limit) : 0));
   }
 
   /** Prunes statistics after a week, and the audit trail after its retention period. */
-  async pruneHistory(stopping: AbortSignal): Promise<boolean> {
+  async pruneHistory(mayContinue: () => boolean): Promise<TaskProgress> {
     const { store, retention } = this.#parts;
     const { audit } = retention;
 
-    const areStatisticsDone = await this.#prune(this.#statistics, stopping, async ({ at }, limit) => {
+    const ofStatistics = await this.#prune(this.#statistics, mayContinue, async ({ at }, limit) => {
       return (await store.pruneStatistics?.(at - microsOfMs(statisticsKeptMs), limit)) || 0;
     });
-    const isAuditDone = await this.#prune(this.#audit, stopping, async ({ at }, limit) => {
+    const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
       return audit === null ? 0 : ((await store.pruneAudit?.(at - microsOfMs(audit), limit)) ?? 0);
     });
 
-    return areStatisticsDone && isAuditDone;
+    return ofStatistics === 'done' ? ofAudit : ofStatistics;
   }
 
   async #prune(
     batches: PruneBatches,
-    stopping: AbortSignal,
+    mayContinue: () => boolean,
     prune: (time: TrustedTime, limit: number) => Promise<number>,
-  ): Promise<boolean> {
-    for (const hasTime = turnBudget(); hasTime() && !stopping.aborted; await nextTurn()) {
+  ): Promise<TaskProgress> {
+    for (; mayContinue(); await nextTurn()) {
       const time = await this.#parts.clockCheck.trustedTime();
       if (time === null || !(await batches.next(limit => prune(time, limit)))) {
-        return time?.isNow ?? false;
+        return time?.isNow ? 'done' : 'postponed';
       }
     }
 
-    return false;
+    return 'backlog';
   }
 }

@@ -77,9 +77,9 @@ export class BackgroundTasks {
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
       { name: 'fire', every: 1, run: () => this.scheduleRepair.run() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
-      { name: 'prune', every: 1, run: () => pruner.run(this.#stopping) },
-      { name: 'prune_keys', every: 120, run: () => auxiliaryPruner.pruneKeys(this.#stopping) },
-      { name: 'prune_history', every: 240, run: () => auxiliaryPruner.pruneHistory(this.#stopping) },
+      { name: 'prune', every: 1, run: mayContinue => pruner.run(mayContinue) },
+      { name: 'prune_keys', every: 120, run: mayContinue => auxiliaryPruner.pruneKeys(mayContinue) },
+      { name: 'prune_history', every: 240, run: mayContinue => auxiliaryPruner.pruneHistory(mayContinue) },
       { name: 'statistics', every: 1, run: () => statistics.flushIfDue() },
       { name: 'unserved', every: 1, run: () => this.unserved.run() },
     ];

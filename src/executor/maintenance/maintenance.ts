@@ -1,8 +1,18 @@
+import { uptime } from '../../core/basics/clock.ts';
+import { msBetween } from '../../core/basics/time.ts';
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/loop-health.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
+
+/** After this time, a task that works in batches yields to the other tasks. */
+const maxRunMs = 15_000;
+/** The pause between the runs of a task with a backlog, in which the database serves other work. */
+const backlogPauseMs = 500;
+
+/** How a task's run ended. A `postponed` task runs again in the next turn, and one with a `backlog` before that. */
+export type TaskProgress = 'done' | 'postponed' | 'backlog';
 
 /** A periodic task that any executor may run on behalf of all. */
 export interface MaintenancePart {
@@ -10,13 +20,13 @@ export interface MaintenancePart {
   readonly name: ExecutorLoop;
   /** Runs in every nth turn (iteration) of the maintenance loop. */
   readonly every: number;
-  /** Resolves with `false` if the task is unfinished and should continue in the next turn. */
-  readonly run: () => Promise<unknown>;
+  /** @param mayContinue whether a task that works in batches may start another one */
+  readonly run: (mayContinue: () => boolean) => Promise<TaskProgress | void>;
 }
 
 interface GuardedPart extends MaintenancePart {
   readonly health: LoopHealth;
-  isUnfinished?: boolean;
+  progress: TaskProgress;
 }
 
 /**
@@ -35,7 +45,11 @@ export class Maintenance {
     events: Pick<EventStream, 'emit'>,
     problems?: Pick<Problems, 'report' | 'clear'>,
   ) {
-    this.#parts = parts.map(part => ({ ...part, health: new LoopHealth(part.name, events, problems) }));
+    this.#parts = parts.map(part => ({
+      ...part,
+      progress: 'done',
+      health: new LoopHealth(part.name, events, problems),
+    }));
     this.#intervalMs = intervalMs;
   }
 
@@ -55,25 +69,49 @@ export class Maintenance {
       const isWoken = this.#woken.isPending;
       this.#woken.clear();
       this.#pauseMs = this.#intervalMs;
-      const isDue = ({ every, isUnfinished }: GuardedPart) => isWoken || isUnfinished || turn % every === 0;
+      const isDue = ({ every, progress }: GuardedPart) => isWoken || progress !== 'done' || turn % every === 0;
       for (const part of this.#parts.filter(isDue)) {
-        await runGuarded(part);
+        await runGuarded(part, () => !stopping.aborted);
         if (stopping.aborted) {
           return;
         }
       }
 
-      await this.#woken.wait(this.#pauseMs, stopping);
+      await this.#pause(stopping);
     }
+  }
+
+  /** Waits for the next turn. Tasks with a backlog use that time, but yield when the turn is due. */
+  async #pause(stopping: AbortSignal): Promise<void> {
+    const [began, pauseMs] = [uptime.now(), this.#pauseMs];
+    const leftMs = () => pauseMs - msBetween(began, uptime.now());
+    const isPausing = () => leftMs() > 0 && !this.#woken.isPending && !stopping.aborted;
+
+    while (this.#parts.some(hasBacklog) && isPausing()) {
+      await this.#woken.wait(Math.min(backlogPauseMs, leftMs()), stopping);
+      for (const part of this.#parts.filter(hasBacklog)) {
+        if (isPausing()) {
+          await runGuarded(part, isPausing);
+        }
+      }
+    }
+
+    await this.#woken.wait(Math.max(0, leftMs()), stopping);
   }
 }
 
-async function runGuarded(part: GuardedPart): Promise<void> {
+function hasBacklog({ progress }: GuardedPart): boolean {
+  return progress === 'backlog';
+}
+
+async function runGuarded(part: GuardedPart, mayContinue: () => boolean): Promise<void> {
+  const began = uptime.now();
+
   try {
-    part.isUnfinished = (await part.run()) === false;
+    part.progress = (await part.run(() => mayContinue() && msBetween(began, uptime.now()) < maxRunMs)) ?? 'done';
     part.health.worked();
   } catch (error) {
-    part.isUnfinished = true;
+    part.progress = 'postponed';
     part.health.failed(error);
   }
 }

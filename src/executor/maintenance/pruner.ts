@@ -1,16 +1,16 @@
-import { uptime, type Clock } from '../../core/basics/clock.ts';
+import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ResolvedRetention } from '../../core/attempts/retention.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { microsOfMs, msBetween, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck } from './clock-check.ts';
+import type { TaskProgress } from './maintenance.ts';
 
-/** After this many rows, or after `maxTurnMs`, pruning yields to the other maintenance tasks. */
-const maxRowsPerTurn = 20_000;
-const maxTurnMs = 15_000;
+/** After this many rows, pruning yields to the other maintenance tasks. */
+const maxRowsPerRun = 20_000;
 const pauseMs = 600_000;
 /**
  * Rows of stopped executors, and of those whose lease expired, are kept so that operators can inspect the last few
@@ -26,10 +26,7 @@ export interface PrunerParts {
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
-/**
- * Deletes jobs and executors past their retention. Runs every ten minutes, or in every turn (iteration) of the
- * maintenance loop while there is a backlog.
- */
+/** Deletes jobs and executors past their retention. Runs every ten minutes, and until no backlog is left. */
 export class Pruner {
   readonly #parts: PrunerParts;
   readonly #batches = new PruneBatches();
@@ -39,7 +36,7 @@ export class Pruner {
     this.#parts = parts;
   }
 
-  async run(stopping: AbortSignal): Promise<void> {
+  async run(mayContinue: () => boolean): Promise<TaskProgress> {
     const { clock, clockCheck, logger } = this.#parts;
     // Checked between pruning runs too, so that a clock fault that suspends pruning is reported and cleared without
     // delay.
@@ -47,26 +44,27 @@ export class Pruner {
     const pauseLeft = this.#pausedUntil - clock.now();
     // A clock that was set back must not postpone pruning beyond the interval.
     if (time === null || (pauseLeft > 0 && pauseLeft <= microsOfMs(pauseMs))) {
-      return;
+      return 'postponed';
     }
 
-    const { jobs, executors, isDone } = await this.#prune(stopping, time.at);
+    const { jobs, executors, isDone } = await this.#prune(mayContinue, time.at);
     if (isDone && time.isNow) {
       this.#pausedUntil = time.at + microsOfMs(pauseMs);
     }
     if (jobs + executors > 0) {
       logger.info({ event: 'pruned', jobs, executors }, 'pruned jobs and executors whose retention period had ended');
     }
+
+    return isDone ? 'done' : 'backlog';
   }
 
-  async #prune(stopping: AbortSignal, now: Micros) {
+  async #prune(mayContinue: () => boolean, now: Micros) {
     const { store, retention } = this.#parts;
     const policy = {
       finishedBefore: instantsBefore(retention, now),
       executorsBefore: now - microsOfMs(executorsKeptMs),
     };
     const total = { jobs: 0, executors: 0, isDone: false };
-    const hasTime = turnBudget();
     const prune = async (limit: number) => {
       const { jobs, executors } = await store.prune({ ...policy, limit });
       total.jobs += jobs;
@@ -75,7 +73,7 @@ export class Pruner {
       return Math.max(jobs, executors);
     };
 
-    while (total.jobs + total.executors < maxRowsPerTurn && hasTime() && !stopping.aborted) {
+    while (total.jobs + total.executors < maxRowsPerRun && mayContinue()) {
       if (!(await this.#batches.next(prune))) {
         return { ...total, isDone: true };
       }
@@ -85,12 +83,6 @@ export class Pruner {
 
     return total;
   }
-}
-
-/** @returns a function that reports whether less than `maxTurnMs` has passed since this call */
-export function turnBudget(): () => boolean {
-  const began = uptime.now();
-  return () => msBetween(began, uptime.now()) < maxTurnMs;
 }
 
 function instantsBefore(retention: ResolvedRetention, now: Micros): Record<FinishedState, Micros | null> {
