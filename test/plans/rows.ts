@@ -1,6 +1,7 @@
 import { sha256 } from '../../src/core/basics/sha256.ts';
 import { firstIdAt } from '../../src/core/basics/timed-id.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
+import { jobEntities } from '../../src/entities/index.ts';
 import type { TestOrm } from '../support/orm.ts';
 
 /** SQL expressions by column; `i` is the number of the row. */
@@ -62,6 +63,14 @@ export async function addBacklog(orm: TestOrm, size: number): Promise<void> {
   });
   await addMessages(orm, 'pending', size, {});
   await addMessages(orm, 'ordered', size, { ordering_key: `'key-' || (i % 5)` });
+}
+
+/** Leaves statistics with pages but no rows, from which PostgreSQL expects one row however much a table grows. */
+export async function analyzeDeletedRows(orm: TestOrm): Promise<void> {
+  await addHistory(orm, 100);
+  await addBacklog(orm, 100);
+  for (const { meta } of jobEntities) await orm.em.execute(`delete from ${meta.tableName}`);
+  await orm.em.execute('analyze');
 }
 
 /** Jobs that a new executor can't start: scheduled, without a handler, and running under other executors. */

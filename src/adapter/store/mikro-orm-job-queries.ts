@@ -38,6 +38,7 @@ import type { StoreDeps } from './store-deps.ts';
 /** The job store's queries: lookups by key, lists, searches and counts, plus the audit log and statistics. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
   readonly #session: Session;
+  readonly #childrenOf: StoreDeps['dialect']['childrenOf'];
   readonly #searching: Session;
   readonly #audit: AuditTrail;
   readonly #statistics: StoredStatistics;
@@ -50,7 +51,8 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#searching = searching;
     this.#audit = new AuditTrail(deps);
     this.#statistics = new StoredStatistics({ ...deps, session: searching });
-    const { search } = deps.dialect;
+    const { search, childrenOf } = deps.dialect;
+    this.#childrenOf = childrenOf;
     this.#session = deps.session;
     this.#statements = search;
     this.#matching = filter => matching(filter, search.positionOf);
@@ -109,7 +111,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
 
   async cancelledChildren(key: JobKey): Promise<number> {
     const { read, tables } = this.#session;
-    const [row] = await read(countCancelledChildren(tables, hashedKey(key)));
+    const [row] = await read(countCancelledChildren(tables, this.#childrenOf(tables, [hashedKey(key)])));
 
     return Number(row!.count);
   }

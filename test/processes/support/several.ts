@@ -32,12 +32,6 @@ export function useSeveral(driver: Driver, count: number, given: { readonly cloc
 
   beforeAll(async () => {
     const first = await createOrm(driver, jobEntities, { file: true });
-    if (driver === 'postgresql') {
-      // An ANALYZE at a random moment, such as just after the tables were emptied, would make query plans differ between runs.
-      await first.em
-        .fork()
-        .execute(tables.map(table => `alter table ${table} set (autovacuum_enabled = off)`).join(';'));
-    }
     hosts.push(hostOn(driver, first, given.clock ?? clock));
     while (hosts.length < count) {
       hosts.push(hostOn(driver, await openOrm(driver, jobEntities, { dbName: dbNameOf(first) }), given.clock ?? clock));

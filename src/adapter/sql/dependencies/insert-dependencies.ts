@@ -10,10 +10,13 @@ export function insertDependencies(t: Tables, dependencies: readonly Dependency[
 
 /** Selects the dependencies whose parent doesn't exist or is deleted on success (`keep: 'nothing'`). */
 export function missingParents(t: Tables, dependencies: readonly Dependency[]): Statement {
+  // A subquery, because a join may compare each job with each dependency if the statistics show an empty table.
+  const parent = sql`from ${t.job} p where p.scope_hash = wanted.scope_hash and p.id = wanted.parent_id`;
+
   return sql`
     with wanted(scope_hash, job_id, parent_id) as (${values(dependencies)})
-    select wanted.scope_hash, wanted.job_id, wanted.parent_id, p.keep
-    from wanted left join ${t.job} p on p.scope_hash = wanted.scope_hash and p.id = wanted.parent_id
-    where p.id is null or p.keep = 'nothing'
+    select wanted.scope_hash, wanted.job_id, wanted.parent_id, (select p.keep ${parent}) as keep
+    from wanted
+    where coalesce((select coalesce(p.keep, 'everything') ${parent}), 'nothing') = 'nothing'
   `;
 }

@@ -1,4 +1,5 @@
 import type { Tables } from '../tables.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
@@ -6,9 +7,9 @@ import { sql, type Statement } from '../statement.ts';
  */
 export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
   return sql`
-    select d.parent_id as id, p.state
-    from ${t.dependency} d left join ${t.job} p on p.scope_hash = d.scope_hash and p.id = d.parent_id
-    where d.scope_hash = ${scopeHash} and d.job_id = ${id} and coalesce(p.state, '') <> 'succeeded'
+    select d.parent_id as id, nullif(${stateOfParent(t, '')}, '') as state
+    from (${dependenciesBy(t, 'job_id', { scopeHash: sql`${scopeHash}`, id: sql`${id}` })}) d
+    where ${stateOfParent(t, '')} <> 'succeeded'
   `;
 }
 
@@ -17,11 +18,11 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
  * succeeded, otherwise `waiting`.
  */
 export function parentsState(t: Tables): Statement {
-  const parents = sql`select 1 from ${t.dependency} d where d.scope_hash = j.scope_hash and d.job_id = j.id`;
+  const parents = sql`select 1 from (${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d`;
 
   return sql`
-    case when (${parents} and ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
-         when (${parents} and ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
+    case when (${parents} where ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
+         when (${parents} where ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
          else 'ready' end
   `;
 }

@@ -1,16 +1,6 @@
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
-/** Deletes the dependencies of these jobs on their parents. */
-export function deleteDependencies(
-  t: Tables,
-  keys: ReadonlyArray<readonly [scopeHash: string, id: string]>,
-): Statement {
-  return sql`
-    delete from ${t.dependency} where (scope_hash, job_id) in (${values(keys)})
-  `;
-}
-
 /** Deletes jobs that this transaction has just inserted, so no other transaction has seen them. */
 export function deleteJobs(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return sql`

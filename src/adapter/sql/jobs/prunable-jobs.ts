@@ -1,5 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable } from '../dialect.ts';
+import { dependenciesBy } from '../dependencies/dependencies-by.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
@@ -11,9 +12,8 @@ export function prunableJobs(t: Tables, prunable: Prunable): Statement {
   // `offset 0` keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
   const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
     select 1
-    from ${t.dependency} d
-    where d.scope_hash = j.scope_hash and d.parent_id = j.id
-      and (select c.state from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id) = 'awaiting'
+    from (${dependenciesBy(t, 'parent_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d
+    where (select c.state from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id) = 'awaiting'
     limit 1 offset 0
   ))`;
 

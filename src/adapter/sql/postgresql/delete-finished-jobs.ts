@@ -1,5 +1,7 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable } from '../dialect.ts';
+import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { hasKey } from './key-joins.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 
@@ -8,30 +10,31 @@ import { sql, type Statement } from '../statement.ts';
  * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies
  * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent, which
  * counts as cancelled.
+ *
+ * Rows are looked up for each job, because joins are quadratic if the statistics show an empty table. Row ids suffice
+ * for dependencies, which are never updated.
  */
 export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
+  const job = { scopeHash: 'x.scope_hash', id: 'x.id' };
+
   return sql`
     with prunable as materialized (
       ${prunableJobs(t, prunable)}
       for update of j skip locked
     ),
-    waits as materialized (
-      select d.scope_hash, d.job_id, d.parent_id
-      from prunable x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.job_id = x.id
-      union
-      select d.scope_hash, d.job_id, d.parent_id
-      from prunable x join ${t.dependency} d on d.scope_hash = x.scope_hash and d.parent_id = x.id
-      where x.state = 'succeeded'
-    ),
     dependencies as (
-      delete from ${t.dependency} d using waits w
-      where d.scope_hash = w.scope_hash and d.job_id = w.job_id and d.parent_id = w.parent_id
+      delete from ${t.dependency} where ctid = any(array(
+        select d.ctid from prunable x cross join lateral (${dependenciesBy(t, 'job_id', job, sql`d.ctid`)}) d
+        union all
+        select d.ctid from prunable x cross join lateral (${dependenciesBy(t, 'parent_id', job, sql`d.ctid`)}) d
+        where x.state = 'succeeded'
+      ))
     ),
     attempts as (
-      delete from ${t.attempt} a using prunable x where a.scope_hash = x.scope_hash and a.job_id = x.id
+      delete from ${t.attempt} a using prunable x where ${hasKey('a', 'x', 'job_id')}
     )
     delete from ${t.job} j using prunable x
-    where j.scope_hash = x.scope_hash and j.id = x.id
+    where ${hasKey('j', 'x')}
     returning j.scope_hash, j.id, j.state
   `;
 }

@@ -1,8 +1,11 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
-import { isParent } from '../dependencies/is-parent.ts';
-import { resolveCandidates, resolveVerdicts } from '../dependencies/resolve-candidates.ts';
+import { childrenOf } from './children-of.ts';
+import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { hasKey } from './key-joins.ts';
+import { stateOfParent } from '../dependencies/parents-of.ts';
+import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
 import type { LockWaitPolicy } from './lock-wait-policy.ts';
 import { sql, type Statement } from '../statement.ts';
 
@@ -12,32 +15,39 @@ import { sql, type Statement } from '../statement.ts';
  *
  * This must be a separate statement after the one that finishes the parents: merged into that one, it would read the
  * parents' states from an old snapshot (measured: 733 of 1,600 children were left awaiting). It locks no parent,
- * because one slow transaction there would block everything behind it. The candidates are materialized first:
- * otherwise, without statistics, the planner starts by joining the parents with all awaiting jobs of their scope.
+ * because one slow transaction there would block everything behind it.
  *
- * The children of a cancelled job are looked up per job (`lateral`, `offset 0`), and only if it has any. The state is
- * checked outside the joins. Inside them, the planner expects few awaiting jobs and reads them all for each updated job
- * (measured: 20 s instead of 0.2 s to cancel 3,000 jobs).
+ * Every table is read by key, in a subquery for each row. As joins, these reads are quadratic if the statistics show
+ * few awaiting jobs or an empty table.
  */
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lockWaitPolicy: LockWaitPolicy): Statement {
   return sql`
     with recursive
-    candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates)}),
+    candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (
-      select * from (${resolveVerdicts(t)}) as v where is_dead = 1 or is_ready = 1
-      order by scope_hash, id limit ${candidates.limit}
+      select v.*
+      from (select distinct scope_hash, id from candidates order by scope_hash, id) c
+      cross join lateral (
+        select scope_hash, job_id as id,
+               max((state in ('failed', 'cancelled'))::int) as is_dead, min((state = 'succeeded')::int) as is_ready
+        from (
+          select d.scope_hash, d.job_id, ${stateOfParent(t, 'cancelled')} as state
+          from (${dependenciesBy(t, 'job_id', { scopeHash: 'c.scope_hash', id: 'c.id' })}) d
+          offset 0
+        ) parents
+        group by scope_hash, job_id
+      ) v
+      where (select j.state from ${t.job} j where j.scope_hash = c.scope_hash and j.id = c.id) = 'awaiting'
+        and (v.is_dead = 1 or v.is_ready = 1)
+      limit ${candidates.limit}
     ),
     dead(scope_hash, id) as (
       select scope_hash, id from verdicts where is_dead = 1
       union
-      select dead.scope_hash, child.id
+      select d.scope_hash, d.job_id
       from dead
-      cross join lateral (
-        select d.job_id as id from ${t.dependency} d where d.scope_hash = dead.scope_hash and d.parent_id = dead.id
-        offset 0
-      ) as child
-      where ${isParent(t, { scopeHash: 'dead.scope_hash', id: 'dead.id' })}
-        and (select j.state from ${t.job} j where j.scope_hash = dead.scope_hash and j.id = child.id) = 'awaiting'
+      cross join lateral (${dependenciesBy(t, 'parent_id', { scopeHash: 'dead.scope_hash', id: 'dead.id' })}) d
+      where (select j.state from ${t.job} j where j.scope_hash = dead.scope_hash and j.id = d.job_id) = 'awaiting'
     ),
     decided(scope_hash, id, new_state) as (
       select scope_hash, id, 'cancelled' from dead
@@ -45,10 +55,11 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lock
       select scope_hash, id, 'queued' from verdicts where is_ready = 1
     ),
     locked as materialized (
-      select j.scope_hash, j.id, j.state, d.new_state
-      from decided d join ${t.job} j on j.scope_hash = d.scope_hash and j.id = d.id
-      order by j.scope_hash, j.id
-      for update of j ${lockWaitPolicy}
+      select d.*, j.state
+      from (select * from decided order by scope_hash, id) d
+      cross join lateral (
+        select j.state from ${t.job} j where j.scope_hash = d.scope_hash and j.id = d.id for update ${lockWaitPolicy}
+      ) j
     )
     update ${t.job} j
     set state = l.new_state,
@@ -59,7 +70,7 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lock
         unique_hash = case when l.new_state = 'queued' then j.unique_hash end,
         revision = j.revision + 1
     from locked l
-    where j.scope_hash = l.scope_hash and j.id = l.id and l.state = 'awaiting'
+    where ${hasKey('j', 'l')} and l.state = 'awaiting'
     returning j.scope_hash, j.id, j.state, j.scope, j.name, j.version, j.queue
   `;
 }

@@ -2,6 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Keep } from '../../../core/job/keep.ts';
 import type { Successes, ResultRow } from '../dialect.ts';
 import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
+import { inScope, keyLimit } from './key-joins.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { recordAttempts } from '../attempts/record-attempts.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
@@ -110,9 +111,9 @@ function lockedByKey(t: Tables, results: readonly ResultRow[]): Statement {
       select * from json_to_recordset(${JSON.stringify(results)}::json) as x(
         scope_hash varchar, id varchar, ordinal integer, token varchar, new_result_ref text, new_progress integer, new_message text
       )
-      limit ${results.length}
+      limit ${keyLimit(results.length)}
     ) r
-    join ${t.job} l on l.scope_hash = r.scope_hash and l.id = r.id
+    join ${t.job} l on ${inScope('l', 'r.scope_hash')} and l.id = r.id
       and (l.attempt_token = r.token and l.attempt_count = r.ordinal and l.state = 'running' and l.cancel_requested_at is null) is true
     for update of l skip locked
   `;

@@ -1,6 +1,8 @@
 import type { Tables } from '../tables.ts';
 import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
+import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { hasKey } from './key-joins.ts';
 import { hasState } from '../has-state.ts';
 
 /**
@@ -19,19 +21,23 @@ export function touchParents(t: Tables, children: readonly RowKey[]): Statement 
   return sql`
     with children(scope_hash, id) as (${values(children)}),
     parents as materialized (
-      select p.scope_hash, p.id
-      from ${t.job} p
-      where ${hasState('p.state', 'running')} and (p.scope_hash, p.id) in (
-        select d.scope_hash, d.parent_id
-        from children c join ${t.dependency} d on d.scope_hash = c.scope_hash and d.job_id = c.id
-      )
-      and (select set_config('lock_timeout', ${longestWait}, true)) is not null
-      order by p.scope_hash, p.id
-      for update
+      select p.*
+      from (
+        select distinct d.scope_hash, d.parent_id
+        from children c
+        cross join lateral (${dependenciesBy(t, 'job_id', { scopeHash: 'c.scope_hash', id: 'c.id' })}) d
+        order by d.scope_hash, d.parent_id
+      ) d
+      cross join lateral (
+        select p.scope_hash, p.id from ${t.job} p
+        where p.scope_hash = d.scope_hash and p.id = d.parent_id and ${hasState('p.state', 'running')}
+        for update
+      ) p
+      where (select set_config('lock_timeout', ${longestWait}, true)) is not null
     )
     update ${t.job} j
     set revision = j.revision + 1
     from parents p
-    where j.scope_hash = p.scope_hash and j.id = p.id
+    where ${hasKey('j', 'p')}
   `;
 }

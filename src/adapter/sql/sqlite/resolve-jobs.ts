@@ -2,7 +2,9 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
 import { isParent } from '../dependencies/is-parent.ts';
-import { resolveCandidates, resolveVerdicts } from '../dependencies/resolve-candidates.ts';
+import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
+import { childrenOf } from './children-of.ts';
+import { hasState } from '../has-state.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
@@ -18,9 +20,9 @@ import { sql, type Statement } from '../statement.ts';
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Statement {
   return sql`
     with recursive
-    candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates)}),
+    candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (
-      select * from (${resolveVerdicts(t)}) as v where is_dead = 1 or is_ready = 1
+      select * from (${verdicts(t)}) as v where is_dead = 1 or is_ready = 1
       order by scope_hash, id limit ${candidates.limit}
     ),
     dead(scope_hash, id) as (
@@ -48,5 +50,24 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Sta
     from decided
     where scope_hash = +decided.new_scope_hash and id = +decided.new_id
     returning scope_hash, id, state, scope, name, version, queue
+  `;
+}
+
+/**
+ * For each awaiting job among `candidates`: whether a parent failed, was cancelled or was deleted (`is_dead`), and
+ * whether all parents succeeded (`is_ready`).
+ */
+function verdicts(t: Tables): Statement {
+  return sql`
+    select j.scope_hash, j.id,
+           max(case when coalesce(p.state, 'cancelled') in ('failed', 'cancelled') then 1 else 0 end) as is_dead,
+           min(case when p.state = 'succeeded' then 1 else 0 end) as is_ready
+    from candidates c
+    cross join ${t.job} j
+    cross join ${t.dependency} d
+    left join ${t.job} p on p.scope_hash = d.scope_hash and p.id = d.parent_id
+    where j.scope_hash = c.scope_hash and j.id = c.id and ${hasState('j.state', 'awaiting')}
+      and d.scope_hash = j.scope_hash and d.job_id = j.id
+    group by j.scope_hash, j.id
   `;
 }

@@ -12,7 +12,7 @@ import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
-import { deleteDependencies, deleteJobs } from '../../sql/jobs/delete-jobs.ts';
+import { deleteJobs } from '../../sql/jobs/delete-jobs.ts';
 import { insertDependencies, missingParents } from '../../sql/dependencies/insert-dependencies.ts';
 import { readByIdentity, readByUniqueHash } from '../../sql/jobs/read-jobs.ts';
 import type { Tables } from '../../sql/tables.ts';
@@ -185,7 +185,7 @@ async function waitForParents(
 
     // A manually deleted job with the same id may have left dependency rows behind.
     const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
-    await run(deleteDependencies(tables, keys));
+    await run(dialect.deleteDependencies(tables, keys));
     await run(insertDependencies(tables, dependencies));
   }
 
@@ -220,13 +220,13 @@ async function readAgain(
   }
 }
 
-async function undoInserts({ run, tables }: Target, items: readonly Item[]): Promise<void> {
+async function undoInserts({ run, tables, dialect }: Target, items: readonly Item[]): Promise<void> {
   const created = items.filter(({ result }) => result?.created === true);
 
   try {
     for (const chunk of chunksOf(created)) {
       const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
-      await run(deleteDependencies(tables, keys));
+      await run(dialect.deleteDependencies(tables, keys));
       await run(deleteJobs(tables, keys));
     }
   } catch {

@@ -123,7 +123,8 @@ async function requeueDescendants(deps: StoreDeps, root: JobKey, options: Requeu
   const requeued: Requeued[] = [];
 
   while (parents.length > 0) {
-    const rows = await read(cancelledChildren(tables, parents.splice(0, maxKeys).map(hashedKey)));
+    const parentKeys = parents.splice(0, maxKeys).map(hashedKey);
+    const rows = await read(cancelledChildren(tables, deps.dialect.childrenOf(tables, parentKeys)));
     const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
 
     for (const keys of slicesOf(children, maxKeys)) {

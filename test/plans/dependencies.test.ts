@@ -1,0 +1,85 @@
+import { describe, expect, test } from '@jest/globals';
+import { Jobs } from '../../src/jobs.ts';
+import { ended, keyOf, succeeded } from '../adapter/store/given.ts';
+import { Log } from '../executor/support/log.ts';
+import { aClaim, anExecutor, aSubmission, someSubmissions } from '../support/builders.ts';
+import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { database } from './databases/postgresql.ts';
+import { addBacklog, addHistory, analyzeDeletedRows } from './rows.ts';
+
+const timeoutMs = 300_000;
+/** Rows, buffers and comparisons for each job of a graph. A scan of all jobs takes more. */
+const costPerJob = 100;
+const count = 200;
+
+const fill = async (orm: TestOrm) => {
+  await addHistory(orm, 4000);
+  await addBacklog(orm, 4000);
+};
+const statistics: Record<string, ReadonlyArray<(orm: TestOrm) => Promise<unknown>>> = {
+  'never analyzed': [fill],
+  'analyzed with only deleted rows': [analyzeDeletedRows, fill],
+  'freshly analyzed': [fill, database.analyze],
+};
+
+(drivers.includes('postgresql') ? describe : describe.skip).each(Object.keys(statistics))('%s', state => {
+  test(
+    'the cost of each statement follows the size of the graph',
+    async () => {
+      const orm = await database.create();
+      try {
+        for (const prepare of statistics[state]!) await prepare(orm);
+        const costly: string[] = [];
+        await database.measure(orm, ({ statement, cost, rejectedPairs, plan }) => {
+          const total = cost + rejectedPairs!;
+          if (total > costPerJob * count) costly.push(`${total} in ${statement.slice(0, 200)} [${plan}]`);
+        });
+        const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+        await jobs.store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
+
+        await fanOut(jobs);
+        await fanIn(jobs);
+
+        expect(costly).toEqual([]);
+      } finally {
+        await dropOrm(orm);
+      }
+    },
+    timeoutMs,
+  );
+});
+
+/** Children are cancelled with their parent, requeued with it, queued when it succeeds, and finally deleted. */
+async function fanOut(jobs: Jobs): Promise<void> {
+  const { store } = jobs;
+  const parent = aSubmission({ queue: 'out' });
+  const children = someSubmissions(count, { queue: 'out', after: [parent] });
+  await jobs.submit(parent);
+  const [first] = await claim(jobs, 'out');
+  await jobs.submit(children);
+
+  await store.settle([ended(first!, 'failed')]);
+  expect(await store.cancelledChildren!(keyOf(parent))).toBe(count);
+  await store.returnFamily!(keyOf(parent), { budget: 'rest' });
+  await store.settle((await claim(jobs, 'out')).map(attempt => succeeded(attempt)));
+  const attempts = await claim(jobs, 'out');
+  expect(attempts).toHaveLength(count);
+
+  await store.settle(attempts.map(attempt => succeeded(attempt)));
+  const finishedBefore = { succeeded: Number.MAX_SAFE_INTEGER, failed: null, cancelled: null, interrupted: null };
+  expect(await store.prune({ finishedBefore, executorsBefore: 0, limit: count })).toMatchObject({ jobs: count });
+}
+
+/** All parents of a job end in one statement. */
+async function fanIn(jobs: Jobs): Promise<void> {
+  const parents = someSubmissions(100, { queue: 'in' });
+  await jobs.submit([...parents, aSubmission({ queue: 'in', after: parents })]);
+
+  await jobs.store.settle((await claim(jobs, 'in')).map(attempt => succeeded(attempt)));
+
+  expect(await claim(jobs, 'in')).toHaveLength(1);
+}
+
+async function claim({ store }: Jobs, queue: string) {
+  return (await store.claim(aClaim({ queues: [queue], limit: count }))).attempts;
+}
