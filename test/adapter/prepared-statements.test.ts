@@ -271,15 +271,17 @@ forEachDriver(driver => {
     test('the library retries its own transaction after a missing prepared statement', async () => {
       const jobs = await jobsWith();
       await useAll(jobs);
-      await jobs.queues.limit('default', 5);
+      // So many queues with a concurrency limit are claimed in a transaction.
+      const queues = Array.from({ length: 7 }, (_, index) => `queue-${index}`);
+      for (const queue of queues) await jobs.queues.limit(queue, 5);
       const executorId = randomUUID();
       await jobs.store.register(anExecutor({ id: executorId }));
-      await jobs.submit(aSubmission());
+      await jobs.submit(queues.map(queue => aSubmission({ queue })));
       await orm.em.fork().execute('deallocate all');
 
-      const { attempts } = await jobs.store.claim(aClaim({ executorId }));
+      const { attempts } = await jobs.store.claim(aClaim({ executorId, queues, limit: 10 }));
 
-      expect(attempts.length).toBe(1);
+      expect(attempts.length).toBe(7);
     });
 
     test('staging in many schemas prepares at most a hundred statements per connection', async () => {

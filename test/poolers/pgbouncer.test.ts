@@ -55,6 +55,22 @@ if (drivers.includes('postgresql')) {
       },
     );
 
+    test('simultaneous claims reach a concurrency limit but do not exceed it', async () => {
+      const jobs = new Jobs({ orm, notifications: false });
+      const request = { executorId: 'e', definitions: [step], queues: ['capped'], limit: 2 };
+      await jobs.store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
+      await jobs.queues.limit('capped', 3);
+      await jobs.submit(Array.from({ length: 20 }, () => step.create({}, { queue: 'capped' })));
+
+      for (let round = 0; round < 10; round++) {
+        const answers = await Promise.all(Array.from({ length: 8 }, () => jobs.store.claim(request)));
+
+        const attempts = answers.flatMap(answer => answer.attempts);
+        expect(attempts).toHaveLength(3);
+        await jobs.store.release(attempts);
+      }
+    });
+
     test('a connection string that bypasses the pooler makes jobs start immediately', async () => {
       const url = new URL(postgresUrl());
       url.pathname = `/${dbNameOf(direct)}`;

@@ -134,9 +134,9 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('is locked in a transaction that the server ends if its process freezes', async () => {
+      test('is locked, to start one job, in a transaction that the server ends if its process freezes', async () => {
         const em = first().orm.em.fork();
-        await submit(1);
+        const { job } = await first().jobs.submit(work.create({ n: 1 }));
         await em.execute(`
           create table seen (setting text);
           create function see() returns trigger language plpgsql as $$ begin
@@ -146,7 +146,7 @@ forEachDriver(driver => {
           create trigger see after update on durable_job for each row execute function see()`);
         stops.push(async () => void (await em.execute('drop function see cascade; drop table seen')));
 
-        await first().jobs.store.claim(request(1));
+        await first().jobs.store.tryStart({ scope: '', id: job.id }, 'e');
 
         expect(await em.execute('select distinct setting from seen')).toEqual([{ setting: '15s' }]);
       });

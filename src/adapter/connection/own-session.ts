@@ -2,11 +2,12 @@ import type { EntityManager } from '@mikro-orm/core';
 import { withAcquireTimeout, type AcquireTimeout } from './acquire-timeout.ts';
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 import { isPoolTimeout } from '../sql/database-errors.ts';
+import { batchSenderOf } from './statement-batches.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
 import type { OwnConnections } from './own-connections.ts';
 import { assertOrmOpen } from './closed-orm.ts';
 import { retryTransient } from './retry-transient.ts';
-import type { Row, Run, Session } from '../sql/session.ts';
+import type { Row, Run, RunBatch, Session } from '../sql/session.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import type { Statement } from '../sql/statement.ts';
 import { ownTablesOf, type Tables } from '../sql/tables.ts';
@@ -75,6 +76,15 @@ export class OwnSession implements Session {
       this.#connections.transaction(work, await this.#connections.setup(), onAcquired),
     );
   };
+
+  async batchRunner(): Promise<RunBatch | null> {
+    const { em } = this.#connections;
+    assertOrmOpen(em);
+    await freeLostConnections(em);
+    const send = await batchSenderOf(em);
+
+    return send && (statements => this.#withRetry(onAcquired => send(statements, onAcquired)));
+  }
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
     return new TransactionSession(em, this.#connections.prepared, tables);

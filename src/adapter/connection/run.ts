@@ -84,7 +84,7 @@ function runSql(em: EntityManager, transaction: unknown, sql: string, params: re
 }
 
 /** @throws SchemaMissingError if a table or column doesn't exist */
-async function withErrorMapping(send: () => Promise<Row[]>): Promise<Row[]> {
+export async function withErrorMapping(send: () => Promise<Row[]>): Promise<Row[]> {
   try {
     return withNumbers(await send());
   } catch (error) {

@@ -8,6 +8,9 @@ export type Row = Readonly<Record<string, unknown>>;
 /** Executes one statement. */
 export type Run = (statement: Statement) => Promise<Row[]>;
 
+/** Executes several statements in one transaction and one round trip. Returns the rows of the last. */
+export type RunBatch = (statements: readonly Statement[]) => Promise<Row[]>;
+
 /** Executes the store's statements, either on connections of its own or in an already open transaction. */
 export interface Session {
   readonly tables: Tables;
@@ -24,6 +27,8 @@ export interface Session {
   readonly write: Run;
   /** Executes several statements in one short transaction. */
   readonly atomically: <T>(work: (run: Run) => Promise<T>) => Promise<T>;
+  /** For PostgreSQL only. Missing in an open transaction, and null if the driver can't send batches. */
+  batchRunner?(): Promise<RunBatch | null>;
   /**
    * A session that runs in the open transaction of this EntityManager.
    *

@@ -18,15 +18,17 @@ const plannedFor = [100, 500];
 /**
  * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). Rows are locked with
  * SKIP LOCKED, so concurrent claims neither collide nor wait.
+ *
+ * @param freeCapacity a query for a further limit on the number of jobs
  */
-export function claimJobs(t: Tables, claim: Claim): Statement {
+export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
   const { executorId, now } = claim;
   const update = sql`
     update ${t.job} j
     set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
         started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
-    where j.ctid = any(array(select ctid from due))
+    where j.ctid = any(array(select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}))
       and ${hasState('j.state', 'queued')} and ${isStartable('j')}
       and ${executorMayStart(t, executorId)}
   `;

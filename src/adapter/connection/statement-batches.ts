@@ -1,0 +1,62 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { nativeClientOf } from './native-client.ts';
+import { kyselyConnectionOf, onConnection } from './prepared-statements.ts';
+import { runOn, withErrorMapping } from './run.ts';
+import type { Row } from '../sql/session.ts';
+import type { Statement } from '../sql/statement.ts';
+
+/** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
+export type SendBatch = (statements: readonly Statement[], onAcquired?: () => void) => Promise<Row[]>;
+
+type QueryCallback = (error: Error | null, results: ReadonlyArray<{ readonly rows: Row[] }>) => void;
+
+/** The part of a `pg` pool used here. */
+interface Pool {
+  readonly Client?: { readonly Query?: new (query: { text: string; callback: QueryCallback }) => object };
+}
+
+/**
+ * A function that sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
+ * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
+ * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
+ */
+export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null> {
+  if (!('getClient' in em.getConnection('write'))) {
+    // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
+    return (statements, onAcquired) => {
+      onAcquired?.();
+      const run = runOn(em, undefined, null);
+      return withErrorMapping(async () => (await run(joined(statements))).at(-1) as unknown as Row[]);
+    };
+  }
+
+  const connection = kyselyConnectionOf(em);
+  const Query = ((await nativeClientOf(em)) as Pool | undefined)?.Client?.Query;
+  if (connection === null || Query === undefined) {
+    return null;
+  }
+
+  // Kysely drops the rows of a query with several statements, so they are taken from `pg`'s callback.
+  return (statements, onAcquired = () => {}) => {
+    const batch = afterOnQuery(em, joined(statements));
+    const text = em.getPlatform().formatQuery(batch.sql, batch.params);
+
+    return withErrorMapping(() =>
+      onConnection(em, connection, batch, { onAcquired }, raw => {
+        return new Promise<Row[]>((resolve, reject) => {
+          const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
+          raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
+        });
+      }),
+    );
+  };
+}
+
+function joined(statements: readonly Statement[]): Statement {
+  return { sql: statements.map(({ sql }) => sql).join(';'), params: statements.flatMap(({ params }) => params) };
+}
+
+function afterOnQuery(em: EntityManager, { sql, params }: Statement): Statement {
+  const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
+  return { sql: onQuery(sql, params), params };
+}

@@ -1,0 +1,25 @@
+import type { Claim } from '../../dialect.ts';
+import { sql, type Statement } from '../../statement.ts';
+import type { Tables } from '../../tables.ts';
+import { claimJobs } from './claim-jobs.ts';
+import { lockQueues } from './lock-queues.ts';
+
+/**
+ * The statements of a transaction that claims from the lanes of one queue with a concurrency limit. None needs the
+ * result of another, so they can be sent together. The claim counts the running jobs itself. Only at READ COMMITTED
+ * does its snapshot include the claims that were committed during the wait for the lock.
+ */
+export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
+  // Null, which is no limit, if the concurrency limit has been removed.
+  const freeCapacity = sql`
+    select greatest(0, q.max_running - (select count(*) from ${t.job} j where j.queue = q.name and j.state = 'running'))
+    from ${t.queue} q
+    where q.name = ${queue} and q.max_running is not null
+  `;
+
+  return [
+    sql`set transaction isolation level read committed`,
+    lockQueues(t, [queue]),
+    claimJobs(t, claim, freeCapacity),
+  ];
+}
