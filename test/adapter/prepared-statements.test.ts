@@ -97,7 +97,7 @@ forEachDriver(driver => {
   });
 
   if (driver === 'sqlite') {
-    test('a claim has no bound LIMIT, for which SQLite would recompile it each time', async () => {
+    test('a claim hides its LIMIT and index bounds from the planner, which would recompile it each time', async () => {
       const seen: string[] = [];
       const jobs = await jobsWith({}, { onQuery: query => (seen.push(query), query) } as OrmOptions);
       const executorId = randomUUID();
@@ -110,7 +110,7 @@ forEachDriver(driver => {
 
       const claims = [...new Set(seen.filter(query => query.includes("set state = 'running'")))];
       expect(claims).toHaveLength(2);
-      expect(claims.filter(query => query.includes('limit ?'))).toEqual([]);
+      expect(claims.filter(query => /(limit|j\.\w+ <?=) \?/.test(query))).toEqual([]);
     });
   }
 

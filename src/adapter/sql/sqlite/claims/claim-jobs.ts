@@ -69,7 +69,10 @@ const listed: LaneInSql = {
   hasConcurrencyLimit: new Raw(`json_extract(lane.value, '$[4]')`),
 };
 
-/** A `case` tests the queue once. As a plain condition, it would be tested for each job of a paused queue. */
+/**
+ * A `case` tests the queue once. As a plain condition, it would be tested for each job of a paused queue. A unary `+`
+ * hides a value from the planner: after `ANALYZE`, SQLite would otherwise recompile the statement for each execution.
+ */
 function dueInLane(
   t: Tables,
   { queue, name, version, priority, hasConcurrencyLimit }: LaneInSql,
@@ -79,8 +82,8 @@ function dueInLane(
     select j.rowid
     from ${t.job} j
     where j.queue = case when ${queueMayStart(t, queue, hasConcurrencyLimit)} then ${queue} end
-      and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-      and j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}
+      and j.name = +${name} and j.version = +${version} and j.priority = +${priority}
+      and j.state = 'queued' and j.next_run_at <= +${now} ${andSuspicionAtMost(maxSuspicion)}
     order by j.next_run_at, j.created_at
   `;
 }
