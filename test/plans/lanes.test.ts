@@ -25,11 +25,11 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
   afterEach(() => dropOrm(orm));
 
   test.each([
-    ['definitions', { name: `'a-' || i` }, {}],
-    ['definitions that sort later', { name: `'z-' || i` }, {}],
+    ['names that sort earlier', { name: `'a-' || i` }, {}],
+    ['names that sort later', { name: `'z-' || i` }, {}],
     ['queues', { queue: `'tenant-' || i` }, { queues: ['default'] }],
-    ['priorities of another version', { version: `'2'`, priority: 'i' }, {}],
-  ])('a poll passes over 5,000 %s that the executor does not serve', async (_, columns, request) => {
+    ['versions and priorities', { version: `'2'`, priority: 'i' }, {}],
+  ])('a poll passes over 5,000 lanes with other %s', async (_, columns, request) => {
     await addJobs(orm, 'foreign', 5000, columns);
     await addJobs(orm, 'due', 1, {});
 
@@ -48,16 +48,23 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     expect(poll).toBeLessThan(400);
   });
 
-  test('a claim of 10 jobs from 200 lanes costs less than five times as much as from one', async () => {
-    await addJobs(orm, 'alone', 4000, { queue: `'alone'` });
-    await addJobs(orm, 'spread', 4000, { name: `'work-' || (i % 200)` });
+  test.each(['never', 'before the backlog', 'freshly'])(
+    'analyzed %s: a claim of 10 jobs from 200 lanes costs less than five times as much as from one',
+    async when => {
+      await addJobs(orm, 'cancelled', 2000, { state: `'cancelled'`, finished_at: 1 });
+      if (when === 'before the backlog') await database.analyze(orm);
+      await addJobs(orm, 'alone', 4000, { queue: `'alone'` });
+      await addJobs(orm, 'spread', 4000, { name: `'work-' || (i % 200)` });
+      if (when === 'freshly') await database.analyze(orm);
 
-    const alone = await claim({ limit: 10 });
-    const spread = await claim({ limit: 10, definitions: definitions(200) });
+      const alone = await claim({ limit: 10 });
+      const spread = await claim({ limit: 10, definitions: definitions(200) });
 
-    expect(spread.ids).toHaveLength(10);
-    expect(spread.claim).toBeLessThan(5 * alone.claim);
-  });
+      expect(spread.ids).toHaveLength(10);
+      expect(spread.claim).toBeLessThan(5 * alone.claim);
+      expect(spread.poll).toBeLessThan(10 * 200);
+    },
+  );
 
   if (driver === 'postgresql') {
     test('a poll reads the lanes that exist, not every definition in every queue', async () => {
@@ -95,7 +102,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       await report.execute('set transaction isolation level repeatable read; select 1');
 
       try {
-        await orm.em.fork().execute(`update durable_job set state = 'cancelled'`);
+        await orm.em.fork().execute(`update durable_job set state = 'cancelled', finished_at = 1`);
         await addJobs(orm, 'due', 4, { name, next_run_at: '20000 + i' });
         const request = { definitions: definitions(count), limit: 2 };
         const lanes = request.definitions.map(of => ({

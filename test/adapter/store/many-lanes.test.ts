@@ -128,6 +128,24 @@ forEachDriver(driver => {
     expect(ids).not.toEqual([]);
   });
 
+  test.each([
+    ['paused', (queue: string) => on.jobs.queues.pause(queue)],
+    ['limited', (queue: string) => on.jobs.queues.limit(queue, 1)],
+  ])('a claim of cached lanes passes over a queue that was %s after the poll', async (state, change) => {
+    await insertMany(on.orm, 'job', 20, { queue: `'${state}-' || (i % 2)` });
+    await claim4();
+    await change(`${state}-0`);
+
+    expect(await claim4()).toEqual(['job-5', 'job-7', 'job-9', 'job-11']);
+  });
+
+  test('a claim of several lanes passes over jobs that are more suspect than it allows', async () => {
+    await insertMany(on.orm, 'job', 20, { queue: `'tenant-' || (i % 2)` });
+    await on.orm.em.fork().execute(`update durable_job set failure_reason = 'lease_lapsed' where created_at % 3 > 0`);
+
+    expect(await drain({ limit: 4, maxSuspicion: 'none' })).toEqual(await idsWhere('created_at % 3 = 0'));
+  });
+
   test('a poll finds a job that was due before the time that a notification gave', async () => {
     await insertMany(on.orm, 'job', 2);
     const lane = { queue: 'default', name: 'mail.send', version: '1', priority: 0, count: 1, since: 2 };
@@ -149,9 +167,9 @@ forEachDriver(driver => {
       await insertMany(on.orm, 'urgent', 60, { queue: `'tenant-' || (i % 2)`, priority: '1' });
       await insertMany(on.orm, 'job', 10);
 
-      const ids = await whileLocked(`priority = 1 and created_at between 2 and 57`, claim4);
+      const ids = await whileLocked(`priority = 1 and created_at <= 57 and created_at <> 7`, claim4);
 
-      expect(ids).toEqual(['urgent-1', 'urgent-58', 'urgent-59', 'urgent-60']);
+      expect(ids).toEqual(['urgent-7', 'urgent-58', 'urgent-59', 'urgent-60']);
     });
 
     test('when others hold all priorities that the poll query listed, a claim continues with lower ones', async () => {

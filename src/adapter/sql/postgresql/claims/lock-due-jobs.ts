@@ -57,7 +57,7 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
 
   return sql`
     select locked.ctid
-    from json_to_recordset(${JSON.stringify(levelsOf(claim))}::json) as levels(priority integer, depth integer, lanes json)
+    from json_to_recordset(${JSON.stringify(levelsOf(claim))}::json) as levels(priority integer, depth bigint, lanes json)
     cross join lateral (
       with heads as (
         select lane.queue, lane.name, lane.version, head.*,
