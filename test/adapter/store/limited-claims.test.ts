@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { Jobs } from '../../../src/jobs.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
-import { aClaim, anExecutor, aSubmission, someSubmissions } from '../../support/builders.ts';
+import { aClaim, anExecutor, aSubmission, ManualClock, someSubmissions } from '../../support/builders.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 import { StatementLog } from './statement-log.ts';
@@ -16,7 +16,7 @@ async function open(isolation = 'read committed'): Promise<void> {
   const driverOptions = process.env.MIKRO_ORM_MAJOR === '6' ? { connection: { options } } : { options };
   const onQuery = (sql: string) => `/* traced */ ${sql}`;
   orm = await createOrm('postgresql', jobEntities, { ...log.options, driverOptions, onQuery } as never);
-  jobs = new Jobs({ orm, notifications: false });
+  jobs = new Jobs({ orm, clock: new ManualClock(), notifications: false });
   await jobs.store.register(anExecutor({ id: 'executor-1', leaseUntil: null }));
   await jobs.queues.limit('capped', 3);
 }
@@ -55,6 +55,29 @@ onPostgresql(
     expect(statements.filter(text => text.includes('idle_in_transaction_session_timeout'))).toHaveLength(1);
   },
 );
+
+onPostgresql('after a full claim, the next one skips the poll query and still respects the limit', async () => {
+  await open();
+  await jobs.submit(someSubmissions(6, { queue: 'capped' }));
+  await jobs.store.claim(aClaim({ limit: 2 }));
+  let count = 0;
+
+  const statements = await log.of(async () => {
+    count = (await jobs.store.claim(aClaim({ limit: 2 }))).attempts.length;
+  });
+
+  expect([count, statements.length]).toEqual([1, 1]);
+  expect(await jobs.store.claim(aClaim({ limit: 2 }))).toMatchObject({ attempts: [], isHeldBack: true });
+});
+
+onPostgresql('urgent jobs that a limit held back come first again once capacity is free', async () => {
+  await open();
+  await jobs.submit([...someSubmissions(4, { queue: 'capped', priority: 1 }), ...someSubmissions(4)]);
+  const { attempts } = await jobs.store.claim(aClaim({ limit: 4 }));
+  await jobs.store.release(attempts.slice(0, 1));
+
+  expect((await jobs.store.claim(aClaim({ limit: 1 }))).attempts).toMatchObject([{ queue: 'capped' }]);
+});
 
 const startTwo = `update durable_job set state = 'running', attempt_token = id, executor_id = 'old', attempt_count = 1,
   started_at = 1 where priority = -1`;

@@ -6,7 +6,7 @@ import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import type { NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
-import { isFresh, cacheAfter, cacheExpiry, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
+import { isCacheable, isFresh, cacheAfter, cacheExpiry, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
 import {
   byFirstJob,
   dueInOrder,
@@ -196,7 +196,7 @@ export class DueJobs {
       // Other callers hold or took all that the poll query listed, but it left out lower priorities.
       return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
     }
-    if (attempts.length === limit && !due.some(lane => lane.hasConcurrencyLimit)) {
+    if (attempts.length === limit && isCacheable(due)) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
       this.#laneCaches.set(executorId, cacheAfter(cache, last!));
     }

@@ -25,6 +25,14 @@ const minCacheTtl: Micros = 50_000;
 const maxCacheTtl: Micros = 10_000_000;
 
 /**
+ * Whether lanes can be cached. Not if a concurrency limit can make a claim pass over some of them for others, because
+ * `cacheAfter` would take those for empty.
+ */
+export function isCacheable(lanes: readonly PolledLane[]): boolean {
+  return lanes.every(lane => !lane.hasConcurrencyLimit) || lanes.every(lane => lane.queue === lanes[0]!.queue);
+}
+
+/**
  * When cached lanes expire. The poll query slows down as lanes are added, so they last at least as long as it took,
  * which limits polling to half of the time. The upper bound covers a clock that jumped forward or a suspended machine.
  */
