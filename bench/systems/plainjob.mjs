@@ -12,6 +12,7 @@ export async function open({ file }) {
   database.pragma('synchronous = full');
   const count = where => database.prepare(`select count(*) from plainjob_jobs where ${where}`).pluck().get();
   let workers = [];
+  let loops = [];
 
   return {
     prepare() {},
@@ -32,14 +33,15 @@ export async function open({ file }) {
         if (++handled % 50 === 0) await nextTurn();
       };
       workers = served.map(kind => defineWorker(`kind${kind}`, handle, { queue, logger }));
-      for (const worker of workers) void worker.start();
+      loops = workers.map(worker => worker.start());
     },
 
     unfinished: () => count('status < 2'),
     remaining: () => ({ jobs: count('true') }),
 
     async close() {
-      await Promise.all(workers.map(worker => worker.stop()));
+      // `stop()` doesn't wait for the running job.
+      await Promise.all([...workers.map(worker => worker.stop()), ...loops]);
       queue.close();
     },
   };
