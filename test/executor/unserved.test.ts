@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { ManualClock } from '../../src/conformance/manual-clock.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
+import { UnservedWarning } from '../../src/executor/maintenance/unserved-warning.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { World } from './support/world.ts';
@@ -32,6 +34,22 @@ forEachDriver(driver => {
         { queue: 'defualt', name: 'mail', version: '1', queued: 1 },
       ],
     });
+  });
+
+  test('after notifications of a thousand unknown definitions, further ones wait for the hourly check', async () => {
+    const clock = new ManualClock();
+    const warning = new UnservedWarning({ store: world.jobs.store, clock, logger: world.log, graceMs: 0 });
+    warning.suspect(Array.from({ length: 1000 }, (_, index) => ({ name: `made-up-${index}`, version: '1' })));
+    await warning.run();
+    await world.jobs.submit(receipt!.create({}));
+
+    warning.suspect([receipt!]);
+    await warning.run();
+    expect(world.log.of('jobs_unserved')).toEqual([]);
+    clock.advance(3_600_000);
+    await warning.run();
+
+    expect(world.log.of('jobs_unserved')).toHaveLength(1);
   });
 
   test('an unserved job added later also causes a warning, once per definition', async () => {
