@@ -13,7 +13,7 @@ test('a value gives the same text or error, and runs the same code, with and wit
     const limit = random.integer(1, 150);
     const outcomeOf = (serialize: (value: unknown) => unknown, more: object) => {
       const calls: string[] = [];
-      const value = { value: aValue(new Random(seed), calls, 3), ...more };
+      const value = { ...more, value: aValue(new Random(seed), calls, 3) };
       return { result: described(resultOrError(() => serialize(value))), calls };
     };
 
@@ -31,7 +31,11 @@ test('a value gives the same text or error, and runs the same code, with and wit
 test('typical payloads take the fast path', () => {
   const order = { id: 'o-1', note: undefined, at: new Date(0), lines: [{ price: 1.5, isGift: false, tag: null }] };
 
-  expect(isPlainData(order, maxBytes)).toBe(true);
+  class Address {
+    city = 'Brno';
+  }
+
+  expect(isPlainData([order, new Address(), Object.create(null)], maxBytes)).toBe(true);
 });
 
 test('the inspection of a shared object ends at the size limit, even if all its properties are omitted', () => {
@@ -49,7 +53,7 @@ test.each(['toJSON', 'toISOString'] as const)("the result of a replaced Date's %
   expect(result).toMatchObject({ rule: 'contain only finite numbers; `at` is NaN' });
 });
 
-/** JSON omits a function, but it isn't plain data. */
+/** JSON omits a function, but it isn't plain data. As the first property, it ends the inspection at once. */
 const forcesReplacer = { omitted: () => {} };
 
 function described(result: unknown): unknown {
@@ -86,7 +90,7 @@ function anOddValue(random: Random, calls: string[], inner: unknown): unknown {
   return random.oneOf<() => unknown>([
     () => random.oneOf([NaN, Infinity, 1n, Symbol(), () => 1]),
     builtIn,
-    () => Object.setPrototypeOf(Object.assign(builtIn(), { inner }), Object.prototype),
+    () => Object.setPrototypeOf(Object.assign(builtIn(), { inner }), random.oneOf([Object.prototype, null])),
     () => Object.defineProperty({}, 'a', getter),
     () => Object.defineProperty([1], 0, getter),
     () => Object.defineProperty(random.oneOf([{}, [], new Date(0)]), 'toJSON', { value: called('toJSON') }),
@@ -95,6 +99,7 @@ function anOddValue(random: Random, calls: string[], inner: unknown): unknown {
     () => Object.assign(Object.create(random.oneOf([null, Date.prototype])), { inner }),
     () => new Proxy(random.oneOf([{ inner }, [inner]]), traps),
     () => Array(2),
+    () => Object.setPrototypeOf(random.oneOf([{ inner }, Array(1)]), Object.defineProperty({}, 0, getter)),
     () => Array.from({ length: random.integer(90, 110) }).reduce(nested => [nested], inner),
     () => {
       const cycle: unknown[] = [inner];

@@ -4,7 +4,7 @@ import { types } from 'node:util';
 const maxDepth = 100;
 
 /**
- * Whether a value consists only of strings, finite numbers, booleans, null, valid Dates, arrays and object literals,
+ * Whether a value consists only of strings, finite numbers, booleans, null, valid Dates, arrays and objects of these,
  * so that `JSON.stringify` needs no replacer to check it. Runs none of the application's code: a getter, a `toJSON` or
  * a proxy gives false without being called, and so still runs only once, when the value is serialized.
  *
@@ -40,20 +40,27 @@ function bytesLeftAfter(value: unknown, bytes: number, depth: number): number {
   if (typeof value !== 'object' || value === null) {
     return value === null || typeof value === 'boolean' || Number.isFinite(value) ? bytes - 1 : notPlain;
   }
-  if (depth === maxDepth || types.isProxy(value)) {
+  if (depth === maxDepth || hasProxy(value)) {
     return notPlain;
   }
-
-  const prototype: unknown = Object.getPrototypeOf(value);
+  if ('toJSON' in value) {
+    return isPlainDate(value) ? bytes - 20 : notPlain;
+  }
   if (Array.isArray(value)) {
-    return prototype === Array.prototype && !('toJSON' in value) ? afterItems(value, bytes - 1, depth + 1) : notPlain;
-  }
-  if (prototype === Object.prototype) {
-    const isLiteral = !('toJSON' in value) && !hasNoJson(value) && !types.isBoxedPrimitive(value);
-    return isLiteral ? afterProperties(value as Record<string, unknown>, bytes - 1, depth + 1) : notPlain;
+    return afterItems(value, bytes - 1, depth + 1);
   }
 
-  return prototype === Date.prototype && isPlainDate(value) ? bytes - 20 : notPlain;
+  const isRecord = !hasNoJson(value) && !types.isBoxedPrimitive(value) && !types.isModuleNamespaceObject(value);
+  return isRecord ? afterProperties(value as Record<string, unknown>, bytes - 1, depth + 1) : notPlain;
+}
+
+/** Whether the object or one of its prototypes is a proxy, whose traps a property lookup would call. */
+function hasProxy(object: object | null): boolean {
+  if (object === null || object === Object.prototype || object === Array.prototype) {
+    return false;
+  }
+
+  return types.isProxy(object) || hasProxy(Object.getPrototypeOf(object) as object | null);
 }
 
 function afterItems(items: readonly unknown[], bytes: number, depth: number): number {
@@ -81,6 +88,7 @@ function afterProperties(object: Record<string, unknown>, bytes: number, depth: 
 function isPlainDate(value: object): boolean {
   return (
     types.isDate(value) &&
+    Object.getPrototypeOf(value) === Date.prototype &&
     Reflect.ownKeys(value).length === 0 &&
     isBuiltIn(Date.prototype, 'toJSON') &&
     isBuiltIn(Date.prototype, 'toISOString') &&
