@@ -48,11 +48,19 @@ export function prepared({ sql, params }: Statement): Statement {
 
 /** `?, ?, …` for a non-empty list of values. */
 export function list(items: readonly Value[]): Statement {
-  return { sql: items.map(() => '?').join(', '), params: items };
+  return { sql: placeholders(items.length), params: items };
 }
 
 /** `values (…), (…)` for a non-empty list of rows. */
 export function values(rows: ReadonlyArray<readonly Value[]>): Statement {
-  const row = `(${rows[0]!.map(() => '?').join(', ')})`;
-  return { sql: `values ${rows.map(() => row).join(', ')}`, params: rows.flat() };
+  const row = `(${placeholders(rows[0]!.length)})`;
+  // `flat()` takes several times as long.
+  const params: Value[] = [];
+  rows.forEach(items => params.push(...items));
+
+  return { sql: `values ${rows.map(() => row).join(', ')}`, params };
+}
+
+function placeholders(count: number): string {
+  return ', ?'.repeat(count).slice(2);
 }

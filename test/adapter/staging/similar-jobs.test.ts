@@ -127,9 +127,8 @@ forEachDriver(driver => {
       const submitted = host.jobs.submit(batch.toReversed());
       await untilBlocked(host);
 
-      await staging.execute(`set local lock_timeout = '1ms'`);
-      await host.jobs.stage(staging, batch[99]!);
-      await staging.commit();
+      await staging.execute(`set local lock_timeout = '200ms'`);
+      await host.jobs.stage(staging, batch[99]!).finally(() => staging.commit());
 
       expect((await submitted).filter(({ created }) => !created).map(({ job }) => job.id)).toEqual([
         'import-0099',

@@ -45,15 +45,18 @@ export async function insertOrGet(
   clock: CreationClock,
 ): Promise<StageResult[]> {
   const items = deduplicate(submissions, clock, to.recurringIdOf ?? (() => null));
+  const distinct = [...items.values()];
   refuseCircle(submissions);
 
   try {
-    for (const chunk of insertsOf([...items.values()])) {
+    for (const chunk of insertsOf(distinct)) {
       await storeChunk(to, chunk);
     }
-    await waitForParents(to, [...items.values()], clock);
+    if (distinct.some(isCreatedAwaiting)) {
+      await waitForParents(to, distinct, clock);
+    }
   } catch (error) {
-    await undoInserts(to, [...items.values()]);
+    await undoInserts(to, distinct);
     throw error;
   }
 
@@ -75,11 +78,12 @@ function deduplicate(
   const items = new Map<string, Item>();
 
   for (const submission of submissions) {
-    const first = items.get(keyText(submission));
+    const key = keyText(submission);
+    const first = items.get(key);
     if (first === undefined) {
       const times = { now: clock.now(), createdAt: clock.next() };
       const row = newJobRow(submission, times, recurringIdOf(submission));
-      items.set(keyText(submission), { submission, row, result: null });
+      items.set(key, { submission, row, result: null });
     } else {
       checkSameRequest(first.submission, submission);
     }
@@ -91,8 +95,10 @@ function deduplicate(
 async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
   for (let round = 1; ; round++) {
     await insert(to, chunk.filter(isPending));
-    await getByIdentity(to, chunk.filter(isPending));
-    await getByUniqueKey(to, chunk.filter(isPending));
+    if (chunk.some(isPending)) {
+      await getByIdentity(to, chunk.filter(isPending));
+      await getByUniqueKey(to, chunk.filter(isPending));
+    }
 
     const refused = chunk.find(isPending);
     if (refused === undefined) {
@@ -110,18 +116,14 @@ async function insert({ dialect, run, tables }: Target, items: readonly Item[]):
     tables,
     items.map(item => item.row),
   );
-  const keys = new Set(inserted.map(rowKey));
+  const keys = inserted.length === items.length ? null : new Set(inserted.map(rowKey));
 
-  for (const item of items.filter(({ row }) => keys.has(rowKey(row)))) {
+  for (const item of keys === null ? items : items.filter(({ row }) => keys.has(rowKey(row)))) {
     item.result = { job: snapshotOfNew(item.row), created: true, matched: 'none' };
   }
 }
 
 async function getByIdentity({ run, tables }: Target, items: readonly Item[]): Promise<void> {
-  if (items.length === 0) {
-    return;
-  }
-
   const stored = (await run(
     readByIdentity(
       tables,
@@ -235,6 +237,10 @@ async function undoInserts({ run, tables, dialect }: Target, items: readonly Ite
 }
 
 function resultsByPosition(submissions: readonly Submission[], items: ReadonlyMap<string, Item>): StageResult[] {
+  if (items.size === submissions.length) {
+    return Array.from(items.values(), ({ result }) => Object.freeze(result!));
+  }
+
   const answered = new Set<Item>();
 
   return submissions.map(submission => {
