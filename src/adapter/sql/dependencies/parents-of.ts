@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import { dependenciesBy } from './dependencies-by.ts';
+import type { DependenciesBy } from '../dialect.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
@@ -7,9 +7,9 @@ import { sql, type Statement } from '../statement.ts';
  */
 export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
   return sql`
-    select d.parent_id as id, nullif(${stateOfParent(t, '')}, '') as state
-    from (${dependenciesBy(t, 'job_id', { scopeHash: sql`${scopeHash}`, id: sql`${id}` })}) d
-    where ${stateOfParent(t, '')} <> 'succeeded'
+    select d.parent_id as id, p.state
+    from ${t.dependency} d left join ${t.job} p on p.scope_hash = d.scope_hash and p.id = d.parent_id
+    where d.scope_hash = ${scopeHash} and d.job_id = ${id} and coalesce(p.state, '') <> 'succeeded'
   `;
 }
 
@@ -17,7 +17,7 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
  * The `ParentsState` of the job `j`: `dead` if a parent failed, was cancelled or was deleted, `ready` if all parents
  * succeeded, otherwise `waiting`.
  */
-export function parentsState(t: Tables): Statement {
+export function parentsState(t: Tables, dependenciesBy: DependenciesBy): Statement {
   const parents = sql`select 1 from (${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d`;
 
   return sql`

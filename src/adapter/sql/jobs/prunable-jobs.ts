@@ -1,6 +1,5 @@
 import type { Tables } from '../tables.ts';
-import type { Prunable } from '../dialect.ts';
-import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import type { DependenciesBy, Prunable } from '../dialect.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
@@ -8,7 +7,7 @@ import { list, sql, values, type Statement } from '../statement.ts';
  * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans the index
  * `durable_job_finished` in order and stops at the limit.
  */
-export function prunableJobs(t: Tables, prunable: Prunable): Statement {
+export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: DependenciesBy): Statement {
   // `offset 0` keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
   const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
     select 1

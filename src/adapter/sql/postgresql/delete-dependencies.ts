@@ -1,4 +1,4 @@
-import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable } from '../dialect.ts';
-import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey } from './key-joins.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
@@ -19,7 +19,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
 
   return sql`
     with prunable as materialized (
-      ${prunableJobs(t, prunable)}
+      ${prunableJobs(t, prunable, dependenciesBy)}
       for update of j skip locked
     ),
     dependencies as (

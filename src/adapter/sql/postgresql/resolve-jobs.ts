@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import type { Candidates } from '../dialect.ts';
 import { childrenOf } from './children-of.ts';
-import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey } from './key-joins.ts';
 import { stateOfParent } from '../dependencies/parents-of.ts';
 import { resolveCandidates } from '../dependencies/resolve-candidates.ts';

@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
-import { dependenciesBy } from '../dependencies/dependencies-by.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey } from './key-joins.ts';
 import { hasState } from '../has-state.ts';
 

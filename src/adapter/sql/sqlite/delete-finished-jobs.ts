@@ -1,5 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable, JobStateRow } from '../dialect.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
@@ -10,7 +11,7 @@ import { jsonRows } from './json-rows.ts';
  */
 export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   return sql`
-    with prunable as (${prunableJobs(t, prunable)})
+    with prunable as (${prunableJobs(t, prunable, dependenciesBy)})
     delete from ${t.job}
     where (scope_hash, id) in (select scope_hash, id from prunable)
     returning scope_hash, id, state

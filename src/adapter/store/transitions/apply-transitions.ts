@@ -136,7 +136,7 @@ async function readAndDecide<Item extends JobKey, Result>(
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
   const columns = sql`
     ${recordColumns}, (1 = 1 ${conditionOf(onlyIf, dialect)}) as is_match
-    ${needsParents ? sql`, ${parentsState(tables)} as parents` : sql``}
+    ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy)} as parents` : sql``}
   `;
   const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
   const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));

@@ -7,26 +7,20 @@ import { Raw, sql, type Statement } from '../statement.ts';
  *
  * Both indexes of the table contain both columns. If the statistics show an empty table, PostgreSQL costs them alike,
  * and may read the whole scope through the wrong one. So this asks for a range in the order of the right one; an
- * equality would make the order redundant. `in` restores the row estimate of an equality, without which large tables
+ * equality would make the order redundant. `any` restores the row estimate of an equality, without which large tables
  * trigger JIT compilation.
- *
- * @param job the job's key, as column names or expressions
  */
 export function dependenciesBy(
   t: Tables,
   by: 'job_id' | 'parent_id',
-  job: { readonly scopeHash: string | Statement; readonly id: string | Statement },
+  job: { readonly scopeHash: string; readonly id: string },
   columns = sql`d.scope_hash, d.job_id, d.parent_id`,
 ): Statement {
-  const [column, scopeHash, id] = [new Raw(`d.${by}`), toSql(job.scopeHash), toSql(job.id)];
+  const [column, scopeHash, id] = [new Raw(`d.${by}`), new Raw(job.scopeHash), new Raw(job.id)];
 
   return sql`
     select ${columns} from ${t.dependency} d
-    where d.scope_hash = ${scopeHash} and ${column} between ${id} and ${id} and ${column} in (${id}, ${id})
+    where d.scope_hash = ${scopeHash} and ${column} between ${id} and ${id} and ${column} = any(array[${id}])
     order by ${column}
   `;
-}
-
-function toSql(column: string | Statement): Raw | Statement {
-  return typeof column === 'string' ? new Raw(column) : column;
 }
