@@ -6,7 +6,7 @@ export const settings = {
   ours: {
     default: {},
     tuned: { concurrency: 2000 },
-    'tuned for writes': { concurrency: 100 },
+    'tuned for writes': { concurrency: 400 },
     transactional: { concurrency: 24 },
   },
   'graphile-worker': {

@@ -8,8 +8,6 @@ const postpone = {
   'pg-boss': `update pgboss.job set start_after = start_after + interval '1 day' where state < 'active'`,
 };
 
-export const sqliteVariants = ['ours', 'plainjob'].map(system => variant(system, 'default', { database: 'sqlite' }));
-
 export const defaultCells = {
   drain: {
     title: 'Default drain',
@@ -93,7 +91,7 @@ export const defaultCells = {
   sqlite: {
     title: 'SQLite',
     description: 'One executor runs a backlog of 20,000 empty jobs. plainjob has no concurrency option.',
-    variants: sqliteVariants,
+    variants: ['ours', 'plainjob'].map(system => variant(system, 'default', { database: 'sqlite' })),
     async run(rig, { keep }) {
       await rig.add(20_000);
       return rateAndCpu(await drainBacklog(rig, keep, 20_000, { limitMs: 2500 }));

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sum } from '../measure/numbers.mjs';
-import { sqliteVariants } from './defaults.mjs';
 import { addAnalyzed, addHistory, drainBacklog, rateAndCpu } from './steps.mjs';
 import { ours, tenAtOnce, variant } from './variants.mjs';
 
@@ -71,7 +70,7 @@ export const deploymentCells = {
     title: 'SQLite with two processes',
     description: 'Two executor processes share a file with a backlog of 200 definitions in 20 queues.',
     shape: { kinds: 200, queues: 20 },
-    variants: sqliteVariants,
+    variants: [variant('ours', 'default', { database: 'sqlite' })],
     async run(rig) {
       await rig.add(10_000);
       const drained = await rig.drain(10_000, { executors: 2 });
