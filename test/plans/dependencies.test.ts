@@ -22,32 +22,34 @@ const statistics: Record<string, ReadonlyArray<(orm: TestOrm) => Promise<unknown
   'freshly analyzed': [fill, database.analyze],
 };
 
-(drivers.includes('postgresql') ? describe : describe.skip).each(Object.keys(statistics))('%s', state => {
-  test(
-    'the cost of each statement follows the size of the graph',
-    async () => {
-      const orm = await database.create();
-      try {
-        for (const prepare of statistics[state]!) await prepare(orm);
-        const costly: string[] = [];
-        await database.measure(orm, ({ statement, cost, rejectedPairs, plan }) => {
-          const total = cost + rejectedPairs!;
-          if (total > costPerJob * count) costly.push(`${total} in ${statement.slice(0, 200)} [${plan}]`);
-        });
-        const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
-        await jobs.store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
+if (drivers.includes('postgresql')) {
+  describe.each(Object.keys(statistics))('%s', state => {
+    test(
+      'the cost of each statement follows the size of the graph',
+      async () => {
+        const orm = await database.create();
+        try {
+          for (const prepare of statistics[state]!) await prepare(orm);
+          const costly: string[] = [];
+          await database.measure(orm, ({ statement, cost, rejectedPairs, plan }) => {
+            const total = cost + rejectedPairs!;
+            if (total > costPerJob * count) costly.push(`${total} in ${statement.slice(0, 200)} [${plan}]`);
+          });
+          const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+          await jobs.store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
 
-        await fanOut(jobs);
-        await fanIn(jobs);
+          await fanOut(jobs);
+          await fanIn(jobs);
 
-        expect(costly).toEqual([]);
-      } finally {
-        await dropOrm(orm);
-      }
-    },
-    timeoutMs,
-  );
-});
+          expect(costly).toEqual([]);
+        } finally {
+          await dropOrm(orm);
+        }
+      },
+      timeoutMs,
+    );
+  });
+}
 
 /** Children are cancelled with their parent, requeued with it, queued when it succeeds, and finally deleted. */
 async function fanOut(jobs: Jobs): Promise<void> {

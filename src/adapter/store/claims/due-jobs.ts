@@ -229,7 +229,7 @@ export class DueJobs {
     return { attempts: claimed.sort(byDueTime), last };
   }
 
-  /** Claims from the given lanes in one transaction. */
+  /** Claims from the given lanes, in one statement unless some have a concurrency limit. */
   async #claimFrom(
     request: ClaimRequest,
     lanes: readonly Lane[],
