@@ -330,7 +330,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(pid).toBeGreaterThan(0);
     });
 
-    test('is sent at most once per ten milliseconds for a thousand submits', async () => {
+    test('is sent at most once per four milliseconds for a thousand submits', async () => {
       const began = performance.now();
       for (let batch = 0; batch < 100; batch++) {
         await Promise.all(Array.from({ length: 10 }, (_, n) => other.submit(step.create({ n }))));
@@ -339,7 +339,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await eventually(() => told.length > 0);
       await heard();
 
-      expect(told.length).toBeLessThanOrEqual(Math.ceil(tookMs / 10) + 1);
+      expect(told.length).toBeLessThanOrEqual(Math.ceil(tookMs / 4) + 1);
       expect(told.length).toBeLessThan(1000);
     }, 120_000);
 

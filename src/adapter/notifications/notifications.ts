@@ -20,12 +20,17 @@ interface NotificationsDeps {
   readonly logger: Logger;
 }
 
-const coalesceMs = 10;
+/**
+ * How long further hints are collected after a notification. The first pause is short, so that occasional commits are
+ * rarely delayed. While hints keep arriving, the longer one limits the number of statements.
+ */
+const firstPauseMs = 4;
+const busyPauseMs = 10;
 
 /**
  * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
  * any that are lost. They are sent after the commit, never in the application's transaction, where NOTIFY takes a
- * server-wide lock until the commit is on disk. At most one is sent per 10 ms.
+ * server-wide lock until the commit is on disk.
  */
 export class Notifications {
   readonly #deps: NotificationsDeps;
@@ -55,7 +60,7 @@ export class Notifications {
 
     this.#pending.push(hint);
     if (!this.#isCoalescing) {
-      this.#flush();
+      this.#flush(firstPauseMs);
     }
   }
 
@@ -69,7 +74,7 @@ export class Notifications {
     await this.#listener.stop();
   }
 
-  #flush(): void {
+  #flush(pauseMs: number): void {
     const pending = this.#pending;
     const run = this.#deps.run();
     this.#pending = [];
@@ -80,8 +85,8 @@ export class Notifications {
     this.#isCoalescing = true;
     setTimeout(() => {
       this.#isCoalescing = false;
-      this.#flush();
-    }, coalesceMs).unref();
+      this.#flush(busyPauseMs);
+    }, pauseMs).unref();
     void this.#notify(run, payloadOf(this.#deps.sender, pending));
   }
 
