@@ -1,5 +1,5 @@
 import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
-import type { StoreHint } from '../core/contracts/store-hint.ts';
+import type { DueLaterHint, StoreHint } from '../core/contracts/store-hint.ts';
 import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { Maintenance } from './maintenance/maintenance.ts';
 import type { Scheduler } from './maintenance/scheduler.ts';
@@ -21,7 +21,7 @@ export function handleNotification(parts: NotificationTargets, hint: StoreHint):
 
   switch (hint.kind) {
     case 'due':
-      return handleDue(parts, hint.lanes ?? 'anywhere');
+      return handleDue(parts, hint.lanes ?? (hint as DueLaterHint).laterLanes ?? 'anywhere');
     case 'recurring':
       return scheduler.wake();
     case 'room':
@@ -46,6 +46,6 @@ function handleDue({ poller, unserved, serves }: NotificationTargets, lanes: Due
     poller.wake(mine);
   }
   if (mine.length < lanes.length) {
-    unserved.suspect(lanes.filter(lane => !mine.includes(lane)));
+    unserved.suspect(lanes.filter(lane => !serves(lane)));
   }
 }

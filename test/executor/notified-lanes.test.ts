@@ -23,6 +23,16 @@ test('after thousands of commits since its last claim, an executor keeps only a 
   expect(told.take()).toBe('anywhere');
 });
 
+test('one notification with very many lanes is kept as a flag, too', () => {
+  const told = new NotifiedLanes();
+  const lane = { queue: 'default', name: 'work', version: '1', count: 1 };
+  told.take();
+
+  told.add(Array.from({ length: 200_000 }, (_, priority) => ({ ...lane, priority })));
+
+  expect(told.take()).toBe('anywhere');
+});
+
 forEachDriver(driver => {
   let world: World;
   let lanes: Array<ClaimRequest['lanes']>;

@@ -34,6 +34,28 @@ test('further lost races do not postpone that poll', () => {
   expect(claims).toEqual(['notified', 'notified', 'notified', 'poll']);
 });
 
+test('lost races that are less than a millisecond apart do not postpone it either', () => {
+  let now = clock.now();
+  waiter = new PollWaiter({ clock: { now: () => now }, pollIntervalMs: 5000, onEmptyClaims: () => {} });
+  claim({});
+
+  const claims = Array.from({ length: 3000 }, () => {
+    now += 400;
+    waiter.wake([aLane()]);
+    return claim({ isExhausted: true }).lanes;
+  });
+
+  expect(claims).toContain('anywhere');
+});
+
+test('notified jobs that would fill all free slots are polled for', () => {
+  waiter.wake([aLane({ count: 9 })]);
+  expect(waiter.takeLanes(10)).toHaveLength(1);
+
+  waiter.wake([aLane({ count: 9 }), aLane({ priority: 1 })]);
+  expect(waiter.takeLanes(10)).toBe('anywhere');
+});
+
 test('a poll follows at once if a concurrency limit may have blocked a notified job', () => {
   waiter.wake([aLane()]);
 
@@ -82,7 +104,7 @@ function aLane(given: Partial<NotifiedLane> = {}): NotifiedLane {
 /** One step of the claim loop, with a claim that leaves slots free. */
 function claim(given: Partial<NotifiedClaimAnswer>): { lanes: DueLanes; wait: unknown } {
   const answer = { attempts: [], nextDueAt: null, isHeldBack: false, ...given };
-  const lanes = waiter.takeLanes();
+  const lanes = waiter.takeLanes(10);
   waiter.claimed(lanes, answer);
 
   return { lanes, wait: waiter.afterPartialClaim(lanes, answer) };

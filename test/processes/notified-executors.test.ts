@@ -11,6 +11,8 @@ import { eventually } from './support/wait.ts';
 
 const work = defineJob<object>()({ name: 'work' });
 const foreign = defineJob<object>()({ name: 'foreign' });
+const flaky = defineJob<object>()({ name: 'flaky', maxAttempts: 2, retry: { base: '10ms' } });
+const parent = foreign.create({});
 const queue = String.raw`it's "?" \ ü`;
 
 describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, an idle executor', driver => {
@@ -69,6 +71,37 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, an idle
     await rested();
 
     expect(claims).toEqual([]);
+  });
+
+  test.each<[string, (jobs: Jobs<EntityManager>) => Promise<unknown>]>([
+    ['retry', jobs => jobs.submit(flaky.create({}))],
+    ['dependent job', jobs => jobs.submit([parent, flaky.create({}, { after: [parent] })])],
+    [
+      'recurring job',
+      async jobs => {
+        await jobs.recurring.upsert('yearly', { cron: '0 0 1 1 *', job: flaky.create({}) });
+        await jobs.recurring.runNow('yearly');
+      },
+    ],
+  ])('sends no claim for a %s of another definition', async (_, enqueue) => {
+    const jobs = producer();
+    let attempts = 0;
+    const handlers = [
+      jobs.handler(foreign, async () => {}),
+      jobs.handler(flaky, async () => {
+        if (++attempts === 1) throw new Error('The first attempt fails');
+      }),
+    ];
+    const other = jobs.executor({ handlers, pollInterval: '1d' });
+    await other.start();
+
+    await enqueue(jobs);
+    await eventually(() => attempts === 2).finally(() => other.stop());
+    // Notifications arrive in order, so this job's is the last.
+    await jobs.submit(work.create({}, { queue }));
+    await eventually(() => ran.length === 1);
+
+    expect(claims).toMatchObject([[{ name: 'work' }]]);
   });
 
   test('starts a job from a process whose clock is ahead as soon as it is due', async () => {

@@ -6,12 +6,15 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
+import type { DueLanes } from '../../core/contracts/due-lane.ts';
+import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
-import type { Candidates, JobStateRow, SqlDialect, TransitionedRow } from '../sql/dialect.ts';
+import type { Candidates, JobStateRow, SqlDialect } from '../sql/dialect.ts';
 import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
 import type { TransitionDeps } from './store-deps.ts';
+import type { ChangedJob } from './transitions/apply-transitions.ts';
 
 /**
  * The states of a parent job that let its children (the jobs that depend on it) be queued or cancelled. An interrupted
@@ -19,7 +22,7 @@ import type { TransitionDeps } from './store-deps.ts';
  */
 const resolvingStates: ReadonlySet<string> = new Set(['succeeded', 'failed', 'cancelled']);
 /** A job that has just changed state. If `is_parent` is missing, it may have children. */
-type EndedJobRow = JobStateRow & Partial<Pick<TransitionedRow, 'is_parent'>>;
+type EndedJobRow = JobStateRow & Partial<Pick<ChangedJob, 'is_parent'>>;
 
 /**
  * When storing a job's outcome counts as slow (see `afterWait`): half the 2 s lock timeout of `dialect.touchParents`.
@@ -65,8 +68,14 @@ export class Continuations {
    *
    * @param began when the settlement started
    */
-  afterWait(ended: readonly TransitionedRow[], began: Micros): readonly TransitionedRow[] {
+  afterWait(ended: readonly ChangedJob[], began: Micros): readonly ChangedJob[] {
     return this.#clock.now() - began < longWait ? ended : ended.map(row => ({ ...row, is_parent: true }));
+  }
+
+  /** Resolves the children of the jobs that have finished, and notifies the executors of those that are queued. */
+  async afterChange(changed: readonly ChangedJob[]): Promise<void> {
+    await this.afterFinish(changed);
+    this.#wake(lanesToPollFor(changed.filter(isQueued)));
   }
 
   /**
@@ -80,8 +89,6 @@ export class Continuations {
     } else if (keys.length > 0) {
       this.#deferUntilCommit({ ended: keys });
     }
-
-    this.#wake(ended.some(({ state }) => state === 'queued'));
   }
 
   /**
@@ -99,9 +106,7 @@ export class Continuations {
    * because the application may close the ORM next and no statement may be in flight then.
    */
   async afterCommit({ awaiting, ended, lanes }: PostCommitWork): Promise<void> {
-    if (lanes === 'anywhere' || lanes.length > 0) {
-      this.#hints.send(dueHint(lanes));
-    }
+    this.#wake(lanes);
 
     try {
       await this.#resolveNewChildren(awaiting);
@@ -166,7 +171,7 @@ export class Continuations {
     const queued = moved.length - cancelled.length;
 
     this.#emitResolved?.(moved);
-    this.#wake(queued > 0);
+    this.#wake(lanesToPollFor(moved.filter(isQueued)));
     return { queued, cancelled: cancelled.length + (await this.#cancelDescendants(cancelled)) };
   }
 
@@ -181,11 +186,15 @@ export class Continuations {
     return (await this.#resolveChildren(keys)).cancelled;
   }
 
-  #wake(isNeeded: boolean): void {
-    if (isNeeded) {
-      this.#hints.send({ kind: 'due' });
+  #wake(lanes: DueLanes): void {
+    if (lanes === 'anywhere' || lanes.length > 0) {
+      this.#hints.send(dueHint(lanes));
     }
   }
+}
+
+function isQueued({ state }: JobStateRow): boolean {
+  return state === 'queued';
 }
 
 function isAwaited({ state, is_parent: isParent = true }: EndedJobRow): boolean {

@@ -13,6 +13,7 @@ import type {
   Resumption,
 } from '../../core/contracts/recurring-store.ts';
 import { scopeHash } from '../../core/job/scope.ts';
+import { dueLanesOf } from '../../core/stores/due-lanes.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
@@ -144,7 +145,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
   async fireAll(firings: readonly Firing[]): Promise<FireAnswer[]> {
     const { dialect, session } = this.#deps;
 
-    const answers = await withIdleTimeout(session, dialect, async run => {
+    const { answers, jobs } = await withIdleTimeout(session, dialect, async run => {
       const rows = await dialect.advanceRecurring(run, session.tables, firings.map(moveOf));
       const won = new Map(rows.map(toRecurringJob).map(job => [keyText(job), job]));
       const made = await this.#make(
@@ -152,12 +153,13 @@ export class MikroOrmRecurringStore implements RecurringStore {
         [...won].map(([key, job]) => [job, firings.find(firing => keyText(firing.key) === key)!.occurrences]),
       );
 
-      return firings.map(({ key }) => {
+      const answers = firings.map(({ key }) => {
         return { won: won.has(keyText(key)), created: made.get(keyText(key))?.length ?? 0 };
       });
+      return { answers, jobs: [...made.values()].flat() };
     });
 
-    this.#wake(answers.some(({ created }) => created > 0));
+    this.#wake(jobs);
     return answers;
   }
 
@@ -195,7 +197,7 @@ export class MikroOrmRecurringStore implements RecurringStore {
       return { created, active };
     });
 
-    this.#wake(created !== undefined);
+    this.#wake(created === undefined ? [] : [created]);
     return created ?? (active === undefined ? null : toSnapshot(active));
   }
 
@@ -231,9 +233,10 @@ export class MikroOrmRecurringStore implements RecurringStore {
     return made;
   }
 
-  #wake(isNeeded: boolean): void {
-    if (isNeeded) {
-      this.#deps.hints.send({ kind: 'due' });
+  #wake(created: readonly JobSnapshot[]): void {
+    const lanes = dueLanesOf(created);
+    if (lanes.length > 0) {
+      this.#deps.hints.send({ kind: 'due', lanes });
     }
   }
 

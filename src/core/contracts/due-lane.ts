@@ -14,7 +14,10 @@ export interface DueLane {
 export interface NotifiedLane extends DueLane {
   /** None of the jobs was due earlier, so a claim can skip the index entries before this time. */
   readonly since?: Micros;
-  /** All of the jobs are due by this time. It lies ahead if one is delayed, or if the sender's clock is ahead. */
+  /**
+   * All of the jobs are due by this time. It lies ahead if one is delayed, if their due times are unknown, or if the
+   * sender's clock is ahead.
+   */
   readonly until?: Micros;
 }
 

@@ -1,4 +1,4 @@
-import { microsOf } from '../basics/time.ts';
+import { earliestInstant, latestInstant, microsOf } from '../basics/time.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DueLane, NotifiedLane } from '../contracts/due-lane.ts';
 
@@ -23,6 +23,15 @@ export function dueLanesOf(
   }
 
   return mergedLanes(runs);
+}
+
+/**
+ * The lanes for queued jobs whose priorities and due times are unknown. They span all time, so executors that serve them
+ * poll, and never claim by the placeholder priority.
+ */
+export function lanesToPollFor(jobs: ReadonlyArray<Pick<DueLane, 'queue' | 'name' | 'version'>>): NotifiedLane[] {
+  const unknown = { priority: 0, count: 1, since: earliestInstant, until: latestInstant };
+  return mergedLanes(jobs.map(({ queue, name, version }) => ({ queue, name, version, ...unknown })));
 }
 
 /** Merges entries of the same lane: it sums their counts and spans their due times. */

@@ -1,6 +1,7 @@
-import type { DueLanes } from '../contracts/due-lane.ts';
+import type { Micros } from '../basics/time.ts';
+import type { DueLanes, NotifiedLane } from '../contracts/due-lane.ts';
 import { consoleLogger, type Logger } from '../basics/logger.ts';
-import type { StoreHint, Hint, HintListener } from '../contracts/store-hint.ts';
+import type { DueLaterHint, StoreHint, Hint, HintListener } from '../contracts/store-hint.ts';
 
 /** Sends wake-up notifications to other processes, and listens for theirs (PostgreSQL's LISTEN/NOTIFY). */
 export interface RemoteNotifier {
@@ -11,6 +12,12 @@ export interface RemoteNotifier {
 
 export function dueHint(lanes: DueLanes): StoreHint {
   return lanes === 'anywhere' ? { kind: 'due' } : { kind: 'due', lanes };
+}
+
+/** The notification for a store's subscribers, to whom `lanes` promises jobs that are due `now`. */
+export function subscriberHint(hint: StoreHint, now: Micros): StoreHint | DueLaterHint {
+  const lanes: readonly NotifiedLane[] = (hint.kind === 'due' && hint.lanes) || [];
+  return lanes.some(({ until = now }) => until > now) ? { kind: 'due', laterLanes: lanes } : hint;
 }
 
 /** The part of `NotificationChannel` that a store uses. */

@@ -98,8 +98,8 @@ export class ClaimPipeline {
   }
 
   async #send(slots: number): Promise<ClaimResult> {
-    const lanes = this.#waiter.takeLanes();
     const limit = Math.min(slots, maxClaim);
+    const lanes = this.#waiter.takeLanes(limit);
 
     try {
       const answer = await this.#parts.claim(limit, lanes);

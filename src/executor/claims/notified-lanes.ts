@@ -13,7 +13,7 @@ export class NotifiedLanes {
   #mayBeAnywhere = true;
 
   add(lanes: DueLanes): void {
-    if (lanes === 'anywhere' || this.#lanes.length >= maxBuffered) {
+    if (lanes === 'anywhere' || this.#lanes.length + lanes.length > maxBuffered) {
       this.#mayBeAnywhere = true;
       this.#lanes = [];
     } else if (!this.#mayBeAnywhere) {

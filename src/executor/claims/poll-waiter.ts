@@ -90,13 +90,13 @@ export class PollWaiter {
     this.#capacity.endedElsewhere();
   }
 
-  /** Consumes the notifications so far, and returns the lanes for a claim that is sent now. */
-  takeLanes(): DueLanes {
+  /** Consumes the notifications so far, and returns the lanes for a claim of up to `limit` jobs that is sent now. */
+  takeLanes(limit: number): DueLanes {
     this.#jobDue.clear();
     this.#capacity.claiming();
     const notified = this.#notified.take();
 
-    return this.#idleLeftMs > 0 && this.#areDue(notified) ? notified : 'anywhere';
+    return this.#idleLeftMs > 0 && this.#maySkipPoll(notified, limit) ? notified : 'anywhere';
   }
 
   /** Call after each successful claim. Resets the backoffs, and notes whether a concurrency limit blocks jobs. */
@@ -151,21 +151,21 @@ export class PollWaiter {
     this.#capacity.close();
   }
 
-  /** Whether all notified jobs are due by this process's clock. If not, a poll finds out when they are. */
-  #areDue(lanes: DueLanes): boolean {
+  /**
+   * Whether a claim may go to the notified lanes directly. Their jobs must be due by this process's clock, or a poll has
+   * to find out when they are. They must also leave a slot free: a job with a higher priority or an earlier due time,
+   * whose notification is late or lost, would otherwise wait until one of them ends.
+   */
+  #maySkipPoll(lanes: DueLanes, limit: number): boolean {
     const now = this.#parts.clock.now();
-    return lanes !== 'anywhere' && lanes.every(({ until = now }) => until <= now);
+    return lanes !== 'anywhere' && jobCountOf(lanes) < limit && lanes.every(({ until = now }) => until <= now);
   }
 
   #startIdling(answer: ClaimAnswer): number {
     const ms = this.#untilNextPollMs(answer);
-    this.#idleFor(ms);
+    this.#state = ms > 0 ? { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) } : polling;
 
     return ms;
-  }
-
-  #idleFor(ms: number): void {
-    this.#state = ms > 0 ? { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) } : polling;
   }
 
   /**
@@ -174,8 +174,9 @@ export class PollWaiter {
    * notification, so polling after every lost race would double their statements.
    */
   #resumeIdling(lanes: readonly DueLane[], { attempts, isExhausted }: NotifiedClaimAnswer): number {
-    if (attempts.length < lanes.reduce((sum, { count }) => sum + count, 0)) {
-      this.#idleFor(isExhausted ? Math.min(this.#idleLeftMs, recheckMs) : 0);
+    if (attempts.length < jobCountOf(lanes) && this.#state.kind === 'idle') {
+      const until = Math.min(this.#state.until, this.#parts.clock.now() + microsOfMs(recheckMs));
+      this.#state = isExhausted ? { kind: 'idle', until } : polling;
     }
 
     return this.#idleLeftMs;
@@ -219,4 +220,8 @@ export class PollWaiter {
     }
     return this.#misses.next();
   }
+}
+
+function jobCountOf(lanes: readonly DueLane[]): number {
+  return lanes.reduce((sum, { count }) => sum + count, 0);
 }

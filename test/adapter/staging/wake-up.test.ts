@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
 import type { StoreHint } from '../../../src/core/contracts/store-hint.ts';
 import { Jobs } from '../../../src/jobs.ts';
-import { aSubmission, someSubmissions } from '../../support/builders.ts';
+import { anExecutor, aSubmission, someSubmissions } from '../../support/builders.ts';
 import { dropOrm, forEachDriver } from '../../support/orm.ts';
 import { createHost, idsIn, openHost, useHost, type Host, type HostOptions } from './host.ts';
 import { anOrder } from './order.ts';
@@ -52,6 +52,29 @@ forEachDriver(driver => {
     await hints.stop();
     await another.submit(aSubmission());
     expect([...hints]).toEqual([due, due]);
+  });
+
+  test('a notification has `lanes` only if all of their jobs are due', async () => {
+    const hints = listening(host);
+
+    await host.jobs.submit(aSubmission());
+    await host.jobs.submit([aSubmission(), aSubmission({ notBefore: new Date('2200-01-01') })]);
+
+    expect([...hints].map(hint => 'lanes' in hint)).toEqual([true, false]);
+    await hints.stop();
+  });
+
+  test('a recovery notifies the executors of all lanes, because it may free capacity for their jobs', async () => {
+    const { job } = await host.jobs.submit(aSubmission());
+    const executor = anExecutor();
+    await host.jobs.store.register(executor);
+    const attempt = await host.jobs.store.tryStart({ scope: job.scope, id: job.id }, executor.id);
+    const hints = listening(host);
+
+    await host.jobs.store.recover([attempt!], { requeue: 'always', reason: 'shutdown' });
+
+    expect([...hints]).toContainEqual({ kind: 'due' });
+    await hints.stop();
   });
 
   test('several stages in one transaction send one notification', async () => {

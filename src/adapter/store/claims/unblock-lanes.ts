@@ -44,7 +44,7 @@ export async function unblockLanes(
         { event: 'jobs_set_aside', queue, name, version, count: changed.length, jobs },
         'queued jobs had no attempts left or a cancel request, and are now failed or cancelled; use resurrect() instead of SQL to run them again',
       );
-      await continuations.afterFinish(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
+      await continuations.afterChange(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
       // SQLite's statements don't yield to the event loop.
       await nextTurn();
       isChanged = true;

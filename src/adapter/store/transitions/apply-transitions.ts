@@ -37,8 +37,10 @@ export interface Decision<Item, Result> {
   readonly item: Item;
   readonly result: Result;
   /** Present if the job was changed. */
-  readonly written?: TransitionedRow;
+  readonly written?: ChangedJob;
 }
+
+export type ChangedJob = TransitionedRow & Pick<JobRecord, 'queue' | 'name' | 'version'>;
 
 /** An item whose job doesn't exist or doesn't match `onlyIf` is in neither list. */
 export interface Applied<Item, Result> {
@@ -170,7 +172,10 @@ async function write<Item, Result>(
     } else if (written === undefined) {
       skipped.push(item);
     } else {
-      decisions.push({ item, result, written: { ...written, state: job.state ?? (row.state as string) } });
+      const stored = row as JobKeyRow & ChangedJob;
+      const { state = stored.state, queue = stored.queue } = job;
+      const { name, version } = stored;
+      decisions.push({ item, result, written: { ...written, state, queue, name, version } });
     }
   }
   await audit?.(run, decisions.filter(isWritten));
@@ -183,6 +188,6 @@ export function isWritten({ written }: Decision<unknown, unknown>): boolean {
 }
 
 /** The jobs that were changed, with their new states. */
-export function writtenRows(decisions: ReadonlyArray<Decision<unknown, unknown>>): TransitionedRow[] {
+export function writtenRows(decisions: ReadonlyArray<Decision<unknown, unknown>>): ChangedJob[] {
   return decisions.flatMap(({ written }) => written ?? []);
 }

@@ -67,7 +67,7 @@ export class JobActions {
 
     // Assume that every job has children. `is_parent` is reliable only for jobs that were running, because
     // `dialect.touchParents`, which makes a new child visible to its parent's update, touches no others.
-    await this.#continuations.afterFinish(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
+    await this.#continuations.afterChange(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
     for (const { item, written } of applied.decisions) {
       // The notification makes the job's executor check for a cancel request.
       if (written?.state === 'running') {
