@@ -11,6 +11,7 @@ import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { JobsOptions } from '../../src/jobs-options.ts';
 import { Jobs } from '../../src/jobs.ts';
+import { adapterOf } from '../support/adapter.ts';
 import { aClaim, anExecutor, aSubmission, ManualClock, sendMail } from '../support/builders.ts';
 import {
   closeOrm,
@@ -111,6 +112,17 @@ forEachDriver(driver => {
       const claims = [...new Set(seen.filter(query => query.includes("set state = 'running'")))];
       expect(claims).toHaveLength(2);
       expect(claims.filter(query => /(limit|j\.\w+ <?=) \?/.test(query))).toEqual([]);
+    });
+
+    test("a relay's claim hides its LIMIT and index bounds from the planner", async () => {
+      const seen: string[] = [];
+      await jobsWith({}, { onQuery: query => (seen.push(query), query) } as OrmOptions);
+
+      await adapterOf(orm.em, new ManualClock()).makeOutbox().claim({ isOrdered: false, limit: 10, leaseMs: 1000 });
+
+      const claims = [...new Set(seen.filter(query => query.includes("set state = 'sending'")))];
+      expect(claims).toHaveLength(1);
+      expect(claims[0]).not.toMatch(/(limit|next_send_at [<>]=) \?/);
     });
   }
 

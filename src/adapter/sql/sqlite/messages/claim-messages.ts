@@ -1,4 +1,5 @@
 import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox/outbox-claims.ts';
+import { opaqueLimit } from '../../opaque-limit.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { hasState } from '../../has-state.ts';
@@ -23,6 +24,7 @@ export function claimMessages(t: Tables, claim: MessageClaim): Statement {
   `);
 }
 
+/** A unary `+` hides a value from the planner: after `ANALYZE`, SQLite would recompile for each execution. */
 function chosen(t: Tables, claim: MessageClaim): Statement {
   return claim.of === 'ids'
     ? sql`
@@ -33,8 +35,8 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
     : sql`
         select id from ${t.outbox}
         where ordering_key is null and (state = 'pending' or state = 'sending')
-          and next_send_at <= ${claim.now} and next_send_at >= ${claim.from}
+          and next_send_at <= +${claim.now} and next_send_at >= +${claim.from}
         order by next_send_at
-        limit ${claim.limit}
+        limit ${opaqueLimit(claim.limit)}
       `;
 }
