@@ -100,6 +100,14 @@ forEachDriver(driver => {
     expect(await claim4()).toEqual(['job-1']);
   });
 
+  test('a limited queue with many priorities leaves the other slots to the lower priorities of other queues', async () => {
+    await insertMany(on.orm, 'limited', 120, { queue: `'limited'`, priority: 'i' });
+    await insertMany(on.orm, 'job', 10);
+    await on.jobs.queues.limit('limited', 1);
+
+    expect(await claim4()).toEqual(['limited-120', 'job-1', 'job-2', 'job-3']);
+  });
+
   test('a due job is found below many priorities whose jobs are due later', async () => {
     await insertMany(on.orm, 'later', 120, { priority: 'i', nextRunAt: '9000000000000000' });
     await insertMany(on.orm, 'job', 1);
@@ -146,6 +154,14 @@ forEachDriver(driver => {
     expect(await drain({ limit: 4, maxSuspicion: 'none' })).toEqual(await idsWhere('created_at % 3 = 0'));
   });
 
+  test('a claim that names a queue twice is full and in order', async () => {
+    await insertMany(on.orm, 'job', 20);
+
+    const { attempts } = await on.store.claim(aClaim({ executorId, queues: ['default', 'default'], limit: 4 }));
+
+    expect(attempts.map(({ id }) => id)).toEqual(['job-1', 'job-2', 'job-3', 'job-4']);
+  });
+
   test('a poll finds a job that was due before the time that a notification gave', async () => {
     await insertMany(on.orm, 'job', 2);
     const lane = { queue: 'default', name: 'mail.send', version: '1', priority: 0, count: 1, since: 2 };
@@ -178,6 +194,22 @@ forEachDriver(driver => {
       const ids = await whileLocked('created_at <= 100', claim4);
 
       expect(ids).toEqual(['job-101', 'job-102', 'job-103', 'job-104']);
+    });
+
+    test.each([
+      ['another queue, if the limit leaves room for the claim', 'default', 1000],
+      ['the same queue', 'capped', 2],
+    ])('unlisted priorities of a limited queue precede lower ones of %s', async (_, queue, limit) => {
+      await insertMany(on.orm, 'job', 120, { queue: `'capped'`, priority: '200 - i' });
+      await insertMany(on.orm, 'other', 1, { queue: `'${queue}'`, name: `'other'` });
+      await on.jobs.queues.limit('capped', limit);
+      const definitions = ['mail.send', 'other'].map(name => ({ name, version: '1' }));
+
+      const { attempts } = await whileLocked(`name = 'mail.send' and created_at <= 100`, () =>
+        on.store.claim(aClaim({ executorId, definitions, limit: 4 })),
+      );
+
+      expect(attempts[0]!.id).toBe('job-101');
     });
 
     test('when the first jobs are locked, a claim continues with the following queues', async () => {

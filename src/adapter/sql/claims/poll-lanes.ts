@@ -27,7 +27,7 @@ export function pollLanes(t: Tables, { joinFirstQueued }: Pick<SqlDialect, 'join
 
   return sql`
     with recursive
-    queues(queue) as (${values((queues ?? ['']).map(queue => [queue]))}),
+    queues(queue) as (${values([...new Set(queues ?? [''])].map(queue => [queue]))}),
     definitions(name, version) as (
       select name, version from ${t.job} where 1 = 0
       union all

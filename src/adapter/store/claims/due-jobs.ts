@@ -186,7 +186,7 @@ export class DueJobs {
     const until = cacheExpiry(now, this.#clock.now());
     const lanes = seen.filter(hasCapacity);
     const isHeldBack = seen.some(lane => !hasCapacity(lane) && lane.first.nextRunAt <= now);
-    const due = dueInOrder(lanes, now);
+    const due = dueInOrder(lanes, now, limit);
     if (due.length === 0 || limit < 1) {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
     }

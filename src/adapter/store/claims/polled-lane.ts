@@ -41,17 +41,24 @@ export function positionOf(row: Row): LanePosition {
 
 /**
  * The lanes with a due job, in `byFirstJob` order. Priorities below a cutoff are dropped, because lanes that the poll
- * query left out may precede them.
+ * query left out may precede them. If a concurrency limit keeps the cutoff's queue from filling a claim of `limit`
+ * jobs, only that queue's lanes are dropped: other queues would starve while slots are free.
  */
-export function dueInOrder(lanes: readonly PolledLane[], now: Micros): PolledLane[] {
+export function dueInOrder(lanes: readonly PolledLane[], now: Micros, limit: number): PolledLane[] {
   const due = lanes.filter(lane => lane.first.nextRunAt <= now).sort(byFirstJob);
-  const lowest = due.find(lane => lane.isCutoff)?.priority ?? -Infinity;
+  const cutoffs = due.filter(lane => lane.isCutoff);
+  const lowest = cutoffs.find(lane => capacityOf(lane) >= limit)?.priority ?? -Infinity;
+  const lowestIn = new Map(cutoffs.reverse().map(({ queue, priority }) => [queue, priority]));
 
-  return due.filter(lane => lane.priority >= lowest);
+  return due.filter(({ queue, priority }) => priority >= Math.max(lowest, lowestIn.get(queue) ?? -Infinity));
 }
 
-export function hasCapacity({ maxRunning, running }: PolledLane): boolean {
-  return maxRunning === null || running < maxRunning;
+export function hasCapacity(lane: PolledLane): boolean {
+  return capacityOf(lane) > 0;
+}
+
+function capacityOf({ maxRunning, running }: PolledLane): number {
+  return (maxRunning ?? Infinity) - running;
 }
 
 export type FirstJob = Pick<PolledLane, 'priority' | 'first'>;
