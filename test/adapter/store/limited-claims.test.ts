@@ -1,8 +1,9 @@
 import { afterEach, expect, test } from '@jest/globals';
+import { defineJob } from '../../../src/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { aClaim, anExecutor, aSubmission, ManualClock, someSubmissions } from '../../support/builders.ts';
-import { createOrm, drivers, dropOrm, type TestOrm } from '../../support/orm.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, mikroOrmMajor, openOrm, type TestOrm } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 import { StatementLog } from './statement-log.ts';
 
@@ -10,8 +11,8 @@ const log = new StatementLog();
 let orm: TestOrm;
 let jobs: Jobs;
 
-async function open(isolation = 'read committed'): Promise<void> {
-  const options = `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}`;
+async function open(setting = 'default_transaction_isolation=read committed'): Promise<void> {
+  const options = `-c ${setting.replace(' ', '\\ ')}`;
   const driverOptions = process.env.MIKRO_ORM_MAJOR === '6' ? { connection: { options } } : { options };
   const onQuery = (sql: string) => `/* traced */ ${sql}`;
   orm = await createOrm('postgresql', jobEntities, { ...log.options, driverOptions, onQuery } as never);
@@ -76,31 +77,108 @@ if (drivers.includes('postgresql')) {
     expect((await jobs.store.claim(aClaim({ limit: 1 }))).attempts).toMatchObject([{ queue: 'capped' }]);
   });
 
+  test.each(['on', 'off'])('names in a claim stay text (standard_conforming_strings: %s)', async setting => {
+    await open(`standard_conforming_strings=${setting}`);
+    const names = [`it's; --`, `\\'; select 1; --`, 'a\\', '$1 $$ $&', '? ?? \\?', '"😀" /*'];
+
+    for (const queue of names) {
+      const definitions = names.map(name => ({ name, version: name }));
+      await jobs.queues.limit(queue, 3);
+      // First from one lane, then from several, which are sent as JSON.
+      for (const lanes of [definitions.filter(({ name }) => name === queue), definitions.slice(0, 2)]) {
+        await jobs.submit(lanes.map(lane => aSubmission({ definition: defineJob()(lane), queue })));
+        const { attempts } = await jobs.store.claim(aClaim({ definitions, limit: 10 }));
+
+        expect(attempts).toMatchObject(lanes.map(lane => ({ ...lane, queue })));
+      }
+    }
+  });
+
+  test('a claim that fails after it has locked the queue leaves no transaction open', async () => {
+    await open();
+    await jobs.submit(someSubmissions(4, { queue: 'capped' }));
+    const em = orm.em.fork();
+    await em.execute(`alter table durable_job add constraint never_runs check (state <> 'running')`);
+
+    await expect(jobs.store.claim(aClaim({ limit: 10 }))).rejects.toThrow('never_runs');
+
+    const inTransaction = `select 1 from pg_stat_activity where datname = current_database() and state like 'idle in%'`;
+    expect(await em.execute(inTransaction)).toEqual([]);
+    await em.execute('alter table durable_job drop constraint never_runs');
+    expect((await jobs.store.claim(aClaim({ limit: 10 }))).attempts).toHaveLength(3);
+  });
+
+  if (mikroOrmMajor === 7) {
+    test('a claim through an application-supplied Kysely respects the limit', async () => {
+      await open();
+      await jobs.submit(someSubmissions(6, { queue: 'capped' }));
+      const driverOptions = (orm.em as unknown as { getKysely(): object }).getKysely();
+      const theirs = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm), driverOptions } as never);
+      const { store } = new Jobs({ orm: theirs, clock: new ManualClock(), notifications: false });
+
+      const claims = await Promise.all([1, 2, 3].map(() => store.claim(aClaim({ limit: 2 }))));
+
+      expect(claims.flatMap(({ attempts }) => attempts)).toHaveLength(3);
+    });
+  }
+
   const startTwo = `update durable_job set state = 'running', attempt_token = id, executor_id = 'old', attempt_count = 1,
   started_at = 1 where priority = -1`;
 
   test.each([
     ['jobs that were started', 'read committed', startTwo, 1],
     ['jobs that were started', 'repeatable read', startTwo, 1],
+    ['jobs that were started', 'serializable', startTwo, 1],
     ['a removed limit', 'read committed', 'update durable_job_queue set max_running = null', 6],
   ])('a claim sees %s while it waited for the queue row (default: %s)', async (_, isolation, change, count) => {
-    await open(isolation);
+    await open(`default_transaction_isolation=${isolation}`);
     await jobs.submit([1, 2, 3, 4, 5, 6].map(n => aSubmission({ queue: 'capped', priority: n < 3 ? -1 : 0 })));
-    // Like a claim of an earlier release, which locks the row without changing it.
-    const holder = orm.em.fork();
-    await holder.begin();
-    await holder.execute('select 1 from durable_job_queue for update');
+    const holder = await lockQueueRow();
 
     const claim = jobs.store.claim(aClaim({ limit: 10 }));
-    await until(isWaitingForLock);
+    await until(async () => (await waitingForLock()).length > 0);
     await holder.execute(change);
     await holder.commit();
 
     expect((await claim).attempts).toHaveLength(count);
   });
+
+  test('a claim that waits for a queue row has not started the jobs of other queues', async () => {
+    await open();
+    await jobs.submit([aSubmission({ priority: 1 }), aSubmission({ queue: 'capped' })]);
+    const holder = await lockQueueRow();
+
+    const claim = jobs.store.claim(aClaim({ limit: 10 }));
+    await until(async () => (await waitingForLock()).length > 0);
+    const running = await holder.execute(`select id from durable_job where state = 'running'`);
+    await holder.commit();
+
+    expect((await claim).attempts).toHaveLength(2);
+    expect(running).toEqual([]);
+  });
+
+  test('a claim that waits long for a queue row cannot be committed without its process', async () => {
+    await open();
+    await jobs.submit(someSubmissions(4, { queue: 'capped' }));
+    const holder = await lockQueueRow();
+
+    const claim = jobs.store.claim(aClaim({ limit: 10 }));
+    await until(async () => (await waitingForLock()).some(({ query }) => !query.includes('set transaction')));
+    await holder.commit();
+
+    expect((await claim).attempts).toHaveLength(3);
+  });
 }
 
-async function isWaitingForLock(): Promise<boolean> {
-  const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
-  return (await orm.em.fork().execute(waiting)).length > 0;
+/** Like a claim of an earlier release, which locks the row without changing it. */
+async function lockQueueRow(): Promise<TestOrm['em']> {
+  const holder = orm.em.fork();
+  await holder.begin();
+  await holder.execute('select 1 from durable_job_queue for update');
+  return holder;
+}
+
+function waitingForLock(): Promise<Array<{ query: string }>> {
+  const waiting = `select query from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
+  return orm.em.fork().execute<Array<{ query: string }>>(waiting);
 }

@@ -1,3 +1,4 @@
+import { isLockTimeout } from '../../sql/database-errors.ts';
 import { byClaimOrder } from '../../sql/job-row.ts';
 import { freeCapacities } from './free-capacities.ts';
 import { groupsByUrgency, type LaneGroup } from './polled-lane.ts';
@@ -5,27 +6,31 @@ import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
 import type { Claim, Lane, SqlDialect, Start } from '../../sql/dialect.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
 
-/** A claim in a transaction takes at least this many round trips: begin, timeout, lock, count, claim and commit. */
-const tripsOfTransaction = 6;
-
-type ClaimGroup = (claim: Claim, queue: string | null) => Promise<Row[]>;
-
 /**
  * Claims from lanes, given in `byFirstJob` order, of which some have a concurrency limit. A queue's row stays locked
- * from the count of its running jobs until the claim commits. Where possible, each group of lanes is claimed in one
- * round trip, so that the lock is never held while the server waits for this process.
+ * from the count of its running jobs until the claim commits. The lanes of a single queue are claimed in one round trip
+ * where possible, so that the lock isn't held while the server waits for this process.
+ *
+ * Several queues share one transaction. Otherwise the jobs of the first would be `running` during the wait for the next
+ * lock, and a shutdown or crash would leave them `interrupted` although they never began.
  */
 export async function claimWithinLimits(session: Session, dialect: SqlDialect, claim: Claim): Promise<Row[]> {
   const { claimWithinLimit } = dialect;
   const groups = groupsOf(claim.lanes);
-  const runBatch = claimWithinLimit && groups.length <= tripsOfTransaction && (await session.batchRunner?.());
-  if (!runBatch) {
-    return claimInTransaction(session, dialect, claim, groups);
+  const runBatch = claimWithinLimit && groups.length === 1 && (await session.batchRunner?.());
+
+  if (runBatch) {
+    try {
+      const rows = await runBatch(claimWithinLimit(session.tables, { ...claim, from: null }, groups[0]!.queue!));
+      return rows.sort(byClaimOrder);
+    } catch (error) {
+      if (!isLockTimeout(error)) {
+        throw error;
+      }
+    }
   }
 
-  return claimGroups(claim, groups, (part, queue) =>
-    queue === null ? dialect.claimJobs(session, part) : runBatch(claimWithinLimit(session.tables, part, queue)),
-  );
+  return claimInTransaction(session, dialect, claim, groups);
 }
 
 /** Starts one job of `queue`, if the queue is below its concurrency limit. */
@@ -64,24 +69,18 @@ function claimInTransaction(
   return withIdleTimeout(session, dialect, async run => {
     const within = sessionWithin(session, run);
     const roomOf: Map<string | null, number> = await freeCapacities(within, dialect, limited);
+    const claimed: Row[] = [];
 
-    return claimGroups(claim, groups, async (part, queue) => {
+    for (const { queue, lanes } of groups) {
       const room = roomOf.get(queue) ?? Infinity;
-      const rows = room > 0 ? await dialect.claimJobs(within, { ...part, limit: Math.min(part.limit, room) }) : [];
-      roomOf.set(queue, room - rows.length);
-      return rows;
-    });
-  });
-}
-
-async function claimGroups(claim: Claim, groups: readonly LaneGroup[], claimGroup: ClaimGroup): Promise<Row[]> {
-  const claimed: Row[] = [];
-  for (const { queue, lanes } of groups) {
-    const limit = claim.limit - claimed.length;
-    if (limit > 0) {
-      claimed.push(...(await claimGroup({ ...claim, lanes, limit, from: null }, queue)).sort(byClaimOrder));
+      const limit = Math.min(claim.limit - claimed.length, room);
+      if (limit > 0) {
+        const rows = await dialect.claimJobs(within, { ...claim, lanes, limit, from: null });
+        roomOf.set(queue, room - rows.length);
+        claimed.push(...rows.sort(byClaimOrder));
+      }
     }
-  }
 
-  return claimed;
+    return claimed;
+  });
 }

@@ -8,6 +8,9 @@ import { lockQueues } from './lock-queues.ts';
  * The statements of a transaction that claims from the lanes of one queue with a concurrency limit. None needs the
  * result of another, so they can be sent together. The claim counts the running jobs itself. Only at READ COMMITTED
  * does its snapshot include the claims that were committed during the wait for the lock.
+ *
+ * The server commits these statements even if the process has exited meanwhile, which leaves jobs `interrupted` that
+ * never began. So a long wait for the lock fails with a lock timeout.
  */
 export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
   // Null, which is no limit, if the concurrency limit has been removed.
@@ -19,6 +22,7 @@ export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statem
 
   return [
     sql`set transaction isolation level read committed`,
+    sql`set local lock_timeout = '500ms'`,
     lockQueues(t, [queue]),
     claimJobs(t, claim, freeCapacity),
   ];
