@@ -1,3 +1,4 @@
+import type { Micros } from '../basics/time.ts';
 import type { ClaimAnswer, JobStore } from './job-store.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { RecurringStore } from './recurring-store.ts';
@@ -8,6 +9,15 @@ import type { RecurringStore } from './recurring-store.ts';
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
 export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {}
+
+/** What the built-in stores add to the result of a poll that found no job to start. */
+export interface PollAnswer extends ClaimAnswer {
+  /**
+   * When the next job of a queue at its concurrency limit is due, if none is due yet. `nextDueAt` and `isHeldBack` both
+   * leave that job out, but the queue may have capacity by then.
+   */
+  readonly limitedDueAt?: Micros;
+}
 
 /** What the built-in stores add to the result of a claim from notified lanes. */
 export interface NotifiedClaimAnswer extends ClaimAnswer {

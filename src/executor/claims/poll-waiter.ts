@@ -2,7 +2,7 @@ import type { Clock } from '../../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
-import type { NotifiedClaimAnswer } from '../../core/contracts/store.ts';
+import type { NotifiedClaimAnswer, PollAnswer } from '../../core/contracts/store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
@@ -161,8 +161,9 @@ export class PollWaiter {
     return lanes !== 'anywhere' && jobCountOf(lanes) < limit && lanes.every(({ until = now }) => until <= now);
   }
 
-  #startIdling(answer: ClaimAnswer): number {
-    const ms = this.#untilNextPollMs(answer);
+  #startIdling(answer: PollAnswer): number {
+    const untilLimitedDueMs = Math.ceil(((answer.limitedDueAt ?? Infinity) - this.#parts.clock.now()) / 1000);
+    const ms = Math.min(this.#untilNextPollMs(answer), Math.max(untilLimitedDueMs + 1, 0));
     this.#state = ms > 0 ? { kind: 'idle', until: this.#parts.clock.now() + microsOfMs(ms) } : polling;
 
     return ms;

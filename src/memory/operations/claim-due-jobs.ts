@@ -1,5 +1,6 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
-import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
+import type { ClaimRequest } from '../../core/contracts/job-store.ts';
+import type { PollAnswer } from '../../core/contracts/store.ts';
 import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isActive } from './executors.ts';
@@ -12,7 +13,7 @@ import type { StoredJob } from '../tables/stored-job.ts';
  * Starts due jobs for an executor, in the order of `byClaimOrder` and within the queues' concurrency limits. An
  * executor that isn't `active` gets none.
  */
-export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): ClaimAnswer {
+export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): PollAnswer {
   const capacities = new QueueCapacities(database);
   const matching = database.jobs
     .inState('queued')
@@ -32,7 +33,10 @@ export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, no
     }
   }
 
+  const limitedDueAt =
+    attempts.length > 0 ? null : earliest(matching.filter(job => !capacities.hasCapacity(job.queue)));
   return {
+    ...(limitedDueAt !== null && limitedDueAt > now && { limitedDueAt }),
     attempts,
     nextDueAt: attempts.length > 0 ? now : earliest(matching.filter(job => capacities.hasCapacity(job.queue))),
     isHeldBack: left.some(job => !capacities.hasCapacity(job.queue)),

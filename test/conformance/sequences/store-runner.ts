@@ -133,10 +133,10 @@ export class StoreRunner {
       }
       case 'claim': {
         const request = aClaim({ ...operation.request, definitions: operation.types.map(type => definitions[type]) });
-        const answer = await store.claim(request);
-        answer.attempts.forEach(attempt => this.#remember(attempt));
+        const { attempts, nextDueAt, isHeldBack } = await store.claim(request);
+        attempts.forEach(attempt => this.#remember(attempt));
         // Every time up to now means "claim again at once", and the stores differ in which one they return.
-        return { ...answer, nextDueAt: answer.nextDueAt === null ? null : Math.max(answer.nextDueAt, now) };
+        return { attempts, isHeldBack, nextDueAt: nextDueAt === null ? null : Math.max(nextDueAt, now) };
       }
       case 'tryStart': {
         const attempt = await store.tryStart(operation.key, theExecutor);

@@ -3,7 +3,7 @@ import type { Clock } from '../../../core/basics/clock.ts';
 import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
-import type { NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
+import type { NotifiedClaimAnswer, PollAnswer } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
 import { isCacheable, isFresh, cacheAfter, cacheExpiry, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
@@ -167,7 +167,7 @@ export class DueJobs {
     request: ClaimRequest,
     now: Micros,
     depth = request.limit + sparePriorities,
-  ): Promise<ClaimAnswer> {
+  ): Promise<PollAnswer> {
     const { executorId, limit, definitions, queues } = request;
     const statement = pollLanes(this.#session.tables, this.#dialect, { definitions, queues, depth, now });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
@@ -185,10 +185,12 @@ export class DueJobs {
 
     const until = cacheExpiry(now, this.#clock.now());
     const lanes = seen.filter(hasCapacity);
-    const isHeldBack = seen.some(lane => !hasCapacity(lane) && lane.first.nextRunAt <= now);
+    const limitedDueAt = earliest(seen.filter(lane => !hasCapacity(lane)));
+    const isHeldBack = limitedDueAt !== null && limitedDueAt <= now;
     const due = dueInOrder(lanes, now, limit);
     if (due.length === 0 || limit < 1) {
-      return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
+      const answer = { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
+      return limitedDueAt === null || isHeldBack ? answer : { ...answer, limitedDueAt };
     }
 
     const { attempts, last } = await this.#claimInSteps(request, due, now);
