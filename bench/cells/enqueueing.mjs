@@ -10,7 +10,7 @@ export const enqueueingCells = {
       "A MikroORM transaction writes one entity and one job, from one caller and then from ten. BullMQ can't join a transaction.",
     shape: { isProducerOnly: true, stages: true },
     variants: [ours, ...peers],
-    run: rig => oneByOne(rig, 'stage'),
+    run: rig => oneByOne(rig, 'stage', 2000),
   },
 
   submit: {
@@ -23,7 +23,7 @@ export const enqueueingCells = {
       variant('pg-boss'),
       variant('graphile-worker', 'default', { isMeasuredOnce: true }),
     ],
-    run: rig => oneByOne(rig, 'submit'),
+    run: rig => oneByOne(rig, 'submit', 10_000),
   },
 
   bulk: {
@@ -43,9 +43,9 @@ export const enqueueingCells = {
 };
 
 /** Warms up first, because an application runs for longer than Node takes to compile it. */
-async function oneByOne(rig, method) {
-  const produce = (callers, limitMs) => rig.produce('produce', { method, callers, limitMs, count: 20_000 });
-  await produce(1, 2500);
+async function oneByOne(rig, method, warmUps) {
+  const produce = (callers, limitMs, count = 20_000) => rig.produce('produce', { method, callers, limitMs, count });
+  await produce(1, 6000, warmUps);
   const single = await produce(1, 2000);
   const concurrent = await produce(10, 700);
 
