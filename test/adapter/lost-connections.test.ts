@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { createJobs, type TestJobs } from '../support/builders.ts';
-import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm, type TestOrm } from '../support/orm.ts';
 import { aMessage } from '../unit-of-work/world.ts';
 import { aDueJob, aRunningJob, rescheduled } from './store/given.ts';
 
@@ -37,6 +37,55 @@ test.each(['', ', also of an ORM that was closed and opened again'])(
     await dropOrm(orm);
   },
 );
+
+describe('a connection on which `query_timeout` expires', () => {
+  const timeout = { query_timeout: 1500 };
+  const backendPid = 'select pg_backend_pid() as pid';
+  let on: TestJobs;
+  let orm: TestOrm;
+  let jobs: Jobs;
+  let blocker: TestOrm['em'];
+
+  beforeEach(async () => {
+    on = await createJobs('postgresql');
+    const driverOptions = mikroOrmMajor === 6 ? { connection: timeout } : timeout;
+    orm = await openOrm('postgresql', [...jobEntities], {
+      dbName: dbNameOf(on.orm),
+      pool: { min: 0, max: 1 },
+      driverOptions,
+    });
+    jobs = new Jobs({ orm, notifications: false, logger: new Log() });
+    await jobs.submit(nothing.create({}));
+    blocker = on.orm.em.fork();
+    await blocker.begin();
+    await blocker.execute('lock table durable_job');
+  });
+  afterEach(async () => {
+    if (blocker.isInTransaction()) await blocker.rollback();
+    await orm.close();
+    await dropOrm(on.orm);
+  });
+
+  test('is neither leaked nor reused with its transaction open, although its rollback times out too', async () => {
+    const blocked = orm.em.fork().transactional(em => jobs.stage(em, nothing.create({})));
+    await expect(blocked).rejects.toThrow(/timeout/);
+    await blocker.rollback();
+
+    const { job } = await jobs.submit(nothing.create({}));
+
+    expect(await on.orm.em.fork().execute('select id from durable_job order by created_at')).toEqual([
+      expect.anything(),
+      { id: job.id },
+    ]);
+  });
+
+  test('is replaced while its statement still runs', async () => {
+    const before = await orm.em.fork().execute(backendPid);
+    await expect(jobs.submit(nothing.create({}))).rejects.toThrow(/timeout/);
+
+    expect(await orm.em.fork().execute(backendPid)).not.toEqual(before);
+  });
+});
 
 test('connections to a server that a failover made read-only are dropped immediately, though they still respond', async () => {
   const size = 3;

@@ -29,12 +29,17 @@ export function closeWhenReadOnly(client: CheckedOutClient): void {
 
   client.connection?.on('errorMessage', error => {
     if (isReadOnly(error)) {
-      const { release } = client;
-      client.release = () => release?.(true);
-      client.__knex__disposed = 'the server is read-only';
+      discardOnRelease(client, 'the server is read-only');
       error.mayBeOldServer = checkoutCounts.get(client)! > 1;
     }
   });
+}
+
+/** Makes the pool close this connection instead of reusing it. */
+export function discardOnRelease(client: CheckedOutClient, reason: string): void {
+  const { release } = client;
+  client.release = () => release?.(true);
+  client.__knex__disposed = reason;
 }
 
 /** Whether a write failed as read-only on a reused connection. A new connection may reach the new primary. */

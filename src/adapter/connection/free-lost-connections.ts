@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { registerDatabase } from '../transactions/aborted-transaction.ts';
+import { closeAfterQueryTimeout } from './close-after-query-timeout.ts';
 import { closeWhenReadOnly, type CheckedOutClient } from './close-when-read-only.ts';
 import { hasHiddenPool } from './hidden-pool.ts';
 import { nativeClientOf } from './native-client.ts';
@@ -51,7 +52,8 @@ const watched = new WeakSet<object>();
  * Kysely (seen with 0.29.6) also leaks a connection that is established while the pool is closing, so the pool never
  * finishes closing.
  *
- * On MikroORM 6 and 7, this also evicts connections to a server that has become read-only.
+ * On MikroORM 6 and 7, this also evicts connections to a server that has become read-only, and those on which a
+ * query has timed out.
  *
  * @param transaction the application's open transaction, if the call is made in one: on SQLite it holds the only
  * connection
@@ -65,12 +67,15 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
   } else if (!watched.has(client)) {
     watched.add(client);
     if (isPool(client)) {
-      const watch = destroyOnEnd();
+      const watch = destroyWhenLost();
       client._clients?.forEach(watch);
       client.on('acquire', watch);
       client.on('connect', created => client.ending && queueMicrotask(() => destroyClient(created)));
       client.on('acquire', closeWhenReadOnly);
-      client.on('acquireSuccess', (_, acquired) => closeWhenReadOnly(acquired));
+      client.on('acquireSuccess', (_, acquired) => {
+        closeWhenReadOnly(acquired);
+        closeAfterQueryTimeout(acquired);
+      });
       if (hasHiddenPool(em)) {
         listenForErrors(em, client);
       }
@@ -95,13 +100,14 @@ async function watchApplicationSqlite(
   }
 }
 
-function destroyOnEnd(): (client: Client) => void {
+function destroyWhenLost(): (client: Client) => void {
   const known = new WeakSet<Client>();
 
   return client => {
     if (!known.has(client)) {
       known.add(client);
       client.once('end', () => destroyClient(client));
+      closeAfterQueryTimeout(client, () => destroyClient(client));
     }
   };
 }
