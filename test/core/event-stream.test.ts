@@ -93,3 +93,31 @@ test('a listener that is not a function is rejected', () => {
     expect.objectContaining({ option: 'listener' }),
   );
 });
+
+test('a loop that fails and recovers in turn stops being logged at a failure, and listeners hear everything', () => {
+  const logged: unknown[] = [];
+  const record = ({ event }: { readonly event?: unknown }) => void logged.push(event);
+  const stream = new EventStream({ info: record, warn: record, error: record });
+  let heard = 0;
+  stream.subscribe(() => void heard++);
+
+  for (let turn = 0; turn < 50; turn++) {
+    stream.emit({ event: 'loop_failed', loop: 'claim', error: new Error('reset') });
+    stream.emit({ event: 'loop_recovered', loop: 'claim' });
+  }
+  stream.emit({ event: 'loop_failed', loop: 'renew', error: new Error('reset') });
+
+  const pairs = Array.from({ length: 5 }, () => ['claim_failed', 'claim_recovered']).flat();
+  expect(logged).toEqual([...pairs, 'claim_failed', 'renew_failed']);
+  expect(heard).toBe(101);
+});
+
+test('the recovery from one outage is logged for each of many executors', () => {
+  const logged: unknown[] = [];
+  const stream = new EventStream({ info: fields => void logged.push(fields), warn() {}, error() {} });
+
+  for (let executor = 0; executor < 10; executor++) stream.emit({ event: 'loop_failed', loop: 'claim', error: null });
+  for (let executor = 0; executor < 10; executor++) stream.emit({ event: 'loop_recovered', loop: 'claim' });
+
+  expect(logged).toHaveLength(10);
+});

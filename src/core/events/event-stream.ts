@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../basics/errors.ts';
 import { logEvent } from './event-log.ts';
 import type { JobsEvent, JobsEvents, JobsListener } from './events.ts';
+import { FlappingLoops } from './flapping-loops.ts';
 import { guardedLogger } from '../basics/guarded-logger.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { JobState } from '../job/states.ts';
@@ -17,6 +18,7 @@ interface Subscription {
 export class EventStream implements JobsEvents {
   readonly #logger: Logger;
   readonly #subscriptions = new Set<Subscription>();
+  readonly #flapping = new FlappingLoops();
 
   constructor(logger: Logger) {
     this.#logger = guardedLogger(logger);
@@ -53,7 +55,9 @@ export class EventStream implements JobsEvents {
 
   /** Logs the event and calls the listeners. Never throws. */
   emit(event: JobsEvent): void {
-    logEvent(this.#logger, event);
+    if (this.#flapping.admits(event)) {
+      logEvent(this.#logger, event);
+    }
     if (this.isHeard) {
       Object.freeze(event);
       [...this.#subscriptions].forEach(subscription => this.#deliver(subscription, event));
