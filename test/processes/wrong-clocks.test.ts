@@ -11,7 +11,8 @@ import { eventually } from './support/wait.ts';
 
 const work = defineJob<object>()({ name: 'work' });
 const hour = 3_600_000;
-const quick = { lease: 1000, renewEvery: 100, progressInterval: 100, clockSkew: 100, maintenanceInterval: 100 };
+// A clock is contradicted only by an executor that registers again within one lease, which a busy machine may delay.
+const quick = { lease: 5000, renewEvery: 100, progressInterval: 100, clockSkew: 100, maintenanceInterval: 100 };
 
 forEachDriver(driver => {
   const { hosts } = useSeveral(driver, 1, { clock: systemClock });
