@@ -11,7 +11,7 @@ const said = ({ event }: { readonly event: string }) => void troubles.push(event
 for (let round = 0; round < 30; round++) {
   const orm = await openOrm(driver, jobEntities, { dbName });
   const jobs = new Jobs({ orm, logger: { info: () => {}, warn: said, error: said } });
-  // The notification for a second submit within ten milliseconds is delayed until after the close.
+  // The notification for a second submit shortly after the first is delayed until after the close.
   for (let count = 0; count <= round % 3; count++) await jobs.submit(step.create({}));
   await closeOrm(orm);
 }
