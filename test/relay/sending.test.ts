@@ -88,6 +88,18 @@ forEachDriver(driver => {
     expect(world.receiver.calls.every(call => call.filter(id => id.startsWith('a')).length <= 1)).toBe(true);
   });
 
+  test('a batch is passed to the transport oldest first, whatever the order of its rows and ids', async () => {
+    await world.add([{ id: 'a' }, { id: 'b' }, { id: 'c' }]);
+    await world.orm.em
+      .fork()
+      .execute(`update durable_outbox_message set created_at = created_at - 1000 where id = 'b'`);
+
+    await world.relay().start();
+    await until(() => world.receiver.ids.length === 3);
+
+    expect(world.receiver.calls).toEqual([['b', 'a', 'c']]);
+  });
+
   test('a refused message blocks its key until an operator resends or discards it', async () => {
     world.receiver.answer = messages => messages.map(({ id }) => (id === 'a-1' ? new PermanentError('no') : undefined));
     await world.add(ids(2, 'a'), { key: 'a' });

@@ -78,7 +78,10 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
     const rows = isOrdered ? await this.#claimFirstOfKeys(claim) : await this.#claimUnordered(claim);
 
-    return { token: mark.token, leaseUntil: mark.leaseUntil, messages: rows.map(toStored) };
+    // RETURNING follows the rows' physical order, which changes when the database reuses the space of deleted rows.
+    const messages = rows.map(toStored).sort((a, b) => a.createdAt - b.createdAt);
+
+    return { token: mark.token, leaseUntil: mark.leaseUntil, messages };
   }
 
   async settle(
