@@ -5,6 +5,7 @@ import { Migration20261130000002_durable_idempotency } from './migration-0003-du
 import { Migration20261130000003_durable_relay } from './migration-0004-durable-relay.ts';
 import { Migration20261130000004_durable_keep } from './migration-0005-durable-keep.ts';
 import { Migration20261130000005_durable_audit } from './migration-0006-durable-audit.ts';
+import { Migration20261130000006_durable_results_dedupe } from './migration-0007-durable-results-dedupe.ts';
 
 export { lockJobTables } from './lock-job-tables.ts';
 export {
@@ -14,6 +15,7 @@ export {
   Migration20261130000003_durable_relay,
   Migration20261130000004_durable_keep,
   Migration20261130000005_durable_audit,
+  Migration20261130000006_durable_results_dedupe,
 };
 
 /**
@@ -30,4 +32,5 @@ export const jobMigrations: MigrationObject[] = [
   { name: 'Migration20261130000003_durable_relay', class: Migration20261130000003_durable_relay },
   { name: 'Migration20261130000004_durable_keep', class: Migration20261130000004_durable_keep },
   { name: 'Migration20261130000005_durable_audit', class: Migration20261130000005_durable_audit },
+  { name: 'Migration20261130000006_durable_results_dedupe', class: Migration20261130000006_durable_results_dedupe },
 ];

@@ -125,6 +125,14 @@ class DurableJob {
    * What is retained after success: the job without its attempt row (`job`), nothing (`nothing`), or everything (null).
    */
   keep!: 'job' | 'nothing' | null;
+  /** What the handler returned, as a JSON string. Null unless the job succeeded and its definition has `result`. */
+  result!: string | null;
+  /** Hash of scope, name and `dedupe.key`, by which waiting duplicates are merged; null for other jobs. */
+  dedupeHash!: string | null;
+  /** The `dedupe` option as a JSON string. */
+  dedupe!: string | null;
+  /** For an `onFailure` job: which job failed and why, as a JSON string. */
+  failure!: string | null;
 }
 
 export { DurableJob as Job };
@@ -183,6 +191,10 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     initialQueue: column.string().fieldName('initial_queue').length(255).nullable(),
     startedAt: column.bigint().fieldName('started_at').nullable(),
     keep: column.string().$type<'job' | 'nothing' | null>().fieldName('keep').length(16).nullable(),
+    result: column.text().fieldName('result').nullable(),
+    dedupeHash: column.string().fieldName('dedupe_hash').length(64).nullable(),
+    dedupe: column.text().fieldName('dedupe').nullable(),
+    failure: column.text().fieldName('failure').nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_state_check', isOneOf => isOneOf('state', jobStates)),
@@ -215,6 +227,8 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     ),
     // Deduplication: one active job per unique key.
     createUniqueIndex('durable_job_unique', '(unique_hash) where unique_hash is not null'),
+    // Deduplication among waiting jobs: those that are not yet merged, or wait behind a started job with their key.
+    createIndex('durable_job_dedupe', `(dedupe_hash) where dedupe_hash is not null and state = 'awaiting'`),
     // Pruning and dead letters: finished jobs by state and time.
     createIndex('durable_job_finished', '(state, finished_at) where finished_at is not null'),
     // Listing, newest first. Including the primary key would make this the largest index, so queries sort the ties.

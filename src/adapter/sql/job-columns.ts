@@ -60,6 +60,10 @@ export const jobColumns = {
   initialQueue: { name: 'initial_queue', type: 'varchar', lists: ['snapshot'] },
   startedAt: { name: 'started_at', type: 'bigint', lists: [] },
   keep: { name: 'keep', type: 'varchar', lists: ['insert'] },
+  result: { name: 'result', type: 'text', lists: [] },
+  dedupeHash: { name: 'dedupe_hash', type: 'varchar', lists: [] },
+  dedupe: { name: 'dedupe', type: 'text', lists: [] },
+  failure: { name: 'failure', type: 'text', lists: [] },
 } as const satisfies Record<JobField, JobColumn>;
 
 type Columns = typeof jobColumns;
