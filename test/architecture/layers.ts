@@ -26,7 +26,9 @@ const ofBrokers = [
  */
 export const layers: readonly Layer[] = [
   // The job model and its transitions: rules and contracts, without a database.
-  room('core/basics', [], ['node:crypto', 'node:util']),
+  // Parsers for what people type, which the CLI and the dashboard share with the options.
+  room('core/input', [], []),
+  room('core/basics', ['core/input'], ['node:crypto', 'node:util']),
   room('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   room('core/messages', ['core/basics'], []),
   room('core/job', ['core/basics'], ['node:util', 'uuid']),
@@ -152,7 +154,7 @@ export const layers: readonly Layer[] = [
     [],
   ),
   // The dashboard uses only the public API, so scripts can read everything that it shows.
-  room('dashboard', ['index.ts'], ['node:crypto', 'node:timers/promises', 'type node:http']),
+  room('dashboard', ['index.ts', 'core/input'], ['node:crypto', 'node:timers/promises', 'type node:http']),
   // The NestJS integration, a separate subpath.
   room(
     'nestjs',
@@ -173,7 +175,7 @@ export const layers: readonly Layer[] = [
   // The CLI: a separate program, which nothing imports.
   room(
     'cli',
-    ['index.ts', 'dashboard'],
+    ['index.ts', 'core/input', 'dashboard'],
     [
       '@mikro-orm/core',
       'node:fs',

@@ -72,7 +72,7 @@ describe('library errors', () => {
     expect(classify(foreign, now)).toEqual(permanent);
   });
 
-  test.each(['soon', NaN, -1, new Date(NaN), undefined, null, { ms: 5 }])(
+  test.each(['soon', NaN, -Infinity, new Date(NaN), undefined, null, { ms: 5 }])(
     'an error from another copy with the invalid delay %p is transient',
     delay => {
       const marked = { [Symbol.for('mikro-orm-jobs.error')]: true, code: 'SNOOZE', delay };

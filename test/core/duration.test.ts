@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { durationMs, type Duration } from '../../src/core/basics/duration.ts';
+import { delayInMs, durationMs, type Duration } from '../../src/core/basics/duration.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { forSeeds, resultOrError } from '../support/property.ts';
 
@@ -16,6 +16,17 @@ test.each<[Duration, number]>([
   ['5m', 300_000],
   ['2h', 7_200_000],
   ['1d', 86_400_000],
+  ['1w', 604_800_000],
+  ['10min', 600_000],
+  ['10 minutes', 600_000],
+  ['1 hour', 3_600_000],
+  ['1h30m', 5_400_000],
+  ['1h 30min', 5_400_000],
+  ['1 hour 30 minutes', 5_400_000],
+  ['1h30m15s', 5_415_000],
+  ['1m30ms', 60_030],
+  [' 2 Hours\r\n' as Duration, 7_200_000],
+  ['5\u00a0S' as Duration, 5000],
   ['36525d', hundredYearsMs],
   [hundredYearsMs, hundredYearsMs],
 ])('%p is %d ms', (duration, ms) => {
@@ -32,10 +43,17 @@ test.each([
   '1e3ms',
   '.5s',
   '5',
-  '5 s',
-  ' 5s',
-  '5s ',
-  '5S',
+  '5M',
+  '1 month',
+  '1y',
+  '1h30',
+  '30m1h',
+  '1m1m',
+  '1,5h',
+  '1 000ms',
+  '1:30',
+  'h',
+  '5 constructor',
   '30 parsecs',
   '',
   null,
@@ -64,12 +82,13 @@ const conversions = [
   ['m', 60, 's'],
   ['h', 60, 'm'],
   ['d', 24, 'h'],
+  ['w', 7, 'd'],
 ] as const;
 
 test('any amount of a unit equals its conversion to the next smaller unit', () => {
   return forSeeds(300, random => {
     const [unit, factor, smaller] = random.oneOf(conversions);
-    const thousandths = random.integer(0, 36_525_000);
+    const thousandths = random.integer(0, 5_000_000);
     const ms = durationMs(`${thousandths / 1000}${unit}`, 'timeout');
 
     expect(ms).toBeCloseTo(durationMs(`${(thousandths * factor) / 1000}${smaller}`, 'timeout'), 2);
@@ -77,20 +96,55 @@ test('any amount of a unit equals its conversion to the next smaller unit', () =
   });
 });
 
-test('a mistyped duration throws InvalidOptionError, unless it is still a decimal number and a unit', () => {
-  const pieces = [...'05.,-+e_ \nsmhdS٣', 'ms', '0x', 'Infinity'];
-  const isDigits = (text: string) => text !== '' && [...text].every(character => '0123456789'.includes(character));
+const spellings = [
+  [604_800_000, 'w week weeks'],
+  [86_400_000, 'd day days'],
+  [3_600_000, 'h hr hrs hour hours'],
+  [60_000, 'm min mins minute minutes'],
+  [1000, 's sec secs second seconds'],
+  [1, 'ms millisecond milliseconds'],
+] as const;
+
+test('a duration is the sum of its parts, with any spelling and spacing', () => {
+  return forSeeds(300, random => {
+    const space = () => random.oneOf(['', '', ' ', '  ', '\t']);
+    const first = random.integer(0, spellings.length - 1);
+    const parts = spellings
+      .filter((_, index) => index === first || (index > first && random.oneOf([true, false])))
+      .map(([unitMs, names]) => ({ unitMs, amount: random.integer(0, 999), unit: random.oneOf(names.split(' ')) }));
+    const text = space() + parts.map(({ amount, unit }) => amount + space() + unit + space()).join('');
+
+    expect({ text, ms: durationMs(text as Duration, 'timeout') }).toEqual({
+      text,
+      ms: parts.reduce((sum, { amount, unitMs }) => sum + amount * unitMs, 0),
+    });
+  });
+});
+
+test('a mistyped duration throws InvalidOptionError, unless it is still amounts with descending units', () => {
+  const pieces = [...'05.,-+e_ \nsmhdwS٣', 'ms', '0x', 'Infinity'];
+  const optionalParts = spellings.map(([, names]) => `(\\d+(\\.\\d+)?\\s*(${names.replaceAll(' ', '|')})\\s*)?`);
+  const grammar = new RegExp(`^\\s*(?=\\d)${optionalParts.join('')}$`, 'i');
 
   return forSeeds(500, random => {
-    const units = ['ms', 's', 'm', 'h', 'd'];
-    const text = random.mutate(`${random.oneOf(['7', '30', '1.5', '0.25'])}${random.oneOf(units)}`, pieces);
-    const unit = units.find(unit => text.endsWith(unit));
-    const parts = unit === undefined ? [''] : text.slice(0, -unit.length).split('.');
-    const isValid = parts.length <= 2 && parts.every(isDigits);
+    const text = random.mutate(random.oneOf(['7d', '30ms', '1.5 hours', '0.25s', '1h30m', '1 min 5 s']), pieces);
 
     expect({ text, result: resultOrError(() => durationMs(text as Duration, 'timeout')) }).toEqual({
       text,
-      result: expect.any(isValid ? Number : InvalidOptionError),
+      result: expect.any(grammar.test(text) ? Number : InvalidOptionError),
     });
   });
+});
+
+test.each<[Duration, number]>([
+  [-5, 0],
+  [-Date.UTC(2100, 0), 0],
+  ['-5s', 0],
+  ['5s', 5000],
+])('a delay of %p is %d ms', (delay, ms) => {
+  expect(delayInMs(delay, 'delay')).toBe(ms);
+});
+
+test.each([-Infinity, NaN, '-5', '--5s', '-', null, -1n])('%p is not a delay', delay => {
+  expect(() => delayInMs(delay as Duration, 'delay')).toThrow(InvalidOptionError);
 });

@@ -3,7 +3,7 @@ import type { Duration } from '../../src/core/basics/duration.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { PermanentError, RetryAfterError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 
-const bad = [-1, NaN, 'soon', null, undefined, new Date(NaN), { ms: 5 }];
+const bad = [-Infinity, NaN, 'soon', null, undefined, new Date(NaN), { ms: 5 }];
 
 test('the error that a handler threw is kept as the cause', () => {
   const cause = new Error('HTTP 429');

@@ -194,7 +194,7 @@ describe('limits', () => {
     ['the last Date that there is', 'notBefore', { notBefore: new Date(8.64e15) }],
     ['an instant as text', 'notBefore', { notBefore: '2026-12-01' }],
     ['an instant as a number', 'notBefore', { notBefore: 5 }],
-    ['a negative delay', 'delay', { delay: -1 }],
+    ['an infinite delay', 'delay', { delay: -Infinity }],
     ['a delay of more than a hundred years', 'delay', { delay: '36526d' }],
     ['a delay of null', 'delay', { delay: null }],
     ['a delay together with an id', 'delay', { id: 'a', delay: '30s' }],

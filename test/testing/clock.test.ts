@@ -54,7 +54,7 @@ forEachDriver(driver => {
 
   test.each([
     ['advance', '-1s'],
-    ['advance', '1 day'],
+    ['advance', '1 month'],
     ['advance', '99999d'],
     ['set', new Date(NaN)],
     ['set', new Date('1969-12-31')],

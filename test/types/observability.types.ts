@@ -126,7 +126,7 @@ export async function health(): Promise<void> {
   await new MemoryJobs().health({ maxLag: '1m' });
 
   // @ts-expect-error a duration has a unit
-  await pg.health({ maxLag: '1 minute' });
+  await pg.health({ maxLag: '1 month' });
 } // prettier-ignore
 
 export function signals(): void {

@@ -1,4 +1,4 @@
-import { durationMs, type Duration } from '../basics/duration.ts';
+import { delayInMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, isJobsError } from '../basics/errors.ts';
 import type { KeyInProgressError, RetryAfterError, SnoozeError } from '../basics/handler-errors.ts';
 import { microsOf, microsOfMs, type Micros } from '../basics/time.ts';
@@ -57,7 +57,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
 }
 
 function instantOf(delay: Duration | Date, now: Micros): Micros {
-  const at = delay instanceof Date ? microsOf(delay) : now + microsOfMs(durationMs(delay, 'delay'));
+  const at = delay instanceof Date ? microsOf(delay) : now + microsOfMs(delayInMs(delay, 'delay'));
   if (Number.isNaN(at)) {
     throw new InvalidOptionError('delay', 'be a valid Date', delay);
   }

@@ -1,12 +1,20 @@
+import { parseDuration, type DurationUnit } from '../input/parse-duration.ts';
 import { InvalidOptionError } from './errors.ts';
 
-/** Milliseconds, or a number with a unit: `'250ms'`, `'30s'`, `'5m'`, `'2h'`, `'1d'`. */
-export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
+/**
+ * Milliseconds, or amounts with units from `ms` to weeks, largest first: `'250ms'`, `'30s'`, `'10min'`, `'10 minutes'`,
+ * `'1h30m'`, `'1d'`, `'1w'`.
+ */
+export type Duration =
+  | number
+  | `${number}${DurationUnit}`
+  | `${number}${'w' | 'd' | 'h' | 'm' | 'min' | 's'}${number}${'d' | 'h' | 'm' | 'min' | 's' | 'ms'}`
+  | `${number}${'week' | 'day' | 'hour' | 'minute'}${'' | 's'}${number}${'day' | 'hour' | 'minute' | 'second'}${'' | 's'}`
+  | `${number}d${number}h${number}m`
+  | `${number}h${number}m${number}s`;
 
-const unitInMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-const pattern = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
 /** 100 years. A longer duration is a mistake, and the limit keeps now + duration, in microseconds, a safe integer. */
-const longestMs = 36_525 * unitInMs.d;
+const longestMs = 36_525 * 86_400_000;
 /** The longest delay of a Node timer. With a longer one, the timer fires immediately. */
 export const longestTimerMs = 2_147_483_647;
 
@@ -15,7 +23,7 @@ export const longestTimerMs = 2_147_483_647;
  * @throws InvalidOptionError unless it is a duration from 0 to 100 years
  */
 export function durationMs(duration: Duration, option: string): number {
-  const ms = typeof duration === 'number' ? duration : parse(duration);
+  const ms = typeof duration === 'string' ? parseDuration(duration) : duration;
 
   if (!Number.isFinite(ms) || ms < 0 || ms > longestMs) {
     throw new InvalidOptionError(
@@ -26,6 +34,19 @@ export function durationMs(duration: Duration, option: string): number {
   }
 
   return ms;
+}
+
+/**
+ * Like `durationMs`, for a delay. A negative one, such as `remindAt - Date.now()` after that time, is 0.
+ * @throws InvalidOptionError unless it is a duration of up to 100 years
+ */
+export function delayInMs(delay: Duration, option: string): number {
+  const isNegative =
+    typeof delay === 'string'
+      ? delay.startsWith('-') && Number.isFinite(parseDuration(delay.slice(1)))
+      : Number.isFinite(delay) && delay < 0;
+
+  return isNegative ? 0 : durationMs(delay, option);
 }
 
 /**
@@ -40,9 +61,4 @@ export function timerMs(duration: Duration, option: string, min = 0): number {
   }
 
   return ms;
-}
-
-function parse(text: unknown): number {
-  const [, amount, unit] = (typeof text === 'string' && pattern.exec(text)) || [];
-  return amount === undefined ? NaN : Number(amount) * unitInMs[unit as keyof typeof unitInMs];
 }

@@ -1,4 +1,4 @@
-import { durationMs, type Duration } from './duration.ts';
+import { delayInMs, type Duration } from './duration.ts';
 import { describeKey, InvalidOptionError, JobsError } from './errors.ts';
 import type { JobKey } from './job-key.ts';
 
@@ -84,7 +84,7 @@ export class KeyInProgressError extends JobsError {
 
 function checkedDelay(option: string, delay: Duration | Date): Duration | Date {
   if (!(delay instanceof Date)) {
-    durationMs(delay, option);
+    delayInMs(delay, option);
     return delay;
   }
   if (Number.isNaN(delay.getTime())) {

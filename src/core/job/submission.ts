@@ -1,5 +1,5 @@
 import { v7 as uuidV7 } from 'uuid';
-import { durationMs, type Duration } from '../basics/duration.ts';
+import { delayInMs, type Duration } from '../basics/duration.ts';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
@@ -81,7 +81,7 @@ export type Identity =
   | {
       readonly id?: never;
       readonly notBefore?: null;
-      /** The job doesn't start before this much time has passed. @default 0 */
+      /** The job doesn't start before this much time has passed. Negative means now. @default 0 */
       readonly delay?: Duration;
     };
 
@@ -265,7 +265,7 @@ function notBeforeOf(options: SubmissionOptions & Identity, now: Micros): number
 }
 
 function delayMsOf({ delay }: Identity): number | null {
-  return delay === undefined ? null : asSubmission('delay', () => durationMs(delay, 'delay'));
+  return delay === undefined ? null : asSubmission('delay', () => delayInMs(delay, 'delay'));
 }
 
 function checkedInstant(instant: Date): number {
