@@ -5,14 +5,9 @@ import { acceptedBy } from './core/job/accepted-submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
 import { adminOf, type Admin } from './control/admin.ts';
 import { controlOf, type ScopedJobs } from './control/control.ts';
-import type { AnyDefinition, Payload } from './core/job/definition.ts';
+import type { AnyDefinition } from './core/job/definition.ts';
 import { deadLettersOf, type DeadLetters } from './control/dead-letters/dead-letters.ts';
-import {
-  registerHandler,
-  type JobHandler as Handler,
-  type RegisteredHandler,
-  type RunningJob,
-} from './core/attempts/handler.ts';
+import { registerHandler, type RegisteredHandler } from './core/attempts/handler.ts';
 import { EventStream } from './core/events/event-stream.ts';
 import type { JobsEvents } from './core/events/events.ts';
 import { MessagingProblems } from './core/events/messaging-problems.ts';
@@ -21,7 +16,7 @@ import { Tracing } from './core/job/tracing.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 import { inboxControlOf, type InboxControl } from './control/messages/inbox-control.ts';
 import { measuredJobsOf } from './control/monitoring/measured-jobs.ts';
-import { outboxControlOf, type OutboxControl } from './control/messages/outbox-control.ts';
+import { outboxControlOf } from './control/messages/outbox-control.ts';
 import { WithoutScope } from './control/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from './control/monitoring/health.ts';
 import type { RecurringControl } from './control/recurring/recurring-control.ts';
@@ -42,30 +37,12 @@ import { testBench, type TestBench } from './core/contracts/test-bench.ts';
 import { Executor } from './executor/executor.ts';
 import type { RunningHost } from './executor/executor-host.ts';
 import { checkedOptions, knownOfExecutor, type ExecutorOptions, type JobsOptions } from './jobs-options.ts';
+import type { JobHandler, JobOf, JobsOutbox } from './jobs-types.ts';
 import type { RelayOptions } from './relay/relay-options.ts';
 import { Relay } from './relay/relay.ts';
 import { UnitOfWork } from './unit-of-work/unit-of-work.ts';
 
-export type { ExecutorOptions };
-
-/** The type of a standalone handler function: `JobHandler<typeof chargeCard, EntityManager>`. */
-export type JobHandler<D extends AnyDefinition, Em = EntityManager> = Handler<D, Em>;
-
-/** The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. */
-export type JobOf<D extends AnyDefinition, Em = EntityManager> = RunningJob<Payload<D>, Em>;
-
-/** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */
-export interface JobsOutbox extends OutboxControl {
-  /**
-   * Adds an outgoing message in the open transaction of `em`: it is stored only if that transaction commits. Adding the
-   * same message again has no effect. With a `key`, update the related rows first: their locks determine the order of
-   * concurrent transactions.
-   *
-   * @throws InvalidMessageError, TransactionRequiredError, EntityManagerMismatchError before any SQL
-   * @throws MessageContractError if a different message has this id; roll back your transaction
-   */
-  add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
-}
+export type { ExecutorOptions, JobHandler, JobOf, JobsOutbox };
 
 /**
  * The entry point: create one for each ORM. It holds no connection or timer; executors do. `get`, `cancel`, `retry` and
