@@ -43,6 +43,7 @@ export type { Retention } from './core/attempts/retention.ts';
 export type {
   CancelAnswer,
   MarkSucceededAnswer,
+  RescheduleAnswer,
   ResurrectAnswer,
   RetryAnswer,
   RunNowAnswer,

@@ -38,6 +38,12 @@ const indexes = [
     ],
   },
   {
+    name: 'durable_job_dedupe',
+    columns: 'dedupe_hash',
+    predicate: `dedupe_hash is not null and state = 'awaiting'`,
+    serves: [`select id from durable_job where dedupe_hash = 'hash-1' and state = 'awaiting'`],
+  },
+  {
     name: 'durable_job_recurring',
     columns: 'scope_hash, recurring_id, created_at desc',
     predicate: 'recurring_id is not null',

@@ -19,6 +19,7 @@ import { checkedActor, type ActorOption } from '../actor.ts';
 import type {
   CancelAnswer,
   MarkSucceededAnswer,
+  RescheduleAnswer,
   ResurrectAnswer,
   RetryAnswer,
   RunNowAnswer,
@@ -89,6 +90,14 @@ export interface SingleJobs {
    * @throws RepairMismatchError if the repaired payload was created by another definition or version
    */
   repair(id: string, options: RepairOptions): Promise<RepairAnswer>;
+
+  /**
+   * Changes when a queued or awaiting job is due; a time in the past means now. The job keeps its id, keys, attempts
+   * and `notBefore`. Returns `not_waiting` if it is running or has finished.
+   *
+   * @throws InvalidOptionError unless `at` is a valid Date
+   */
+  reschedule(id: string, at: Date, options?: ActorOption): Promise<RescheduleAnswer>;
 
   /** Makes a delayed or retrying job due now. Returns `not_queued` if it is running, awaiting or finished. */
   runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
@@ -194,6 +203,13 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     repair: (id: string, options: RepairOptions) => {
       return withStores('repair()', async ({ jobs }) => {
         return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownRepairOptions)));
+      });
+    },
+    reschedule: (id: string, at: Date, options: ActorOption = {}) => {
+      return withStores('reschedule()', async ({ jobs }) => {
+        const key = keyOf(id);
+        const { actor } = checkKnown(options, ['actor']);
+        return jobs.reschedule(key, { at: checkedInstant('at', at), ...actorOf(actor) });
       });
     },
     runNow: (id: string, options: ActorOption & OnlyIfOption = {}) => {

@@ -9,6 +9,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   resurrect: true,
   markSucceeded: true,
   repair: true,
+  reschedule: true,
   runNow: true,
   whyWaiting: true,
   family: true,

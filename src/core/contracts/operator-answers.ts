@@ -19,5 +19,8 @@ export type ResurrectAnswer = Exclude<RetryAnswer, 'no_starts_left'>;
  */
 export type MarkSucceededAnswer = 'succeeded' | 'cancelled' | 'not_finished' | 'not_found';
 
+/** The result of `reschedule()`. `not_waiting`: the job is running or has finished, and nothing was changed. */
+export type RescheduleAnswer = 'rescheduled' | 'not_waiting' | 'not_found';
+
 /** The result of `runNow()`. `due`: the job is queued, and due now. */
 export type RunNowAnswer = 'due' | 'not_queued' | 'not_found';

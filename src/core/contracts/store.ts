@@ -1,5 +1,8 @@
+import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
+import type { DoneBy } from './audit-queries.ts';
 import type { ClaimAnswer, JobStore } from './job-store.ts';
+import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { RecurringStore } from './recurring-store.ts';
 
@@ -8,7 +11,10 @@ import type { RecurringStore } from './recurring-store.ts';
  * required. The admin API (`src/control`) runs only on these stores, so it needs no fallbacks. New store operations are
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
-export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {}
+export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {
+  /** Changes the due time of a queued or awaiting job. */
+  reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
+}
 
 /** What the built-in stores add to the result of a poll that found no job to start. */
 export interface PollAnswer extends ClaimAnswer {

@@ -1,7 +1,14 @@
 import type { JobKey } from '../basics/job-key.ts';
+import type { Micros } from '../basics/time.ts';
 import type { DoneBy } from '../contracts/audit-queries.ts';
 import type { Conditional, FamilyReturn } from '../contracts/bulk-changes.ts';
-import type { CancelAnswer, MarkSucceededAnswer, RetryAnswer, RunNowAnswer } from '../contracts/operator-answers.ts';
+import type {
+  CancelAnswer,
+  MarkSucceededAnswer,
+  RescheduleAnswer,
+  RetryAnswer,
+  RunNowAnswer,
+} from '../contracts/operator-answers.ts';
 import type { Repair, RepairAnswer } from '../contracts/repair.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
@@ -64,6 +71,30 @@ export function runNow(options: DoneBy & Conditional): OperatorAction<RunNowAnsw
         ? { result: 'due', job: { nextRunAt: Math.min(job.nextRunAt, now), ...changedBy(options) } }
         : { result: 'not_queued' },
     auditNote: (job, result) => noteOf('run_now', job, result),
+  };
+}
+
+/**
+ * Changes the due time of a queued or awaiting job, which keeps what is left of its retry lifetime. A time in the past
+ * means now, so that a job can't overtake those that are already due.
+ */
+export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorAction<RescheduleAnswer> {
+  return {
+    options,
+    decide(job, { now }) {
+      if (job.state !== 'queued' && job.state !== 'awaiting') {
+        return { result: 'not_waiting' };
+      }
+
+      const { nextRunAt, retryUntil } = job.state === 'awaiting' ? withoutWait(job, now) : job;
+      const shift = Math.max(options.at, now) - Math.max(nextRunAt, now);
+      const times = {
+        nextRunAt: options.at > now ? options.at : Math.min(nextRunAt, now),
+        retryUntil: retryUntil === null ? null : retryUntil + shift,
+      };
+      return { result: 'rescheduled', job: { ...times, ...changedBy(options) } };
+    },
+    auditNote: (job, result) => noteOf('repair', job, result, options),
   };
 }
 
