@@ -25,6 +25,7 @@ export {
   type JobState,
   type OnInterrupt,
 } from './core/job/states.ts';
+export type { JobFailure } from './core/job/failure-job.ts';
 export { failureReasons, type FailureReason } from './core/job/failure-reason.ts';
 export type { JobDetails, JobEdge, JobFamily } from './core/job/job-details.ts';
 export type { AttemptSnapshot, JobSnapshot, Matched, StageResult } from './core/job/snapshot.ts';

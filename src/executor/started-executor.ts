@@ -73,7 +73,7 @@ export class StartedExecutor<Em> {
     const { store, events, logger } = host;
     this.#host = host;
     this.#options = options;
-    const metadata = { definitions: handlers.definitions, queues: options.queues, concurrency: options.concurrency };
+    const metadata = { ...handlers.metadata, queues: options.queues, concurrency: options.concurrency };
     const executorId = () => this.#lease.executorId;
     this.#publisher = new ProblemPublisher({ ...host, executorId, metadata, retryMs: options.renewEveryMs });
     this.#problems = this.#publisher.problems;

@@ -73,7 +73,7 @@ export class Drain<Em> {
       name: 'drain() of a test',
       host: hostname(),
       leaseUntil: null,
-      metadata: { definitions: this.#handlers.definitions, queues: null, concurrency: 1 },
+      metadata: { ...this.#handlers.metadata, queues: null, concurrency: 1 },
     });
   }
 

@@ -1,6 +1,7 @@
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { BriefJob } from '../../core/contracts/queries/operator-queries.ts';
 import { isCrash } from '../../core/stores/suspicion.ts';
+import { storedFailureOf } from '../../core/job/failure-job.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
@@ -119,7 +120,7 @@ export function toBriefJob(row: Row): BriefJob {
 
 const storedAttemptColumns = `scope, id, attempt_count, attempt_token, name, version, queue, priority,
    max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,
-   created_at, keep, failure_reason`;
+   created_at, keep, failure_reason, failure`;
 
 /** The job columns that a statement returns when it starts a job, for `toAttempt`. */
 export const attemptColumns = new Raw(`${storedAttemptColumns}, coalesce(payload_override, payload) as payload`);
@@ -129,6 +130,7 @@ export const attemptColumnNames = new Raw(`${storedAttemptColumns}, payload`);
 
 export function toAttempt(row: Row, startedAt: Micros): Attempt {
   const { metadata, retryPolicy, unreadable } = storedFieldsOf(row.metadata, row.retry_policy);
+  const failure = storedFailureOf(row.failure);
   const attempt = {
     scope: row.scope as string,
     id: row.id as string,
@@ -151,6 +153,7 @@ export function toAttempt(row: Row, startedAt: Micros): Attempt {
     trace: toTrace(row),
     startedAt,
     ...(isCrash(row.failure_reason as FailureReason | null) && { isAfterCrash: true }),
+    ...(failure !== null && { failure }),
   };
 
   return Object.freeze(unreadable === undefined ? attempt : { ...attempt, unreadable });

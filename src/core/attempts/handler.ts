@@ -1,4 +1,5 @@
 import { checkDefinition, type AnyDefinition, type Payload } from '../job/definition.ts';
+import type { JobFailure } from '../job/failure-job.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import type { FromJson, OnceOptions } from './once-options.ts';
@@ -22,6 +23,8 @@ export interface RunningJob<P, Em> extends JobKey {
   readonly metadata: Readonly<Record<string, string>>;
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
+  /** If this job was enqueued by another's `onFailure`: which job failed, and why. Otherwise null. */
+  readonly failure: JobFailure | null;
   /**
    * Aborted when the handler should stop: the job was cancelled or timed out, the executor is stopping, or the attempt
    * no longer owns the job. `signal.reason` is an `AttemptAbortedError` whose `why` names the cause.

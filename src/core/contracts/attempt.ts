@@ -1,3 +1,4 @@
+import type { JobFailure } from '../job/failure-job.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../job/retry-policy.ts';
@@ -46,6 +47,8 @@ export interface Attempt extends AttemptRef {
   readonly isAfterCrash?: boolean;
   /** The name of a field that a manual edit made unreadable. The attempt then fails without calling its handler. */
   readonly unreadable?: string;
+  /** Set by the built-in stores for a failure job (`onFailure`). */
+  readonly failure?: JobFailure;
 }
 
 /** An attempt that is running according to the database, with the fields needed to end it if its executor is gone. */

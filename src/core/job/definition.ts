@@ -2,6 +2,7 @@ import { systemClock } from '../basics/clock.ts';
 import type { Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
+import { failureFields } from './failure-job.ts';
 import { checkedKeep, type Keep } from './keep.ts';
 import { asOption } from './option-checks.ts';
 import { checkAgainstSchema, checkedJson, parsePayload, payloadText } from './payload.ts';
@@ -62,7 +63,7 @@ export type PayloadInput<D> = D extends { readonly [types]?: { readonly input: i
 export type Payload<D> = D extends { readonly [types]?: { readonly output: infer O } } ? O : never;
 
 /** The options of `defineJob`. */
-export interface DefinitionOptions<Name extends string> {
+export interface DefinitionOptions<Name extends string, Input = never> {
   /** 1 to 255 characters, for example `'invoice.send'`. Stored with every job, so keep it when you rename code. */
   readonly name: Name;
   /** Stored with every job. Each version has its own handler. @default '1' */
@@ -93,6 +94,12 @@ export interface DefinitionOptions<Name extends string> {
    * @default 'everything'
    */
   readonly keep?: Keep;
+  /**
+   * A job to enqueue when this one becomes `failed` or `interrupted`, in the same commit and with the same payload. Its
+   * handler finds the cause in `job.failure`. It can't have an `onFailure` itself.
+   * @default none
+   */
+  readonly onFailure?: AnyDefinition & { readonly create: (payload: Input) => unknown };
 }
 
 /**
@@ -102,14 +109,14 @@ export interface DefinitionOptions<Name extends string> {
  * @throws InvalidOptionError for an invalid or unknown option
  */
 export function defineJob<const Name extends string, S extends StandardSchema>(
-  options: DefinitionOptions<Name> & { readonly schema: S },
+  options: DefinitionOptions<Name, SchemaInput<S>> & { readonly schema: S },
 ): JobDefinition<SchemaInput<S>, SchemaOutput<S>, Name>;
 /**
  * Defines a job without a schema, so payloads aren't validated at run time. Pass the payload type explicitly:
  * `defineJob<{ id: string }>()({ name: 'mail.send' })`.
  */
 export function defineJob<P>(): <const Name extends string>(
-  options: DefinitionOptions<Name>,
+  options: DefinitionOptions<Name, P>,
 ) => JobDefinition<P, P, Name>;
 export function defineJob(options?: DefinitionOptions<string> & { readonly schema?: unknown }): unknown {
   if (options === undefined) {
@@ -129,7 +136,7 @@ export function checkDefinition(definition: AnyDefinition): void {
 }
 
 const knownOptions: ReadonlyArray<keyof DefinitionOptions<string>> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep',
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'onFailure',
 ]; // prettier-ignore
 
 function definitionOf(
@@ -142,8 +149,10 @@ function definitionOf(
     checkAgainstSchema(text, schema, payload);
     return submission;
   };
+  const lifetimeMs = defaults.retryPolicy === false ? null : defaults.retryPolicy.lifetimeMs;
 
   return Object.freeze({
+    ...failureFields({ ...defaults, lifetimeMs }, options.onFailure),
     name: defaults.name,
     version: defaults.version,
     timeoutMs: options.timeout === undefined ? null : asOption('timeout', options.timeout, checkedTimeout),

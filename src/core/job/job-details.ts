@@ -1,4 +1,5 @@
 import type { JobKey } from '../basics/job-key.ts';
+import type { JobFailure } from './failure-job.ts';
 import type { Keep } from './keep.ts';
 import type { JobSnapshot } from './snapshot.ts';
 import type { TraceContext } from './trace-context.ts';
@@ -19,6 +20,8 @@ export interface JobDetails extends JobSnapshot {
   readonly executorId: string | null;
   /** What is kept of the job after it succeeds. Absent means `'everything'`. */
   readonly keep?: Keep;
+  /** For a failure job (`onFailure`): the job that failed, and why. Absent for other jobs. */
+  readonly failure?: JobFailure;
 }
 
 /** The dependency graph of a job: its direct and indirect parents and children. */

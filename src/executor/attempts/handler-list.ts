@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
+import { definitionsMetadata } from '../../core/stores/executor-metadata.ts';
 
 interface Definition {
   readonly name: string;
@@ -9,6 +10,8 @@ interface Definition {
 /** The handlers of one executor, by name and version. */
 export class HandlerList<Em> {
   readonly definitions: readonly Definition[];
+  /** What the executor's row says about the definitions. */
+  readonly metadata: ReturnType<typeof definitionsMetadata>;
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
   /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */
@@ -20,9 +23,9 @@ export class HandlerList<Em> {
     for (const handler of handlers as ReadonlyArray<RegisteredHandler<Em> | undefined>) {
       this.#add(handler);
     }
-    this.definitions = [...this.#byName].flatMap(([name, byVersion]) =>
-      [...byVersion.keys()].map(version => ({ name, version })),
-    );
+    const all = [...this.#byName.values()].flatMap(byVersion => [...byVersion.values()]);
+    this.metadata = definitionsMetadata(all.map(({ definition }) => definition));
+    this.definitions = this.metadata.definitions;
   }
 
   has(definition: Definition): boolean {

@@ -73,6 +73,7 @@ function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<R
     scheduledFor: dateOf(attempt.scheduledFor),
     metadata: attempt.metadata,
     trace: attempt.trace,
+    failure: attempt.failure ?? null,
   };
 }
 

@@ -83,5 +83,6 @@ function attemptOf(job: StoredJob, token: string, startedAt: Micros): Attempt {
     trace: job.trace,
     startedAt,
     ...(isCrash(job.failureReason) && { isAfterCrash: true }),
+    ...(job.failure !== undefined && { failure: job.failure }),
   });
 }

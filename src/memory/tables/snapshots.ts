@@ -51,6 +51,7 @@ export function detailsOf(job: StoredJob): JobDetails {
     retryUntil: dateOrNull(job.retryUntil),
     executorId: job.executorId,
     ...((job.keep === 'job' || job.keep === 'nothing') && { keep: job.keep }),
+    ...(job.failure !== undefined && { failure: job.failure }),
   });
 }
 

@@ -1,3 +1,4 @@
+import type { JobFailure } from '../../core/job/failure-job.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
@@ -44,6 +45,8 @@ export interface StoredJob extends JobKey {
   readonly resultRef: string | null;
   readonly failureReason: FailureReason | null;
   readonly lastError: string | null;
+  /** Set for a failure job (`onFailure`). */
+  readonly failure?: JobFailure;
   readonly uniqueKey: string | null;
   /**
    * Scope and `uniqueKey` as one string, while the job deduplicates submissions with that key. Null once the job has

@@ -1,4 +1,5 @@
 import { dateOf } from '../../../core/basics/time.ts';
+import { storedFailureOf } from '../../../core/job/failure-job.ts';
 import type { JobDetails } from '../../../core/job/job-details.ts';
 import type { Keep } from '../../../core/job/keep.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
@@ -10,7 +11,7 @@ import type { Tables } from '../tables.ts';
 
 export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
   return sql`
-    select ${snapshotColumns()}, payload, payload_override, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep
+    select ${snapshotColumns()}, payload, payload_override, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep, failure
     from ${t.job}
     where scope_hash = ${scopeHash} and id = ${id}
   `;
@@ -18,6 +19,7 @@ export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
 
 export function toDetails(row: Row): JobDetails {
   const retryUntil = numberOrNull(row.retry_until);
+  const failure = storedFailureOf(row.failure);
 
   return Object.freeze({
     ...toSnapshot(row),
@@ -29,5 +31,6 @@ export function toDetails(row: Row): JobDetails {
     // With `keep: 'job'`, a succeeded job still has its `executor_id`.
     executorId: row.state === 'running' ? (row.executor_id as string) : null,
     ...(row.keep !== null && { keep: row.keep as Keep }),
+    ...(failure !== null && { failure }),
   });
 }

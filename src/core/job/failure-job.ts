@@ -1,0 +1,79 @@
+import { InvalidOptionError } from '../basics/errors.ts';
+import type { FailureReason } from './failure-reason.ts';
+import type { Keep } from './keep.ts';
+import type { OnInterrupt } from './states.ts';
+import { readStored } from './stored-fields.ts';
+
+/** Which job a failure job (`onFailure`) was enqueued for, and how that job ended. It is in the same scope. */
+export interface JobFailure {
+  /** The id of the job that failed. */
+  readonly id: string;
+  /** The name of its definition. */
+  readonly name: string;
+  /** Its state at that time. An operator may have retried it since. */
+  readonly state: 'failed' | 'interrupted';
+  readonly reason: FailureReason;
+  /** The first line of its last attempt's error, such as `TypeError: amount is undefined`; null if there was none. */
+  readonly message: string | null;
+}
+
+/** The options that a failure job takes from its definition when it is inserted. */
+export interface FailureJobOptions {
+  readonly name: string;
+  readonly version: string;
+  readonly queue: string;
+  readonly priority: number;
+  readonly maxAttempts: number;
+  readonly onInterrupt: OnInterrupt;
+  readonly keep: Keep;
+  readonly lifetimeMs: number | null;
+}
+
+/** Registered symbols, so that the ESM and CommonJS copies of this package share them. */
+const ownOptions = Symbol.for('mikro-orm-jobs.definition.asFailureJob');
+const failureOptions = Symbol.for('mikro-orm-jobs.definition.onFailure');
+
+type WithFailureFields = Partial<Record<typeof ownOptions | typeof failureOptions, FailureJobOptions>>;
+
+/**
+ * The internal fields of a definition: the options of its failure job or, if it has none, its own options, with which
+ * it can be the failure job of others.
+ *
+ * @throws InvalidOptionError unless `onFailure` is undefined, or a definition without an `onFailure`
+ */
+export function failureFields(own: FailureJobOptions, onFailure: unknown): object {
+  if (onFailure === undefined) {
+    const { name, version, queue, priority, maxAttempts, onInterrupt, keep, lifetimeMs } = own;
+    return { [ownOptions]: { name, version, queue, priority, maxAttempts, onInterrupt, keep, lifetimeMs } };
+  }
+
+  const { [ownOptions]: options, [failureOptions]: nested } = Object(onFailure) as WithFailureFields;
+  if (nested !== undefined) {
+    throw new InvalidOptionError('onFailure', 'be a definition that has no `onFailure` itself', nested.name);
+  }
+  if (options === undefined) {
+    throw new InvalidOptionError('onFailure', 'be a definition created by `defineJob`', onFailure);
+  }
+  if (options.name === own.name && options.version === own.version) {
+    throw new InvalidOptionError('onFailure', 'have another name or version than the job itself', options.name);
+  }
+
+  return { [failureOptions]: options };
+}
+
+/** The options of a definition's failure job; undefined if it has no `onFailure`. */
+export function failureJobOptionsOf(definition: object): FailureJobOptions | undefined {
+  return (definition as WithFailureFields)[failureOptions];
+}
+
+/** Parses the `failure` column. Returns null if it is empty, or if a manual edit has made it unreadable. */
+export function storedFailureOf(text: unknown): JobFailure | null {
+  return readStored(text, failureOf) ?? null;
+}
+
+function failureOf(value: unknown): JobFailure | null {
+  const { id, name, state, reason, message } = value as JobFailure;
+  return typeof id === 'string' && typeof name === 'string'
+    ? Object.freeze({ id, name, state, reason, message })
+    : null;
+}

@@ -1,0 +1,100 @@
+import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
+import { checkedKeep } from '../job/keep.ts';
+import { readStored } from '../job/stored-fields.ts';
+import { checkedMaxAttempts, checkedName, checkedOnInterrupt, checkedPriority } from '../job/submission-checks.ts';
+
+interface DefinitionKey {
+  readonly name: string;
+  readonly version: string;
+}
+
+/**
+ * The JSON in an executor's row. Other processes read it, including those of other releases: never change the meaning
+ * of a key, and omit a key whose feature isn't used. `ProblemPublisher` adds `problems`.
+ */
+export type ExecutorMetadata = {
+  readonly definitions: readonly DefinitionKey[];
+  /** Null for all queues. */
+  readonly queues: readonly string[] | null;
+  readonly concurrency: number;
+  /** Each failure job is listed once, however many definitions share it. */
+  readonly failureJobs?: readonly StoredFailureJob[];
+};
+
+/** `of` has the positions in `definitions` of those with this `onFailure`. Options equal to `omitted` are left out. */
+type StoredFailureJob = Partial<FailureJobOptions> & { readonly of: readonly number[] };
+
+/** Part of the stored format, so these values stay even if the defaults of `defineJob` change. */
+const omitted: Omit<FailureJobOptions, 'name'> = {
+  version: '1',
+  queue: 'default',
+  priority: 0,
+  maxAttempts: 10,
+  onInterrupt: 'hold',
+  keep: 'everything',
+  lifetimeMs: null,
+};
+
+/** The part of an executor's metadata that describes its handlers' definitions, as `defineJob` returned them. */
+export function definitionsMetadata(
+  definitions: readonly DefinitionKey[],
+): Pick<ExecutorMetadata, 'definitions' | 'failureJobs'> {
+  const failureJobs = new Map<FailureJobOptions, number[]>();
+  definitions.forEach((definition, position) => {
+    const options = failureJobOptionsOf(definition);
+    if (options !== undefined) {
+      failureJobs.set(options, [...(failureJobs.get(options) ?? []), position]);
+    }
+  });
+
+  return {
+    definitions: definitions.map(({ name, version }) => ({ name, version })),
+    ...(failureJobs.size > 0 && {
+      failureJobs: [...failureJobs].map(([options, of]) => ({ ...withoutOmitted(options), of })),
+    }),
+  };
+}
+
+function withoutOmitted(options: FailureJobOptions): Partial<FailureJobOptions> {
+  return Object.fromEntries(
+    Object.entries(options).filter(([key, value]) => omitted[key as keyof typeof omitted] !== value),
+  );
+}
+
+/** Returns a definition's failure job: null if it has none, and undefined if the executor doesn't handle it. */
+export type FailureJobLookup = (definition: DefinitionKey) => FailureJobOptions | null | undefined;
+
+/** Reads an executor's stored metadata. Never throws, so that a bad manual edit of it can't block recovery. */
+export function failureJobLookup(metadataText: unknown): FailureJobLookup {
+  const byDefinition = readStored(metadataText, failureJobsByDefinition);
+  return definition => byDefinition?.get(keyOf(definition));
+}
+
+function failureJobsByDefinition(metadata: unknown): Map<string, FailureJobOptions | null> {
+  const { definitions, failureJobs = [] } = metadata as ExecutorMetadata;
+  const byDefinition = new Map<string, FailureJobOptions | null>(definitions.map(each => [keyOf(each), null]));
+
+  for (const { of, ...stored } of failureJobs) {
+    const options = checkedOptions({ ...omitted, ...stored });
+    of.forEach(position => byDefinition.set(keyOf(definitions[position]!), options));
+  }
+  return byDefinition;
+}
+
+function checkedOptions(options: Partial<FailureJobOptions>): FailureJobOptions {
+  return {
+    name: checkedName('name', options.name),
+    version: checkedName('version', options.version, 64),
+    queue: checkedName('queue', options.queue),
+    priority: checkedPriority(options.priority),
+    maxAttempts: checkedMaxAttempts(options.maxAttempts),
+    onInterrupt: checkedOnInterrupt(options.onInterrupt),
+    keep: checkedKeep(options.keep),
+    lifetimeMs: typeof options.lifetimeMs === 'number' ? options.lifetimeMs : null,
+  };
+}
+
+/** Names and versions contain no NUL, so the key is unambiguous. */
+function keyOf({ name, version }: DefinitionKey): string {
+  return `${name}\0${version}`;
+}
