@@ -82,4 +82,5 @@ const detailFields: Readonly<Record<Exclude<keyof JobDetails, keyof JobSnapshot>
   retryUntil: true,
   executorId: true,
   keep: true,
+  failure: true,
 };
