@@ -12,6 +12,11 @@ test.each([
   ['no card card_9sXk2pQ8 for 0b0e5f5e-aaaa-4bbb-8ccc-dddddddddddd', 'no card card_… for …'],
   ['S3Error: amount is undefined', 'S…Error: amount is undefined'],
   ['Überweisung 12,50 € · 2030-01-01T00:00:00.000Z', 'Überweisung … € · …'],
+  ['HTTP 503 for order 503', 'HTTP 503 for order …'],
+  ['HTTP/1.1 404 Not Found', 'HTTP/… 404 Not Found'],
+  ['Request 12 failed with status code 401.', 'Request … failed with status code 401.'],
+  ['{"statusCode": 429}', '{"statusCode": 429}'],
+  ['status 5031, HTTP 192.168.0.1, status 777', 'status …, HTTP …, status …'],
   ['', ''],
   ['x'.repeat(400), 'x'.repeat(300)],
 ])('the error %j has the pattern %j', (message, pattern) => {

@@ -22,7 +22,7 @@ export interface DeadLetterGroup {
   readonly version: string;
   readonly state: DeadState;
   readonly reason: FailureReason | null;
-  /** The first line of the error, with `…` in place of numbers and ids; null if there is no error. */
+  /** The first line of the error, with `…` in place of ids and numbers other than HTTP status codes; null if there is no error. */
   readonly pattern: string | null;
   /** How many of the examined jobs belong to the group. */
   readonly count: number;
@@ -238,11 +238,25 @@ const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
  */
 const longestName = 15;
 
-/** Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. */
+/** A number that `HTTP`, `status` or the like marks as an HTTP status code, which tells causes apart. */
+const statusCode =
+  /(?<=\b(?:HTTP(?:\/[\d.]{1,3}| error)?|status(?:[ _]?code)?|response code|responded with)["']?[ :=]{1,3})([1-5]\d\d)(?![\p{L}\p{N}]|[-.,:/]\p{N})/iu;
+
+/**
+ * Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. HTTP status
+ * codes stay.
+ */
 export function errorPattern(message: string): string {
   return message
     .slice(0, comparedLength)
     .replace(uuid, '…')
+    .split(statusCode)
+    .map((part, index) => (index % 2 === 1 ? part : withoutNumbers(part)))
+    .join('');
+}
+
+function withoutNumbers(text: string): string {
+  return text
     .replace(wordWithDigits, word => (isName(word) ? word.replace(/\p{N}+/gu, '…') : '…'))
     .replace(severalInARow, '…');
 }
