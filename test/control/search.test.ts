@@ -70,7 +70,7 @@ const searches: Array<[filter: JobFilter, page: PageOptions, expected: string]> 
   [{ metadata: { orderId: '77', city: 'Ulm' } }, {}, '77:charge'],
   [{ metadata: { orderId: 'Ulm' } }, {}, ''],
   [{ text: 'ECONNREFUSED' }, {}, 'late'],
-  [{ text: 'econnrefused' }, {}, ''],
+  [{ text: 'econnRefused' }, {}, 'late'],
   [{ text: '100%' }, {}, '77:charge'],
   [{ text: '1%a' }, {}, ''],
   [{ text: 'card_' }, {}, '7:charge'],

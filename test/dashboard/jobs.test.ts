@@ -97,6 +97,25 @@ forEachDriver(driver => {
       expect(headers.get('location')).toBe('?page=job&scope=acme&id=order-1');
     });
 
+    test('opens the job of a UUID in upper case', async () => {
+      const id = '0b0e5f5e-aaaa-4bbb-8ccc-dddddddddddd';
+      await on.jobs.submit(aSubmission({ id, scope: 'acme' }));
+
+      const { headers } = await visitor.get({ page: 'jobs', find: ` ${id.toUpperCase()}\n` });
+
+      expect(headers.get('location')).toBe(`?page=job&scope=acme&id=${id}`);
+    });
+
+    test('ignores case, and still hides matches in secrets', async () => {
+      await on.jobs.submit([
+        aSubmission({ id: 'a', payload: { name: 'Müller' } }),
+        aSubmission({ id: 'b', metadata: { name: 'müller' } }),
+        aSubmission({ id: 'c', payload: { password: 'Müller' } }),
+      ]);
+
+      expect((await idsOn({ text: 'MÜLLER' })).split(' ').sort()).toEqual(['a', 'b']);
+    });
+
     test('runs a text search for anything else', async () => {
       await on.jobs.submit([aSubmission({ id: 'a', scope: 'acme' }), aSubmission({ id: 'a', scope: 'globex' })]);
 
@@ -118,8 +137,7 @@ forEachDriver(driver => {
     });
 
     test.each([
-      [{ text: 'Order #77' }, 'Try 77 order #77 ORDER #77'],
-      [{ text: 'econnrefused' }, 'Try ECONNREFUSED'],
+      [{ text: 'Order #77' }, 'Try 77'],
       [{ name: 'card.charge@2' }, 'Try card.charge'],
     ])('suggests other spellings of %j, which finds nothing', async (query, offer) => {
       expect(textOf((await visitor.get({ page: 'jobs', ...query })).text)).toContain(offer);

@@ -55,7 +55,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#childrenOf = childrenOf;
     this.#session = deps.session;
     this.#statements = search;
-    this.#matching = filter => matching(filter, search.positionOf);
+    this.#matching = filter => matching(filter, search);
   }
 
   async get(key: JobKey): Promise<JobSnapshot | null> {

@@ -16,7 +16,7 @@ export const searches = group('Searches, where a store has them', [
       for (const filter of [{ ids: ['77:charge', 'x'] }, { idPrefix: '77' }, { metadata: { orderId: '77' } }, { text: '100%' }, { text: '"tea"' }, { text: 'card_' }]) {
         assert.deepEqual([filter, await found(filter)], [filter, '77:charge']);
       }
-      for (const filter of [{ ids: [] }, { idPrefix: '%' }, { metadata: { orderId: '77', a: 'b' } }, { text: 'TEA' }, { text: '77', textIn: ['error'] as const }]) {
+      for (const filter of [{ ids: [] }, { idPrefix: '%' }, { metadata: { orderId: '77', a: 'b' } }, { text: 't_a' }, { text: '77', textIn: ['error'] as const }]) {
         assert.deepEqual([filter, await found(filter)], [filter, '']);
       }
     }

@@ -1,3 +1,4 @@
+import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
 import { QueryTooSlowError, type JobPage, type JobSnapshot } from '../../index.ts';
 import { encodeJobKey } from '../bulk/bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
@@ -27,8 +28,7 @@ export const jobsPage: Page = {
 
 /** Handles the search box: an id that identifies one job opens it, and anything else becomes a text search. */
 async function searchRedirect({ authorized }: Context, text: string): Promise<Redirect> {
-  const isId = /^[\x21-\x7e]{1,128}$/.test(text);
-  const [job, ...others] = isId ? await authorized.find(text) : [];
+  const [job, ...others] = await findByTypedId(text, id => authorized.find(id));
 
   return job !== undefined && others.length === 0
     ? { to: { page: 'job', scope: job.scope, id: job.id } }
@@ -175,15 +175,17 @@ function emptyState(query: URLSearchParams, { searchedTo }: JobPage): Html {
 function searchSuggestions(query: URLSearchParams): Content {
   const text = query.get('text')?.trim() ?? '';
   const name = query.get('name')?.trim() ?? '';
-  const texts = new Set([/\d+/.exec(text)?.[0] ?? text, text.toLowerCase(), text.toUpperCase()]);
+  const number = /\d+/.exec(text)?.[0] ?? text;
   const link = (field: string, value: string) =>
     html` <a class="chip" href="${linkWith(query, { [field]: value, cursor: null, told: null })}"
       >${untrustedText(value)}</a
     >`;
   const links = [
-    ...[...texts].filter(other => other !== text).map(other => link('text', other)),
+    ...(number === text ? [] : [link('text', number)]),
     ...(name.lastIndexOf('@') > 0 ? [link('name', name.slice(0, name.lastIndexOf('@')))] : []),
   ];
 
-  return links.length > 0 && html`<p class="row pager">The search matches exactly what you typed. Try ${links}</p>`;
+  return (
+    links.length > 0 && html`<p class="row pager">The search matches the whole text that you typed. Try ${links}</p>`
+  );
 }

@@ -1,3 +1,4 @@
+import { parseIsoTimestamp } from '../../core/input/parse-timestamp.ts';
 import { failureReasons, type JobFilter, type JobOrder, type JobState } from '../../index.ts';
 import type { ListFilter } from './list-filter.ts';
 import type { Context } from '../pages/page.ts';
@@ -152,14 +153,14 @@ export function periodStart(period: string | undefined, now: Date): Date | undef
     : new Date(now.getTime() - periods[oneOf('time range', Object.keys(periods), period)]!.ms);
 }
 
-/** Accepts only ISO 8601, because `Date` would parse 1.2.2026 as a day in January. @throws BadRequestError */
+/** @throws BadRequestError unless the text is an ISO 8601 date or timestamp */
 export function parseTimestamp(text: string | undefined): Date | undefined {
   if (text === undefined) {
     return undefined;
   }
 
-  const at = new Date(text);
-  if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(at.getTime())) {
+  const at = parseIsoTimestamp(text);
+  if (at === null) {
     throw invalidValue('time', text, 'Use ISO 8601, such as 2026-12-24 or 2026-12-24T14:00Z.');
   }
   return at;

@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { textMatcher } from '../../core/input/text-search.ts';
 import type { JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import { redacted, withoutSecrets } from './secrets.ts';
@@ -16,9 +17,10 @@ export async function visibleMatches(
     return jobs;
   }
 
+  const hasText = textMatcher(text);
   const visible: JobSnapshot[] = [];
   for (const job of jobs) {
-    if (matchesSnapshot(job, text, options) || (await matchesPayload(job))) {
+    if (matchesSnapshot(job, hasText, options) || (await matchesPayload(job))) {
       visible.push(job);
     }
   }
@@ -29,16 +31,16 @@ export async function visibleMatches(
     // SQLite is synchronous: yield to the event loop.
     await setImmediate();
     const job = await authorized.in(scope).get(id, { payload: true });
-    return job !== null && redacted(job.repairedPayload ?? job.payload, options.redact, job).text.includes(text!);
+    return job !== null && hasText(redacted(job.repairedPayload ?? job.payload, options.redact, job).text);
   }
 }
 
 function matchesSnapshot(
   { id, uniqueKey, metadata, lastError }: JobSnapshot,
-  text: string,
+  hasText: (searched: string) => boolean,
   options: Context['options'],
 ): boolean {
   const texts = [id, uniqueKey ?? '', JSON.stringify(metadata), lastError ?? ''];
 
-  return texts.some(each => withoutSecrets(each, options).includes(text));
+  return texts.some(each => hasText(withoutSecrets(each, options)));
 }

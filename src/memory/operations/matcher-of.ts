@@ -1,5 +1,6 @@
 import { type JobFilter, searchedTexts, type SearchedText } from '../../core/contracts/queries/job-filter.ts';
 import { microsOf, type Micros } from '../../core/basics/time.ts';
+import { textMatcher } from '../../core/input/text-search.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /** Returns a predicate for all conditions of a filter. An empty list matches nothing. */
@@ -7,6 +8,7 @@ export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix = '', metadata = {} } = filter;
   const isCreatedInTime = within(filter.createdFrom, filter.createdBefore);
   const isFinishedInTime = within(filter.finishedFrom, filter.finishedBefore);
+  const hasText = withText(filter);
 
   return job =>
     (scope === undefined || job.scope === scope) &&
@@ -20,26 +22,29 @@ export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
     (ids?.includes(job.id) ?? true) &&
     job.id.startsWith(idPrefix) &&
     Object.entries(metadata).every(([label, value]) => job.metadata[label] === value) &&
-    hasText(job, filter);
+    hasText(job);
 }
 
-function hasText(job: StoredJob, { text, textIn = searchedTexts }: JobFilter): boolean {
+function withText({ text, textIn = searchedTexts }: JobFilter): (job: StoredJob) => boolean {
   if (text === undefined) {
-    return true;
+    return () => true;
   }
-  const escaped = JSON.stringify(text).slice(1, -1);
-  const texts: Readonly<Record<SearchedText, string | null>> = {
-    id: job.id,
-    uniqueKey: job.uniqueKey,
-    metadata: JSON.stringify(job.metadata),
-    error: job.lastError,
-    payload: job.payloadOverride ?? job.payload,
-  };
+  const [hasPlain, hasEscaped] = [textMatcher(text), textMatcher(JSON.stringify(text).slice(1, -1))];
 
-  return textIn.some(where => {
-    const isJson = where === 'metadata' || where === 'payload';
-    return texts[where]?.includes(text) || (isJson && texts[where]?.includes(escaped));
-  });
+  return job => {
+    const texts: Readonly<Record<SearchedText, string>> = {
+      id: job.id,
+      uniqueKey: job.uniqueKey ?? '',
+      metadata: JSON.stringify(job.metadata),
+      error: job.lastError ?? '',
+      payload: job.payloadOverride ?? job.payload,
+    };
+
+    return textIn.some(where => {
+      const isJson = where === 'metadata' || where === 'payload';
+      return hasPlain(texts[where]) || (isJson && hasEscaped(texts[where]));
+    });
+  };
 }
 
 /** Returns a predicate for the range [from, before). Without bounds it matches everything, including null. */

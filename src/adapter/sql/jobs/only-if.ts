@@ -9,5 +9,5 @@ import { sql, type Statement } from '../statement.ts';
  * index instead of looking up the keys.
  */
 export function conditionOf(onlyIf: JobFilter | undefined, { search }: SqlDialect): Statement {
-  return onlyIf === undefined ? sql`` : sql`and (1 = 1 ${matching(onlyIf, search.positionOf)}) is true`;
+  return onlyIf === undefined ? sql`` : sql`and (1 = 1 ${matching(onlyIf, search)}) is true`;
 }

@@ -5,14 +5,20 @@ import { isFinished } from '../../../core/job/states.ts';
 import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
+/** A database's substring tests. */
+export interface TextFunctions {
+  /** The substring position function, which returns 0 for no match. */
+  readonly positionOf: Raw;
+  /** The condition that the column contains the text, ignoring case under any locale. */
+  containsText(column: Raw, text: string): Statement;
+}
+
 /**
  * Translates a filter into conditions that each begin with `and`. Metadata is matched as a substring of its JSON, so a
  * search must recheck the results: a metadata key made only of punctuation could match the JSON between two other
  * entries.
- *
- * @param positionOf the database's substring position function, which returns 0 for no match
  */
-export function matching(filter: JobFilter, positionOf: Raw): Statement {
+export function matching(filter: JobFilter, search: TextFunctions): Statement {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix } = filter;
   const { createdFrom, createdBefore, finishedFrom, finishedBefore } = filter;
 
@@ -31,8 +37,8 @@ export function matching(filter: JobFilter, positionOf: Raw): Statement {
     finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
     oneOf(sql`id`, ids),
     idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
-    hasLabels(filter, positionOf),
-    hasText(filter, positionOf),
+    hasLabels(filter, search.positionOf),
+    hasText(filter, search),
   ]);
 }
 
@@ -44,11 +50,11 @@ function hasLabels({ metadata = {} }: JobFilter, positionOf: Raw): Statement {
   );
 }
 
-function hasText({ text, textIn = searchedTexts }: JobFilter, positionOf: Raw): Statement {
+function hasText({ text, textIn = searchedTexts }: JobFilter, search: TextFunctions): Statement {
   if (text === undefined) {
     return sql``;
   }
-  const isIn = (column: Raw, searched: string) => sql`or ${positionOf}(${column}, ${searched}) > 0`;
+  const isIn = (column: Raw, searched: string) => sql`or ${search.containsText(column, searched)}`;
   const escaped = JSON.stringify(text).slice(1, -1);
   const searches = textIn.flatMap(where => {
     const { column, isJson } = textColumns[where];

@@ -5,13 +5,14 @@ import type { RowKey } from '../job-row.ts';
 import type { Run } from '../session.ts';
 import type { Raw, Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import type { TextFunctions } from './matching.ts';
 import type { SmallSet } from './small-sets.ts';
 
 /**
  * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
  * because a wrong estimate of the number of matches makes the planner read all jobs.
  */
-export interface SearchStatements {
+export interface SearchStatements extends TextFunctions {
   /** The default of the list option `examine`: how many jobs one call tests against its filter before it returns. */
   readonly examined: number;
   /**
@@ -25,8 +26,6 @@ export interface SearchStatements {
    * scattered across the table.
    */
   readonly maxSmallSetSize: number;
-  /** The substring position function, which returns 0 for no match. */
-  readonly positionOf: Raw;
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
 

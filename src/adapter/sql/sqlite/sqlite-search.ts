@@ -1,3 +1,4 @@
+import { caseVariants } from '../../../core/input/text-search.ts';
 import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
@@ -15,6 +16,14 @@ export const sqliteSearch: SearchStatements = {
   countedPerStatement: 10_000,
   maxSmallSetSize: 2000,
   positionOf: new Raw('instr'),
+  containsText: (column, text) => {
+    // Brackets list a letter's variants, and make a wildcard literal.
+    const parts = caseVariants(text).map(each =>
+      each.length > 1 || '*?['.includes(each[0]!) ? `[${each.join('')}]` : each[0],
+    );
+
+    return sql`lower(${column}) glob ${`*${parts.join('')}*`}`;
+  },
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
 

@@ -72,8 +72,8 @@ export class MikroOrmLaneQueries implements LaneQueries {
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
-    const { positionOf, examinedPerStatement: atOnce } = this.#dialect.search;
-    const looks = { matching: matching(filter, positionOf), atOnce };
+    const { search } = this.#dialect;
+    const looks = { matching: matching(filter, search), atOnce: search.examinedPerStatement };
     const count = await boundedCount(filter, upTo, (range, left) => {
       return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#session, range, looks, left);
     });

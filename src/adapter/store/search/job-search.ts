@@ -44,7 +44,7 @@ export class JobSearch {
   }
 
   async find(filter: JobFilter, request: SearchRequest): Promise<Found> {
-    const matches = matching(filter, this.#statements.positionOf);
+    const matches = matching(filter, this.#statements);
     const order = searchOrderFor(request.order, {
       session: this.#session,
       statements: this.#statements,

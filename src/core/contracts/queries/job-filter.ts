@@ -24,7 +24,7 @@ export interface JobFilter {
   readonly idPrefix?: string;
   /** Matches jobs whose metadata contains all of these keys with exactly these values. */
   readonly metadata?: Readonly<Record<string, string>>;
-  /** A case-sensitive substring to search for, without wildcards. Up to 1,000 characters. */
+  /** A substring to search for, ignoring case and without wildcards. Up to 1,000 characters. */
   readonly text?: string;
   /** The fields in which to search for `text`. @default all, including the payload */
   readonly textIn?: readonly SearchedText[];

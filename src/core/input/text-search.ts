@@ -1,0 +1,37 @@
+/**
+ * For each character of a search text, the characters that match it in a string whose ASCII letters are in lower case.
+ * A database's own case folding depends on its locale, and SQLite's covers only ASCII, so the other letters are listed.
+ */
+export function caseVariants(text: string): ReadonlyArray<readonly string[]> {
+  return [...text].map(character => (isAscii(character) ? [character.toLowerCase()] : variantsOf(character)));
+}
+
+/** The variants as a regular expression, in the syntax that JavaScript and PostgreSQL share. */
+export function regExpSource(variants: ReadonlyArray<readonly string[]>): string {
+  return variants
+    .map(each => (each.length > 1 ? `(?:${each.join('|')})` : each[0]!.replace(/[$()*+.?[\\\]^{|}]/, '\\$&')))
+    .join('');
+}
+
+/** Returns a predicate for the strings that contain `text`, ignoring case exactly as the SQL stores do. */
+export function textMatcher(text: string): (searched: string) => boolean {
+  const pattern = new RegExp(regExpSource(caseVariants(text)));
+  return searched => pattern.test(searched.replace(/[A-Z]+/g, letters => letters.toLowerCase()));
+}
+
+/** Letters with a form that `toLowerCase()` and `toUpperCase()` don't reach from the others. */
+const irregular = ['σςΣ', 'ßẞ'];
+
+function variantsOf(character: string): readonly string[] {
+  const forms = irregular.find(letters => letters.includes(character)) ?? [
+    character,
+    character.toLowerCase(),
+    character.toUpperCase(),
+  ];
+
+  return [...new Set(forms)].filter(form => [...form].length === 1 && !isAscii(form));
+}
+
+function isAscii(character: string): boolean {
+  return character < '\x80';
+}
