@@ -61,13 +61,20 @@ function withoutOmitted(options: FailureJobOptions): Partial<FailureJobOptions> 
   );
 }
 
-/** Returns a definition's failure job: null if it has none, and undefined if the executor doesn't handle it. */
-export type FailureJobLookup = (definition: DefinitionKey) => FailureJobOptions | null | undefined;
+/** Returns a definition's failure job, or null if it has none. */
+export type FailureJobLookup = (definition: DefinitionKey) => FailureJobOptions | null;
 
-/** Reads an executor's stored metadata. Never throws, so that a bad manual edit of it can't block recovery. */
-export function failureJobLookup(metadataText: unknown): FailureJobLookup {
-  const byDefinition = readStored(metadataText, failureJobsByDefinition);
-  return definition => byDefinition?.get(keyOf(definition));
+/**
+ * Reads the stored metadata of executors. For each definition, the first executor that handles it decides. Never
+ * throws, so that a bad manual edit of a row can't block recovery.
+ */
+export function failureJobLookup(metadataTexts: readonly unknown[]): FailureJobLookup {
+  const executors = metadataTexts.map(text => readStored(text, failureJobsByDefinition));
+
+  return definition => {
+    const key = keyOf(definition);
+    return executors.find(byDefinition => byDefinition?.has(key))?.get(key) ?? null;
+  };
 }
 
 function failureJobsByDefinition(metadata: unknown): Map<string, FailureJobOptions | null> {

@@ -1,10 +1,11 @@
+import type { CreationClock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
-import type { NotEnded } from '../../core/contracts/job-store.ts';
+import type { NotEnded, RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { isOwner, noAttemptsLeftError, settle } from '../../core/transitions/executor-transitions.ts';
+import { isOwner, noAttemptsLeftError, recover, settle } from '../../core/transitions/executor-transitions.ts';
 import type { OperatorAction } from '../../core/transitions/operator-actions.ts';
 import type { JobPatch, Transition } from '../../core/transitions/transition.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
@@ -13,6 +14,7 @@ import type { StoredJob } from '../tables/stored-job.ts';
 import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
+import { withFailureJob } from './with-failure-job.ts';
 
 /** Applies an operator action (cancel, retry, …) to one job atomically, and notifies executors. */
 export function runAction<Result>(
@@ -90,13 +92,30 @@ export function endAttempt<Result>(
   return applyFenced(database, ref, decide, now) ?? whyNotEnded(ref, attemptStatusOf(database, ref));
 }
 
+/** Ends an attempt whose executor is gone. */
+export function recoverAttempt(
+  database: MemoryDatabase,
+  ref: AttemptRef,
+  how: Recovery,
+  now: Micros,
+  clock: CreationClock,
+): RecoverAnswer {
+  return endAttempt(database, ref, job => withFailureJob(database, job, recover(job, how, now), clock), now);
+}
+
 /**
  * Stores an attempt's outcome. Deletes a job with `keep: 'nothing'` if its first attempt succeeded without a result.
  *
  * @returns null if the attempt doesn't own its job
  */
-export function settleAttempt(database: MemoryDatabase, settlement: Settlement, now: Micros): JobState | null {
-  const state = applyFenced(database, settlement, job => settle(job, settlement, now), now);
+export function settleAttempt(
+  database: MemoryDatabase,
+  settlement: Settlement,
+  now: Micros,
+  clock: CreationClock,
+): JobState | null {
+  const decide = (job: StoredJob) => withFailureJob(database, job, settle(job, settlement, now), clock);
+  const state = applyFenced(database, settlement, decide, now);
   if (state === 'no_attempts_left') {
     throw noAttemptsLeftError(settlement);
   }

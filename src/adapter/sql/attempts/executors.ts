@@ -17,6 +17,10 @@ export function updateExecutorMetadata(t: Tables, id: string, metadata: Executor
   return sql`update ${t.executor} set metadata = ${JSON.stringify(metadata)} where id = ${id} and state = 'active'`;
 }
 
+export function readExecutorMetadata(t: Tables, id: string): Statement {
+  return sql`select metadata from ${t.executor} where id = ${id}`;
+}
+
 export function stopExecutor(t: Tables, id: string): Statement {
   return sql`update ${t.executor} set state = 'stopped' where id = ${id}`;
 }

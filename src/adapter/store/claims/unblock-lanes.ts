@@ -5,8 +5,9 @@ import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
 import { unstartableJobs } from '../../sql/claims/unstartable-jobs.ts';
 import type { Continuations } from '../continuations.ts';
-import type { TransitionDeps } from '../store-deps.ts';
+import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, isWritten, writtenRows } from '../transitions/apply-transitions.ts';
+import { FailureJobs } from '../transitions/failure-jobs.ts';
 import type { PolledLane } from './polled-lane.ts';
 
 const maxLoggedJobs = 10;
@@ -18,7 +19,7 @@ const maxLoggedJobs = 10;
  * @returns whether any job was changed
  */
 export async function unblockLanes(
-  deps: TransitionDeps,
+  deps: StoreDeps,
   continuations: Continuations,
   lanes: readonly PolledLane[],
   now: Micros,
@@ -33,6 +34,7 @@ export async function unblockLanes(
       // In a row that was inserted by SQL, the stored hash may not be that of the scope.
       primaryKeyOf: row => [row.scope_hash, row.id],
       onConflict: 'skip',
+      failureJobs: new FailureJobs(deps),
     });
     const changed = decisions.filter(isWritten);
     if (changed.length > 0) {

@@ -12,6 +12,7 @@ import { parentsState } from '../../sql/dependencies/parents-of.ts';
 import { sql } from '../../sql/statement.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
+import type { FailureJob, FailureJobs } from './failure-jobs.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect' | 'clock'>;
 
@@ -31,6 +32,8 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   readonly isFrequent?: boolean;
   /** Writes the audit log entries for the changed jobs, in the transaction that changes them. */
   readonly audit?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
+  /** Required if `decide` can make a job `failed` or `interrupted`. */
+  readonly failureJobs?: FailureJobs;
 }
 
 export interface Decision<Item, Result> {
@@ -38,6 +41,8 @@ export interface Decision<Item, Result> {
   readonly result: Result;
   /** Present if the job was changed. */
   readonly written?: ChangedJob;
+  /** Present if a failure job (`onFailure`) was inserted with the change. */
+  readonly failureJob?: FailureJob | undefined;
 }
 
 export type ChangedJob = TransitionedRow & Pick<JobRecord, 'queue' | 'name' | 'version'>;
@@ -62,6 +67,17 @@ export interface Applied<Item, Result> {
  * @throws UpdateRefusedError if the update of a job that this call has locked changes no row
  */
 export async function applyTransitions<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const applied = await inPasses(deps, items, request);
+  request.failureJobs?.notify(failureJobsOf(applied.decisions));
+
+  return applied;
+}
+
+async function inPasses<Item extends JobKey, Result>(
   deps: Deps,
   items: readonly Item[],
   request: TransitionRequest<Item, Result>,
@@ -99,6 +115,10 @@ async function optimisticPass<Item extends JobKey, Result>(
 ): Promise<Applied<Item, Result>> {
   const { session } = deps;
   const planned = await readAndDecide(deps, session.read, items, request, 'none');
+  if (planned.some(({ failureJob }) => failureJob !== undefined)) {
+    return withIdleTimeout(session, deps.dialect, run => write(deps, run, planned, request));
+  }
+
   const needsTransaction = request.audit !== undefined && planned.some(({ job }) => job !== undefined);
 
   return needsTransaction
@@ -126,15 +146,17 @@ function lockedPass<Item extends JobKey, Result>(
 interface Planned<Item, Result> extends Transition<Result> {
   readonly item: Item;
   readonly row: JobKeyRow;
+  readonly failureJob?: FailureJob | undefined;
 }
 
 async function readAndDecide<Item extends JobKey, Result>(
   { session: { tables }, dialect, clock }: Deps,
   run: Run,
   items: readonly Item[],
-  { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false }: TransitionRequest<Item, Result>,
+  request: TransitionRequest<Item, Result>,
   lock: JobsRead['lock'],
 ): Promise<Array<Planned<Item, Result>>> {
+  const { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
   const columns = sql`
     ${recordColumns}, (1 = 1 ${conditionOf(onlyIf, dialect)}) as is_match
@@ -144,20 +166,23 @@ async function readAndDecide<Item extends JobKey, Result>(
   const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));
   const now = clock.now();
 
-  return items.flatMap(item => {
+  const planned = items.flatMap(item => {
     const [hash, id] = primaryKeyOf(item);
     const row = rows.get(rowKey({ scope_hash: hash, id }));
     return row?.is_match
       ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents as ParentsState | undefined }, item) }]
       : [];
   });
+
+  const failureJobs = await request.failureJobs?.plan(run, planned);
+  return failureJobs?.size ? planned.map(each => ({ ...each, failureJob: failureJobs.get(each.row) })) : planned;
 }
 
 async function write<Item, Result>(
   { session: { tables }, dialect }: Deps,
   run: Run,
   planned: ReadonlyArray<Planned<Item, Result>>,
-  { audit, isFrequent = false }: TransitionRequest<Item, Result>,
+  { audit, failureJobs, isFrequent = false }: TransitionRequest<Item, Result>,
 ): Promise<Applied<Item, Result>> {
   const changes = planned.flatMap(({ row, job, attempt }) => (job === undefined ? [] : [{ row, job, attempt }]));
   const updated = changes.length === 0 ? [] : await dialect.writeJobs(run, tables, patchBatch(changes), isFrequent);
@@ -165,7 +190,7 @@ async function write<Item, Result>(
 
   const decisions: Array<Decision<Item, Result>> = [];
   const skipped: Item[] = [];
-  for (const { item, row, job, result } of planned) {
+  for (const { item, row, job, result, failureJob } of planned) {
     const written = updatedByKey.get(rowKey(row));
     if (job === undefined) {
       decisions.push({ item, result });
@@ -175,12 +200,18 @@ async function write<Item, Result>(
       const stored = row as JobKeyRow & ChangedJob;
       const { state = stored.state, queue = stored.queue } = job;
       const { name, version } = stored;
-      decisions.push({ item, result, written: { ...written, state, queue, name, version } });
+      decisions.push({ item, result, written: { ...written, state, queue, name, version }, failureJob });
     }
   }
+  // Only for the rows that the update returned: concurrent callers may all have read the job as running.
+  await failureJobs?.insert(run, failureJobsOf(decisions));
   await audit?.(run, decisions.filter(isWritten));
 
   return { decisions, skipped };
+}
+
+function failureJobsOf(decisions: ReadonlyArray<Decision<unknown, unknown>>): FailureJob[] {
+  return decisions.flatMap(({ failureJob }) => failureJob ?? []);
 }
 
 export function isWritten({ written }: Decision<unknown, unknown>): boolean {

@@ -1,0 +1,108 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
+import type { ExecutorRegistration } from '../../../core/contracts/job-store.ts';
+import type { FailureJobOptions, JobFailure } from '../../../core/job/failure-job.ts';
+import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
+import { failureJobLookup, type FailureJobLookup } from '../../../core/stores/executor-metadata.ts';
+import { dueHint } from '../../../core/stores/notification-channel.ts';
+import { failureOf, failureSubmission } from '../../../core/transitions/failure-jobs.ts';
+import type { JobRecord, Transition } from '../../../core/transitions/transition.ts';
+import { readExecutorMetadata } from '../../sql/attempts/executors.ts';
+import type { JobKeyRow } from '../../sql/dialect.ts';
+import { newJobRow } from '../../sql/job-row.ts';
+import { insertFailureJobs } from '../../sql/jobs/insert-failure-jobs.ts';
+import { readExecutors } from '../../sql/jobs/list-jobs.ts';
+import type { Run } from '../../sql/session.ts';
+import type { StoreDeps } from '../store-deps.ts';
+
+type Deps = Pick<StoreDeps, 'session' | 'clock' | 'creationClock' | 'hints'>;
+
+/** A job as `applyTransitions` reads it. */
+type OriginalRow = JobKeyRow & Pick<JobRecord, 'scope' | 'name' | 'version'> & { readonly executor_id: string | null };
+
+/** A failure job to insert if the transition of `original` is written. */
+export interface FailureJob {
+  readonly original: OriginalRow;
+  readonly options: FailureJobOptions;
+  readonly failure: JobFailure;
+}
+
+/** SQLite allows 500 branches in a union. */
+const jobsPerStatement = 100;
+
+/**
+ * Inserts the failure jobs (`onFailure`) of jobs that become `failed` or `interrupted`. They are declared in the row of
+ * the executor that ran the job, so a process without the definition can recover it.
+ */
+export class FailureJobs {
+  readonly #deps: Deps;
+  /** The executors that registered through this store. Their settlements don't need to read their rows. */
+  readonly #registered = new Map<string, FailureJobLookup>();
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+  }
+
+  remember({ id, metadata }: ExecutorRegistration): void {
+    this.#registered.set(id, failureJobLookup([JSON.stringify(metadata)]));
+  }
+
+  forget(executorId: string): void {
+    this.#registered.delete(executorId);
+  }
+
+  /** @returns the failure jobs that these transitions need, by the original's row */
+  async plan(
+    run: Run,
+    transitions: ReadonlyArray<Transition<unknown> & { readonly row: JobKeyRow }>,
+  ): Promise<Map<JobKeyRow, FailureJob>> {
+    const lookups = new Map<string | null, FailureJobLookup>();
+    const planned = new Map<JobKeyRow, FailureJob>();
+
+    for (const transition of transitions) {
+      const original = transition.row as OriginalRow;
+      const failure = failureOf(original, transition);
+      if (failure !== null) {
+        const lookup = lookups.get(original.executor_id) ?? (await this.#lookupOf(run, original.executor_id));
+        lookups.set(original.executor_id, lookup);
+        const options = lookup(original);
+        if (options) planned.set(original, { original, options, failure });
+      }
+    }
+
+    return planned;
+  }
+
+  /** A job that has no executor, or whose executor's row was deleted, follows the active executors. */
+  async #lookupOf(run: Run, executorId: string | null): Promise<FailureJobLookup> {
+    const { tables } = this.#deps.session;
+    const registered = executorId === null ? undefined : this.#registered.get(executorId);
+    if (registered !== undefined) {
+      return registered;
+    }
+
+    const owner = executorId === null ? [] : await run(readExecutorMetadata(tables, executorId));
+    const executors = owner.length > 0 ? owner : await run(readExecutors(tables, true));
+    return failureJobLookup(executors.map(({ metadata }) => metadata));
+  }
+
+  /** Call it in the transaction that has changed the originals. */
+  async insert(run: Run, jobs: readonly FailureJob[]): Promise<void> {
+    const { session, clock, creationClock } = this.#deps;
+
+    for (const slice of slicesOf(jobs, jobsPerStatement)) {
+      const rows = slice.map(({ original, options, failure }) => {
+        const times = { now: clock.now(), createdAt: creationClock.next() };
+        const row = newJobRow(failureSubmission(options, original.scope, times.createdAt), times, null);
+        return { row, original, failure: JSON.stringify(failure) };
+      });
+      await run(insertFailureJobs(session.tables, rows));
+    }
+  }
+
+  /** Call it after the commit. */
+  notify(jobs: readonly FailureJob[]): void {
+    if (jobs.length > 0) {
+      this.#deps.hints.send(dueHint(lanesToPollFor(jobs.map(({ options }) => options))));
+    }
+  }
+}
