@@ -14,7 +14,8 @@ import { ConnectionBudget, reservedConnections } from '../core/loops/connection-
 import { settlesWithin } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/measured.ts';
-import { finalWritesMs, StartedExecutor } from './started-executor.ts';
+import { finalWritesMs } from './shutdown.ts';
+import { StartedExecutor } from './started-executor.ts';
 
 /**
  * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.

@@ -1,6 +1,5 @@
 import type { Attempt } from '../core/contracts/attempt.ts';
 import type { DueLane } from '../core/contracts/due-lane.ts';
-import { longestTimerMs } from '../core/basics/duration.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import { AttemptRunner } from './attempts/attempt-runner.ts';
@@ -18,7 +17,6 @@ import { ProblemPublisher } from './maintenance/problem-publisher.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { release } from './maintenance/release.ts';
 import { UnknownAttempts } from './maintenance/unknown-attempts.ts';
-import { recoverInterrupted } from './maintenance/recover-interrupted.ts';
 import { recoverOrphans } from './maintenance/recover-orphans.ts';
 import type { RunningAttempt } from './attempts/running-attempt.ts';
 import { RunningAttempts } from './attempts/running-attempts.ts';
@@ -27,10 +25,7 @@ import { maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { Slots, type SharedPool } from './claims/slots.ts';
 import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
-
-/** How long a shutdown waits for its final database writes after `drainTimeout` + `abortGrace`. */
-export const finalWritesMs = 2000;
+import { Shutdown } from './shutdown.ts';
 
 /** One run of an executor, from start to stop: its row in the executor table, its claim loop and its attempts. */
 export class StartedExecutor<Em> {
@@ -52,11 +47,7 @@ export class StartedExecutor<Em> {
   readonly #claimer: Claimer<Em>;
   readonly #runner: AttemptRunner<Em>;
   readonly #poller: Poller;
-  readonly #stopping = new AbortController();
-  /** Aborted when the executor holds no more jobs. Lease renewals continue until then. */
-  readonly #released = new AbortController();
-  /** Aborted at the shutdown deadline (`drainTimeout` + `abortGrace`), which ends the retries of pending writes. */
-  readonly #shutdownDeadline = new AbortController();
+  readonly #shutdown = new Shutdown();
   readonly #lease: LeaseKeeper;
   readonly #unknown: UnknownAttempts;
   readonly #background: BackgroundTasks;
@@ -133,7 +124,7 @@ export class StartedExecutor<Em> {
       limit: 2 * options.concurrency + maxPendingOutcomes(options.concurrency),
     });
     const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };
-    this.#background = new BackgroundTasks({ ...shared, ...own }, this.#stopping.signal);
+    this.#background = new BackgroundTasks({ ...shared, ...own }, this.#shutdown.stopping);
     this.#poller = new Poller({
       claim: (limit, lanes) => this.#slots.claim(limit, () => this.#claimer.claim(limit, lanes)),
       begin: attempt => this.#begin(attempt),
@@ -183,75 +174,31 @@ export class StartedExecutor<Em> {
     this.#unsubscribe = store.subscribe(hint => runDetached(() => handleNotification(targets, hint)));
     if (pool !== null) this.#slots.join(pool);
     this.#loops = Promise.all([
-      this.#poller.run(this.#stopping.signal, this.#shutdownDeadline.signal),
+      this.#poller.run(this.#shutdown.stopping, this.#shutdown.deadline),
       this.#background.run(),
-      this.#publisher.run(this.#stopping.signal),
+      this.#publisher.run(this.#shutdown.stopping),
     ]);
-    this.#renewing = this.#lease.run(this.#released.signal);
+    this.#renewing = this.#lease.run(this.#shutdown.released);
   }
 
   /** Never rejects: failed writes are logged and left to the recovery at the next start. */
   async close(): Promise<void> {
-    const { drainTimeoutMs, abortGraceMs } = this.#options;
-    const { environment } = this.#host;
-    this.#stopping.abort();
-    const deadlineMs = Math.min(drainTimeoutMs + abortGraceMs, longestTimerMs);
-    const timer = setTimeout(() => this.#shutdownDeadline.abort(), deadlineMs);
-
-    if (!(await settlesWithin(this.#running.whenEmpty(), drainTimeoutMs))) {
-      [...this.#running].forEach(run => run.abort('stopped'));
-      await settlesWithin(this.#running.whenEmpty(), abortGraceMs);
-    }
-    const flushed = this.#flushOnShutdown();
-    if (!environment.isClosed) {
-      await sleep(null, this.#shutdownDeadline.signal, wake => void flushed.then(wake, wake));
-    }
-    // A handler may hold the only connection. Nothing can be written then, so the jobs are left to recovery.
-    if (!(await settlesWithin(flushed, environment.isClosed ? 0 : finalWritesMs))) {
-      this.#abandon();
-    }
-    clearTimeout(timer);
+    await this.#shutdown.run({
+      ...this.#host,
+      options: this.#options,
+      running: this.#running,
+      interrupted: this.#interrupted,
+      lease: this.#lease,
+      settler: this.#settler,
+      stalls: this.#stalls,
+      watcher: this.#watcher,
+      statistics: this.#statistics,
+      loops: this.#loops,
+      renewing: this.#renewing,
+      unsubscribe: this.#unsubscribe,
+    });
     this.#claimer.isolation.close();
     this.#slots.leave();
-  }
-
-  /** Abandons the shutdown, so that the executor doesn't keep the process alive while a call hangs. */
-  #abandon(): void {
-    const { environment, logger } = this.#host;
-    const why = environment.isClosed
-      ? 'the ORM was closed before the executor was stopped'
-      : 'the executor timed out waiting for the database during shutdown';
-    logger.error(
-      { event: 'stop_incomplete', executorId: this.#lease.executorId },
-      `${why}; its jobs will be recovered by another executor or by the next start`,
-    );
-
-    // If the ORM was closed, the deadline hasn't passed yet, and writes would be retried forever.
-    this.#shutdownDeadline.abort();
-    this.#released.abort();
-    this.#lease.abandon();
-    this.#settler.abandon();
-    void this.#unsubscribe();
-  }
-
-  async #flushOnShutdown(): Promise<void> {
-    // First, to abort the handlers' transactions: they may hold all connections, and the next steps need one.
-    this.#giveUpRunning();
-    await this.#stalls.close();
-    await this.#watcher.close([...this.#interrupted.values()]);
-
-    await this.#loops;
-    const attempts = [...this.#interrupted.values()].map(run => run.attempt);
-    const deadline = this.#shutdownDeadline.signal;
-    const recovered = await recoverInterrupted(this.#host, this.#lease.executorId, attempts, deadline);
-    const unsettled = await this.#settler.close(deadline);
-    await this.#statistics.close();
-
-    await this.#unsubscribe();
-    this.#released.abort();
-    await this.#renewing;
-    await this.#lease.close();
-    this.#host.events.emit({ event: 'executor_stopped', executorId: this.#lease.executorId, recovered, unsettled });
   }
 
   #begin(attempt: Attempt): void {
@@ -281,15 +228,5 @@ export class StartedExecutor<Em> {
 
   #knows(token: string): boolean {
     return [this.#running, this.#settler, this.#interrupted].some(held => held.has(token));
-  }
-
-  /** Marks the running attempts as lost, so that their handlers can no longer change their jobs. */
-  #giveUpRunning(): void {
-    for (const run of [...this.#running]) {
-      run.lose();
-      run.end();
-      this.#interrupted.set(run.token, run);
-      this.#running.remove(run);
-    }
   }
 }
