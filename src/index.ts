@@ -250,7 +250,8 @@ export type {
   Resumption,
   Missed,
 } from './core/contracts/recurring-store.ts';
-export type { RecurringControl, RecurringOptions } from './control/recurring/recurring-control.ts';
+export type { RecurringControl } from './control/recurring/recurring-control.ts';
+export type { RecurringIntervalOptions, RecurringOptions } from './core/recurring/recurring-options.ts';
 export type { RecurringPage, RecurringPageOptions } from './control/recurring/recurring-page.ts';
 export type { OccurrencesOption, RecurringSnapshot } from './control/recurring/recurring-snapshot.ts';
 // Logic that all stores share, for use in a custom store.

@@ -4,7 +4,7 @@ import { checkRegistered, warnIfEntityListsDiffer } from './adapter/sql/register
 import { acceptedBy } from './core/job/accepted-submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
 import { adminOf, type Admin } from './control/admin.ts';
-import { controlOf, type ScopedJobs } from './control/control.ts';
+import { controlOf, type ScopedJobs, type TransactionControl } from './control/control.ts';
 import type { AnyDefinition } from './core/job/definition.ts';
 import { deadLettersOf, type DeadLetters } from './control/dead-letters/dead-letters.ts';
 import { registerHandler, type RegisteredHandler } from './core/attempts/handler.ts';
@@ -20,7 +20,6 @@ import { outboxControlOf } from './control/messages/outbox-control.ts';
 import { WithoutScope } from './control/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from './control/monitoring/health.ts';
 import type { RecurringControl } from './control/recurring/recurring-control.ts';
-import type { JobControl } from './control/jobs/job-control.ts';
 import type { ControlStores, WithStores } from './control/with-stores.ts';
 import { queueControlOf, type QueueControl } from './control/queue-control.ts';
 import { checkKnown } from './core/basics/known-options.ts';
@@ -208,7 +207,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   /**
    * Reads and controls jobs of the scope `''` in the open transaction of `em`. For another scope use `scope(s).in(em)`.
    */
-  in(em: EntityManager): JobControl {
+  in(em: EntityManager): TransactionControl {
     return this.scope('').in(em);
   }
 

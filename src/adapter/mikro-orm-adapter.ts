@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { JobControl } from '../control/jobs/job-control.ts';
+import type { TransactionControl } from '../control/control.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
@@ -168,7 +168,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /** `jobs.scope(…).in(em)`: job operations such as `cancel()` that run in the open transaction of `em`. */
-  controlIn(em: EntityManager, scope: string): JobControl {
+  controlIn(em: EntityManager, scope: string): TransactionControl {
     return controlInTransaction(this.#callers, em, scope);
   }
 

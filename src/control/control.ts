@@ -8,7 +8,7 @@ import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { asOption } from '../core/job/option-checks.ts';
-import { recurringControlOf, type RecurringControl } from './recurring/recurring-control.ts';
+import { recurringControlOf, type RecurringControl, type RecurringWrites } from './recurring/recurring-control.ts';
 import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters/dead-letters.ts';
 import type { Duration } from '../core/basics/duration.ts';
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
@@ -83,7 +83,13 @@ export interface ScopedJobs<Em> extends Control {
    * @param em as for `jobs.stage()`
    * @throws TransactionRequiredError, EntityManagerMismatchError when one of the methods is called, before any SQL
    */
-  in(em: Em): JobControl;
+  in(em: Em): TransactionControl;
+}
+
+/** Reads and controls the jobs of one scope in the application's open transaction. */
+export interface TransactionControl extends JobControl {
+  /** Creates, updates and removes recurring jobs together with your own rows. */
+  readonly recurring: RecurringWrites;
 }
 
 export function controlOf(scope: string, withStores: WithStores, clock: Clock): Control {

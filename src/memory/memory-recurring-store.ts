@@ -18,6 +18,7 @@ import { insertOrGet } from './operations/insert-or-get.ts';
 import { keyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
+import { isDeclared } from '../core/recurring/declared-schedule.ts';
 import { occurrencesOf } from '../core/recurring/occurrences-of.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 import type { StoredJob } from './tables/stored-job.ts';
@@ -44,7 +45,7 @@ export class MemoryRecurringStore implements RecurringStore {
     const kept = new Set(jobs.map(({ id }) => id));
     const removed = this.#database.atomically(() => {
       jobs.forEach(job => this.#upsert(job));
-      const others = this.#inScope(scope).filter(({ id }) => !kept.has(id));
+      const others = this.#inScope(scope).filter(job => !kept.has(job.id) && !isDeclared(job));
       others.forEach(other => this.#database.recurring.delete(keyOf(other)));
 
       return others.map(({ id }) => id);

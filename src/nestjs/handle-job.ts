@@ -1,6 +1,13 @@
+import { systemClock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { HandlerResult } from '../core/attempts/handler.ts';
-import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
+import { checkDefinition, type AnyDefinition, type PayloadInput } from '../core/job/definition.ts';
+import { declaredSchedule, type DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
+import {
+  scheduleOptions,
+  type RecurringIntervalOptions,
+  type RecurringOptions,
+} from '../core/recurring/recurring-options.ts';
 import type { JobOf } from '../jobs.ts';
 import { recordMethod } from './method-metadata.ts';
 
@@ -14,6 +21,12 @@ export interface HandleJobOptions {
   readonly contextName?: string;
 }
 
+/** The schedule of a handler, as for `jobs.recurring.upsert()`, and the payload of its jobs. */
+type ScheduleOptions<Input> = (Omit<RecurringOptions, 'job'> | Omit<RecurringIntervalOptions, 'job'>) &
+  (Record<never, never> extends Input ? { readonly payload?: Input } : { readonly payload: Input });
+
+type NoSchedule = Partial<Record<(typeof scheduleOptions)[number] | 'payload', undefined>>;
+
 type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => HandlerResult | Promise<HandlerResult>;
 
 /**
@@ -21,17 +34,33 @@ type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => HandlerR
  * context, so injected EntityManagers and repositories work as in an HTTP request. Request-scoped providers are
  * instantiated per attempt, and their `REQUEST` is the job.
  *
+ * With `cron` or `every`, it also declares a recurring job, whose `payload` defaults to `{}`. Each occurrence runs once
+ * across all instances, for as long as one of them has the decorator.
+ *
  * @throws InvalidOptionError for an invalid definition or option, or on a static method
+ * @throws InvalidSubmissionError if `payload` doesn't match the definition's schema
  */
-export function HandleJob<D extends AnyDefinition>(definition: D, options: HandleJobOptions = {}) {
+export function HandleJob<D extends AnyDefinition>(
+  definition: D,
+  options: HandleJobOptions & (ScheduleOptions<PayloadInput<D>> | NoSchedule) = {},
+) {
   checkDefinition(definition);
-  const { transactional = false, contextName } = checkKnown(options, ['transactional', 'contextName']);
+  checkKnown(options, ['transactional', 'contextName', ...scheduleOptions, 'payload']);
+  const { transactional: isTransactional = false, contextName, ...others } = options;
+  const schedule = scheduleOf(definition, others);
 
   return <M extends HandlerMethod<D>>(
     target: object,
     name: string | symbol,
     _descriptor: TypedPropertyDescriptor<M>,
   ): void => {
-    recordMethod('@HandleJob', target, name, { kind: 'job', definition, isTransactional: transactional, contextName });
+    recordMethod('@HandleJob', target, name, { kind: 'job', definition, isTransactional, schedule, contextName });
   };
+}
+
+function scheduleOf(definition: AnyDefinition, options: { readonly payload?: unknown }): DeclaredSchedule | undefined {
+  const { payload = {}, ...schedule } = options;
+  const isScheduled = Object.values(options).some(value => value !== undefined);
+
+  return isScheduled ? declaredSchedule(definition, payload, schedule, systemClock.now()) : undefined;
 }

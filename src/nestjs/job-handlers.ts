@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { HandlerResult, RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
+import { declaredBy, withSchedule } from '../core/recurring/declared-schedule.ts';
 import type { Jobs } from '../jobs.ts';
 import type { DiscoveredMethod } from './discover-methods.ts';
 import type { JobMethodMetadata } from './method-metadata.ts';
@@ -40,7 +41,13 @@ export function jobHandlers(
     throw new InvalidOptionError('definitions', 'each have a `@HandleJob` method', missing.join(', '));
   }
 
-  return methods.map(method => jobs.handler(method.metadata.definition, handlerFunction(method)));
+  const handlers = methods.map(method => {
+    return withSchedule(jobs.handler(method.metadata.definition, handlerFunction(method)), method.metadata.schedule);
+  });
+  // Also fails the startup of a process without executors.
+  declaredBy(handlers);
+
+  return handlers;
 }
 
 function handlerFunction({ metadata, call }: DiscoveredMethod<JobMethodMetadata>): (job: AnyJob) => Result {

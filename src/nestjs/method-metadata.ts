@@ -1,5 +1,6 @@
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
 
 /** The metadata that `@HandleJob` or `@ConsumeMessage` records for a method. */
 export type MethodMetadata = JobMethodMetadata | ConsumerMethodMetadata;
@@ -8,6 +9,7 @@ export interface JobMethodMetadata {
   readonly kind: 'job';
   readonly definition: AnyDefinition;
   readonly isTransactional: boolean;
+  readonly schedule: DeclaredSchedule | undefined;
   readonly contextName: string | undefined;
 }
 

@@ -7,8 +7,8 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { ClaimAnswer, JobStore } from '../core/contracts/job-store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { Micros } from '../core/basics/time.ts';
-import { fireDue } from '../executor/maintenance/fire-due.ts';
-import { FiringPass } from '../executor/maintenance/firing-pass.ts';
+import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
+import { Scheduler } from '../executor/maintenance/scheduler.ts';
 import { HandlerList } from '../executor/attempts/handler-list.ts';
 import { resolveAwaiting } from '../executor/maintenance/resolve-awaiting.ts';
 import { DrainLimitError } from './drain-limit-error.ts';
@@ -77,19 +77,15 @@ export class Drain<Em> {
     });
   }
 
-  /** Does an executor's maintenance: fires recurring jobs and resolves job dependencies. */
+  /** Does an executor's maintenance: writes declared schedules, fires recurring jobs and resolves job dependencies. */
   async #maintain({ recurring }: TestStores, store: JobStore): Promise<void> {
     const { clock, logger } = this.#bench;
     const events = new EventStream(logger);
-    const pass = new FiringPass();
-    let nextFireAt;
-    do {
-      const fired = await fireDue({ store: recurring, clock, events }, undefined, pass);
-      if (fired.errors.length > 0) {
-        throw fired.errors[0];
-      }
-      nextFireAt = fired.nextFireAt;
-    } while (nextFireAt !== null && nextFireAt <= clock.now());
+    const declared = new DeclaredSchedules(this.#handlers.schedules, { recurring, clock, logger });
+    const errors = await new Scheduler({ store: recurring, declared, clock, events, intervalMs: 0 }).fireOnce();
+    if (errors.length > 0) {
+      throw errors[0];
+    }
 
     await resolveAwaiting(store);
   }

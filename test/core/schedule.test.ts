@@ -103,7 +103,7 @@ describe('rejected', () => {
     expect(new Schedule('*/45 2 * 10 SUN#1', 'Australia/Lord_Howe').next(0)).not.toBeNull();
   });
 
-  test.each(['0 25 * * *', '60 * * * *', '* * 0 * *', '* * 32 * *', '* * * 13 *', '* * * * 8', 'x * * * *', '*/0 * * * *', '5-1 * * * *', '', '* * * *', '* * * * * * *', '@daily', '2026-01-01T00:00:00', `0 0 ${'1,'.repeat(200)}1 * *`])('%s, which is not a cron expression', cron => {
+  test.each(['0 25 * * *', '60 * * * *', '* * 0 * *', '* * 32 * *', '* * * 13 *', '* * * * 8', 'x * * * *', '*/0 * * * *', '5-1 * * * *', '', '* * * *', '* * * * * * *', '@reboot', '2026-01-01T00:00:00', `0 0 ${'1,'.repeat(200)}1 * *`])('%s, which is not a cron expression', cron => {
     expect(() => new Schedule(cron, 'UTC')).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option: 'cron', value: cron }));
   }); // prettier-ignore
 

@@ -58,7 +58,7 @@ export function transactionParts(
       reach: hints.reach,
       subscribe: listener => hints.subscribe(listener),
       send: hint => {
-        return hint.kind === 'cancel'
+        return hint.kind === 'cancel' || hint.kind === 'recurring'
           ? commits.afterCommit(transaction, () => hints.send(hint))
           : commits.addPostCommitWork(transaction, session.tables, { lanes: 'anywhere' });
       },

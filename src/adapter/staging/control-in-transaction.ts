@@ -1,26 +1,33 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { jobControlOf, type JobControl } from '../../control/jobs/job-control.ts';
+import type { TransactionControl } from '../../control/control.ts';
+import { jobControlOf } from '../../control/jobs/job-control.ts';
+import { recurringControlOf } from '../../control/recurring/recurring-control.ts';
+import type { ControlStores, WithStores } from '../../control/with-stores.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { callInTransaction } from './call-in-transaction.ts';
-import { storeInTransaction, type CallerDeps } from './caller-transaction.ts';
+import { storeInTransaction, transactionParts, type CallerDeps } from './caller-transaction.ts';
 import { freeLostConnections } from '../connection/free-lost-connections.ts';
+import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { serialize } from '../transactions/serialize.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
+
+type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events'>>;
 
 /**
  * Implements `jobs.scope(…).in(em)`: job operations such as `cancel()` in the application's open transaction. Executors
  * and event listeners are notified after the outermost commit.
  */
-export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): JobControl {
+export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): TransactionControl {
   const { em: own, parts, commits, events } = callers;
-  const withStores: Parameters<typeof jobControlOf>[1] = async (operation, work) => {
+  const inTransaction: WithTransactionStores = async (operation, work) => {
     const em = stagingTransaction(given, own, {
       operation: `in(em).${operation}`,
       call: 'jobs.scope(…).in(em)',
       otherwise: 'Outside a transaction, omit `in(em)`.',
     });
     const jobs = storeInTransaction(parts, commits, em);
+    const recurring = new MikroOrmRecurringStore(transactionParts(parts, commits, em));
     const eventsAfterCommit = {
       isHeard: events.isHeard,
       emit: (event: Parameters<EventStream['emit']>[0]) => commits.afterCommit(em, () => events.emit(event)),
@@ -29,9 +36,14 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
     const transaction = em.getTransactionContext<DriverTransaction>()!;
     return serialize(transaction, async () => {
       await freeLostConnections(own, transaction);
-      return work({ jobs, events: eventsAfterCommit });
+      return work({ jobs, recurring, events: eventsAfterCommit });
     });
   };
+  const withStores: WithTransactionStores = (operation, work) => {
+    return callInTransaction(callers, given, () => inTransaction(operation, work));
+  };
+  const control = jobControlOf(scope, withStores);
+  const { upsert, remove } = recurringControlOf(control.scope, withStores, parts.clock);
 
-  return jobControlOf(scope, (operation, work) => callInTransaction(callers, given, () => withStores(operation, work)));
+  return Object.freeze({ ...control, recurring: Object.freeze({ upsert, remove }) });
 }

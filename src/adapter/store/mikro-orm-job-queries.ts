@@ -191,6 +191,7 @@ function toExecutorSnapshot(row: Row): ExecutorSnapshot {
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     running: Number(row.running),
+    ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),
   });
 }

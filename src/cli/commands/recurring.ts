@@ -28,18 +28,20 @@ const list: Command = {
       return exitCodes.ok;
     }
 
+    const executors = recurring.some(job => job.isDeclared) ? await jobs.admin.executors() : [];
+    const declaredIds = executors.flatMap(({ schedules = [] }) => schedules);
     stdout.line(databaseLabel(invocation), ` · ${formatCount(recurring.length, 'recurring job')}`);
     stdout.table(
       recurring.length === 0
         ? []
-        : ['ID', 'SCOPE', 'CRON', 'TIME ZONE', 'NAME', 'NEXT RUN', 'LAST RUN', ''].map(title => ({ title })),
+        : ['ID', 'SCOPE', 'SCHEDULE', 'TIME ZONE', 'NAME', 'NEXT RUN', 'LAST RUN', ''].map(title => ({ title })),
       recurring.map(job => [
         job.id,
         job.scope,
-        job.cron,
-        job.timeZone,
+        job.every === undefined ? job.cron : `every ${job.every}`,
+        job.every === undefined ? job.timeZone : '',
         nameOf(job),
-        job.isPaused ? styled('yellow', 'paused') : formatTime(job.nextFireAt, terminal.now()),
+        nextRunOf(job, declaredIds, terminal.now()),
         formatTime(job.lastFireAt, terminal.now()),
         job.lastState === null ? '' : stateOf(job.lastState),
       ]),
@@ -47,6 +49,16 @@ const list: Command = {
     return exitCodes.ok;
   },
 };
+
+function nextRunOf({ id, isPaused, isDeclared, nextFireAt }: RecurringSnapshot, declaredIds: string[], now: number) {
+  if (isPaused) {
+    return styled('yellow', 'paused');
+  }
+
+  return isDeclared && !declaredIds.includes(id)
+    ? styled('yellow', 'no executor declares it')
+    : formatTime(nextFireAt, now);
+}
 
 interface Action {
   readonly name: string;

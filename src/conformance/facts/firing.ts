@@ -245,10 +245,12 @@ export const firing = group('Firing', [
 
     for (let round = 0; round < 8; round++) {
       const expected = clock.now() + round * hour;
-      const [, answer] = await Promise.all([
+      const [, first] = await Promise.all([
         a!.recurring.upsertRecurring({ ...job, nextFireAt: clock.now() }),
         b!.recurring.fire(aFiring(job, expected)),
       ]);
+      // A store may skip the row while the upsert has it locked.
+      const answer = first.won ? first : await b!.recurring.fire(aFiring(job, expected));
 
       assert.deepEqual(answer, { won: true, created: 1 });
       assertHas(await on.recurring.getRecurring(keyOf(job)), { nextFireAt: expected + hour, lastFireAt: expected });

@@ -7,6 +7,7 @@ import { dateOf, type Micros } from '../../core/basics/time.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
 import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
+import { mostOverdue } from '../recurring/most-overdue.ts';
 import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
 import { isMessagingProblem } from '../../core/events/messaging-problems.ts';
@@ -154,7 +155,7 @@ async function readFacts(
   const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
   const mayBeStalled = lanes.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
   const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
-  const dueRecurring = await readIfGranted('recurring', () => recurring.dueRecurring(1));
+  const firstDueRecurring = await readIfGranted('recurring', () => mostOverdue(recurring, executors));
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
@@ -168,7 +169,7 @@ async function readFacts(
     lag: lagOf(backlog, settings),
     orphans,
     justFinished,
-    firstDueRecurring: dueRecurring?.due[0],
+    firstDueRecurring,
     failed,
     outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
     reported: messagingProblems?.current ?? [],

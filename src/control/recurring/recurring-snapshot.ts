@@ -1,6 +1,8 @@
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
 import type { Overlap, RecurringJob, Missed } from '../../core/contracts/recurring-store.ts';
+import { isDeclared } from '../../core/recurring/declared-schedule.ts';
+import { formatInterval, intervalSeconds } from '../../core/recurring/interval.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
@@ -9,7 +11,12 @@ import type { JobState } from '../../core/job/states.ts';
 export interface RecurringSnapshot {
   readonly scope: string;
   readonly id: string;
+  /** The cron expression, with aliases expanded. For an interval, its seconds: `'@every 5400s'`. */
   readonly cron: string;
+  /** The interval, such as `'1h30m'`. Absent for a cron expression. */
+  readonly every?: string;
+  /** Present if `@HandleJob` declares it. It then fires only while an executor lists its id in `schedules`. */
+  readonly isDeclared?: true;
   readonly timeZone: string;
   readonly name: string;
   readonly version: string;
@@ -55,11 +62,14 @@ export function recurringSnapshotOf(job: RecurringJob, now: Micros, count: numbe
     lastState,
     lastJobId,
   } = job;
+  const seconds = intervalSeconds(cron);
 
   return Object.freeze({
     scope,
     id,
     cron,
+    ...(seconds !== null && { every: formatInterval(seconds) }),
+    ...(isDeclared(job) && { isDeclared: true as const }),
     timeZone,
     name: template.name,
     version: template.version,

@@ -61,7 +61,7 @@ export interface Firing {
 }
 
 export interface FireAnswer {
-  /** Whether this call advanced the recurring job. */
+  /** Whether this call advanced the recurring job. A store may skip one that another transaction has locked. */
   readonly won: boolean;
   /** How many jobs it created. */
   readonly created: number;

@@ -2,6 +2,8 @@ import { Cron } from 'croner';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { microsOf, type Micros } from '../basics/time.ts';
 import type { Missed } from '../contracts/recurring-store.ts';
+import { expandCron } from './expand-cron.ts';
+import { intervalSeconds } from './interval.ts';
 
 /**
  * An occurrence (a time that the cron expression matches) counts as missed if no executor checked for it within this
@@ -10,33 +12,51 @@ import type { Missed } from '../contracts/recurring-store.ts';
 const missedAfterMicros: Micros = 60_000_000;
 const maxMissed = 1000;
 
+/** The times at which a schedule fires. */
+interface Times {
+  next(after: Micros): Micros | null;
+  /** Returns the last occurrence before `before`, which is a whole second. */
+  previous(before: Micros): Micros | null;
+}
+
 /**
- * The schedule of a recurring job: a cron expression in a time zone. It has five fields, or six with seconds first. If
- * both day fields are restricted, either may match, as in standard cron.
+ * The schedule of a recurring job: an interval (`@every 5400s`), or a cron expression in a time zone. An expression has
+ * five fields, or six with seconds first. If both day fields are restricted, either may match, as in standard cron.
  *
  * Daylight saving time: a fixed time (seconds, minutes and hours are numbers, lists or ranges) that is skipped fires at
  * the first instant after the gap, and fires once in a repeated hour. With `*` or a step in one of those fields,
  * skipped times don't fire and repeated times fire twice.
  */
 export class Schedule {
-  readonly #cron: Cron;
+  readonly #times: Times;
 
   /** @throws InvalidOptionError for an invalid expression or time zone, or an expression that never matches */
   constructor(cron: string, timeZone: string) {
-    this.#cron = parsed(cron, timeZone);
+    const seconds = intervalSeconds(cron);
+    if (seconds !== null && timeZone !== 'UTC') {
+      throw new InvalidOptionError('timeZone', 'be omitted for an interval, which ignores time zones', timeZone);
+    }
+
+    this.#times = seconds === null ? cronTimes(parsed(cron, timeZone)) : intervalTimes(seconds * 1_000_000);
   }
 
   /** Returns the first occurrence after this time, or null if there is none. */
   next(after: Micros): Micros | null {
-    // The cron library, croner, strips milliseconds, so the search starts at the first whole second after `after`.
-    const run = this.#cron.nextRun(new Date(Math.floor(after / 1000)));
-
-    return run === null ? null : microsOf(run);
+    return this.#times.next(after);
   }
 
   /** Returns the next `count` occurrences after this time. */
   occurrences(after: Micros, count: number): Micros[] {
-    return this.#cron.nextRuns(count, new Date(Math.floor(after / 1000))).map(microsOf);
+    const runs: Micros[] = [];
+    while (runs.length < count) {
+      const run = this.next(runs.at(-1) ?? after);
+      if (run === null) {
+        break;
+      }
+      runs.push(run);
+    }
+
+    return runs;
   }
 
   /**
@@ -72,20 +92,13 @@ export class Schedule {
   #past(nextFireAt: Micros, now: Micros, count: number): Micros[] {
     const runs: Micros[] = [];
     // Search back from the next whole second: croner strips milliseconds here too, and would skip the current one.
-    let run = this.#previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
+    let run = this.#times.previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
     while (run !== null && run >= nextFireAt && runs.length < count) {
       runs.push(run);
-      run = this.#previous(run);
+      run = this.#times.previous(run);
     }
 
     return runs.length === 0 ? [nextFireAt] : runs.reverse();
-  }
-
-  /** Returns the last occurrence before `before`, which is a whole second. */
-  #previous(before: Micros): Micros | null {
-    const [run] = this.#cron.previousRuns(1, new Date(before / 1000));
-
-    return run === undefined ? null : microsOf(run);
   }
 }
 
@@ -108,10 +121,30 @@ export function checkedMissed(missed: unknown): Missed {
   return Object.freeze({ upTo: upTo as number });
 }
 
-function parsed(cron: string, timeZone: string): Cron {
+/** The multiples of the interval since the Unix epoch, so that all processes agree without a stored start time. */
+function intervalTimes(interval: Micros): Times {
+  return {
+    next: after => after - (after % interval) + interval,
+    previous: before => before - (before % interval || interval),
+  };
+}
+
+function cronTimes(cron: Cron): Times {
+  const microsOrNull = (run: Date | null | undefined) => (run ? microsOf(run) : null);
+
+  return {
+    // The cron library, croner, strips milliseconds, so the search starts at the first whole second after `after`.
+    next: after => microsOrNull(cron.nextRun(new Date(Math.floor(after / 1000)))),
+    previous: before => microsOrNull(cron.previousRuns(1, new Date(before / 1000))[0]),
+  };
+}
+
+function parsed(typed: string, timeZone: string): Cron {
   checkZone(timeZone);
+  const cron = expandCron(typed);
   if (typeof cron !== 'string' || cron.length > 255 || ![5, 6].includes(cron.trim().split(/\s+/).length)) {
-    throw new InvalidOptionError('cron', 'be a cron expression of five fields, or six with seconds first', cron);
+    const rule = `be a cron expression of five fields, or six with seconds first, or an alias such as '@daily'`;
+    throw new InvalidOptionError('cron', `${rule} (for an interval, use \`every\`)`, typed);
   }
   // croner reads a string with a colon as the date of a single run. Without a year, it is a mistyped expression.
   if (cron.includes(':') && !/\b\d{4}\b/.test(cron)) {
@@ -127,10 +160,12 @@ function parsed(cron: string, timeZone: string): Cron {
       return schedule;
     }
   } catch (error) {
-    throw new InvalidOptionError('cron', `be a valid cron expression (${(error as Error).message})`, cron);
+    const { message } = error as Error;
+    const advice = message.includes('steps cannot be greater') ? '; for a longer interval, use `every`' : '';
+    throw new InvalidOptionError('cron', `be a valid cron expression (${message}${advice})`, typed);
   }
 
-  throw new InvalidOptionError('cron', 'match at least one date', cron);
+  throw new InvalidOptionError('cron', 'match at least one date', typed);
 }
 
 /** Matches a minutes field that fires in both halves of an hour: `*`, or a step below 60. */

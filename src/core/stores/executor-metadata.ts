@@ -19,6 +19,8 @@ export type ExecutorMetadata = {
   readonly concurrency: number;
   /** Each failure job is listed once, however many definitions share it. */
   readonly failureJobs?: readonly StoredFailureJob[];
+  /** The ids of the recurring jobs that its handlers declare. */
+  readonly schedules?: readonly string[];
 };
 
 /** `of` has the positions in `definitions` of those with this `onFailure`. Options equal to `omitted` are left out. */

@@ -11,13 +11,14 @@ import type { Context, Page } from './page.ts';
 
 export const recurringPage: Page = {
   menu: 'Recurring',
-  description: 'Cron schedules with their next and last run',
+  description: 'Cron schedules and intervals with their next and last run',
   show: async context => {
     const { recurring, next } = await recurringIn(context);
+    const undeclared = await undeclaredAmong(recurring, context);
 
     return {
       title: 'Recurring jobs',
-      body: html`<div data-live="recurring">${recurring.length === 0 ? emptyState : tableOf(context, recurring)}</div>
+      body: html`<div data-live="recurring">${recurring.length === 0 ? emptyState : tableOf(context, recurring, undeclared)}</div>
         <p class="pager quiet">“Run now” doesn’t change the next run. Edit schedules in the application’s code: its next startup would overwrite a change made here.</p>
         ${next !== null && html`<nav class="pager" aria-label="More recurring jobs"><a class="button" href="${linkWith(context.query, { cursor: next, told: null })}">Next page</a></nav>`}`, // prettier-ignore
     };
@@ -44,14 +45,28 @@ async function recurringIn({ access, authorized, query }: Context): Promise<List
   return { recurring, next: null };
 }
 
-function tableOf(context: Context, rows: readonly RecurringSnapshot[]): Html {
+/** The declared schedules that no active executor fires. Only users with access to all scopes may read executors. */
+async function undeclaredAmong(
+  recurring: readonly RecurringSnapshot[],
+  { access, authorized }: Context,
+): Promise<RecurringSnapshot[]> {
+  const declared = recurring.filter(({ isDeclared, isPaused }) => isDeclared && !isPaused);
+  if (declared.length === 0 || access.scopes !== 'all') {
+    return [];
+  }
+
+  const executors = await authorized.allScopes().admin.executors();
+  return declared.filter(({ id }) => !executors.some(({ schedules }) => schedules?.includes(id)));
+}
+
+function tableOf(context: Context, rows: readonly RecurringSnapshot[], undeclared: readonly RecurringSnapshot[]): Html {
   return table({
     caption: 'Recurring jobs',
     rows,
     columns: [
       { label: 'Recurring job', kind: 'main', cell: nameOf },
-      { label: 'Schedule', kind: 'small', cell: ({ cron, timeZone }) => html`<code>${untrustedText(cron)}</code> <span class="sub">${untrustedText(timeZone)}</span>` },
-      { label: 'Next run', kind: 'wide', cell: job => nextOf(job, context.now) },
+      { label: 'Schedule', kind: 'small', cell: scheduleOf },
+      { label: 'Next run', kind: 'wide', cell: job => (undeclared.includes(job) ? undeclaredNote : nextOf(job, context.now)) },
       { label: 'Last run', kind: 'small', cell: job => lastOf(job, context.now) },
       { label: 'Actions', kind: 'actions', cell: job => buttonsFor(context, job) },
     ],
@@ -63,6 +78,18 @@ function nameOf({ scope, id, name, version, queue }: RecurringSnapshot): Html {
   return html`<a class="id" href="${href}">${untrustedText(id)}</a>
     <span class="sub">${scope !== '' && html`${untrustedText(scope)} · `}${untrustedText(`${name}@${version}`)} · ${untrustedText(queue)}</span>`; // prettier-ignore
 }
+
+function scheduleOf({ cron, every, timeZone }: RecurringSnapshot): Html {
+  return every === undefined
+    ? html`<code>${untrustedText(cron)}</code> <span class="sub">${untrustedText(timeZone)}</span>`
+    : html`every
+      ${every
+        .replace(/(\d+)(\D)/g, '$1 $2 ')
+        .replace('m', 'min')
+        .trim()}`;
+}
+
+const undeclaredNote = html`${badge('inactive', 'warn')} <span class="sub">No running executor declares it.</span>`;
 
 function nextOf({ isPaused, occurrences: [first, ...others], timeZone }: RecurringSnapshot, now: Date): Content {
   if (isPaused) {
@@ -105,7 +132,7 @@ function buttonsFor({ access }: Context, { scope, id, isPaused }: RecurringSnaps
 
 const emptyState = empty({
   title: 'No recurring jobs',
-  text: 'Jobs that run on a cron schedule appear here.',
+  text: 'Jobs that run on a cron schedule or at an interval appear here.',
   code: `await jobs.recurring.upsert('nightly-report', {\n  cron: '0 3 * * *',\n  timeZone: 'Europe/Berlin',\n  job: buildReport.create({}, { id: 'nightly-report' }),\n});`,
 });
 

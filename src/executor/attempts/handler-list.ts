@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
-import { definitionsMetadata } from '../../core/stores/executor-metadata.ts';
+import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
+import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
 interface Definition {
   readonly name: string;
@@ -11,7 +12,9 @@ interface Definition {
 export class HandlerList<Em> {
   readonly definitions: readonly Definition[];
   /** What the executor's row says about the definitions. */
-  readonly metadata: ReturnType<typeof definitionsMetadata>;
+  readonly metadata: ReturnType<typeof definitionsMetadata> & Pick<ExecutorMetadata, 'schedules'>;
+  /** The schedules that the handlers declare. */
+  readonly schedules: readonly DeclaredSchedule[];
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
   /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */
@@ -24,7 +27,11 @@ export class HandlerList<Em> {
       this.#add(handler);
     }
     const all = [...this.#byName.values()].flatMap(byVersion => [...byVersion.values()]);
-    this.metadata = definitionsMetadata(all.map(({ definition }) => definition));
+    this.schedules = declaredBy(all);
+    this.metadata = {
+      ...definitionsMetadata(all.map(({ definition }) => definition)),
+      ...(this.schedules.length > 0 && { schedules: this.schedules.map(({ id }) => id) }),
+    };
     this.definitions = this.metadata.definitions;
   }
 

@@ -8,8 +8,10 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
+import type { DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
 import type { AttemptStatistics } from './attempt-statistics.ts';
 import { ClockCheck } from './clock-check.ts';
+import { DeclaredSchedules, pruneUndeclared } from './declared-schedules.ts';
 import type { LeaseKeeper } from './lease-keeper.ts';
 import { Maintenance, type MaintenancePart } from './maintenance.ts';
 import { Pruner } from './pruner.ts';
@@ -29,7 +31,8 @@ export interface BackgroundTasksParts {
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
-  readonly lease: Pick<LeaseKeeper, 'isOverdue'>;
+  readonly lease: Pick<LeaseKeeper, 'isOverdue' | 'executorId'>;
+  readonly handlers: { readonly schedules: readonly DeclaredSchedule[] };
   readonly unknown: Pick<UnknownAttempts, 'poll'>;
   readonly statistics: Pick<AttemptStatistics, 'flushIfDue'>;
   readonly clock: Clock;
@@ -58,7 +61,13 @@ export class BackgroundTasks {
     this.clockCheck = new ClockCheck({ ...parts, leaseMs });
     this.scheduleRepair = new ScheduleRepair({ ...parts, clockSkewMs });
     this.unserved = new UnservedWarning({ ...parts, graceMs: maintenanceIntervalMs / 3 });
-    this.scheduler = new Scheduler({ ...parts, store: parts.recurring, intervalMs: 2 * maintenanceIntervalMs });
+    const declared = new DeclaredSchedules(parts.handlers.schedules, parts);
+    this.scheduler = new Scheduler({
+      ...parts,
+      store: parts.recurring,
+      declared,
+      intervalMs: 2 * maintenanceIntervalMs,
+    });
     this.maintenance = new Maintenance(this.#steps(), maintenanceIntervalMs, parts.events, parts.problems);
   }
 
@@ -75,7 +84,7 @@ export class BackgroundTasks {
     return [
       { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed() },
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
-      { name: 'fire', every: 1, run: () => this.scheduleRepair.run() },
+      { name: 'fire', every: 1, run: () => this.#maintainSchedules() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
       { name: 'prune', every: 1, run: mayContinue => pruner.run(mayContinue) },
       { name: 'prune_keys', every: 120, run: mayContinue => auxiliaryPruner.pruneKeys(mayContinue) },
@@ -83,6 +92,12 @@ export class BackgroundTasks {
       { name: 'statistics', every: 1, run: () => statistics.flushIfDue() },
       { name: 'unserved', every: 1, run: () => this.unserved.run() },
     ];
+  }
+
+  async #maintainSchedules(): Promise<void> {
+    this.scheduler.redeclare();
+    await this.scheduleRepair.run();
+    await pruneUndeclared(this.scheduler.undeclared, { ...this.#parts, clockCheck: this.clockCheck });
   }
 
   /**

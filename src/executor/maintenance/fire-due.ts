@@ -59,7 +59,7 @@ export async function fireDue(
   };
 }
 
-/** @returns the firings that were stored, by this process or another */
+/** @returns the firings that didn't fail, including those that the store declined */
 async function fireGroups(
   parts: FiringParts,
   pass: FiringPass,
@@ -81,7 +81,11 @@ async function fireGroups(
       } else {
         pass.refused.delete(job);
         fired.push(firing);
-        emitFired(parts, firing, answer);
+        if (answer.won) {
+          emitFired(parts, firing, answer);
+        } else {
+          pass.lose(job);
+        }
       }
     }
   }
@@ -156,10 +160,8 @@ async function answersTo(
   }
 }
 
-function emitFired({ events }: FiringParts, { key, occurrences }: Firing, { won, created }: FireAnswer): void {
-  if (won) {
-    events.emit({ event: 'recurring_fired', ...key, created, skipped: occurrences.length - created });
-  }
+function emitFired({ events }: FiringParts, { key, occurrences }: Firing, { created }: FireAnswer): void {
+  events.emit({ event: 'recurring_fired', ...key, created, skipped: occurrences.length - created });
 }
 
 function soonest(times: ReadonlyArray<Micros | null>): Micros | null {

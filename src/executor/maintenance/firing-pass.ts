@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import { isDeclared } from '../../core/recurring/declared-schedule.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { RefusedFirings } from './refused-firings.ts';
@@ -9,14 +10,18 @@ const batch = 100;
 const maxSchedules = 1000;
 
 /**
- * Pages through the due recurring jobs until none is left. A pass tries each occurrence once, because a job that fails
- * to fire or is unreadable (such as one with a time zone that this process doesn't know) stays due and would otherwise
- * hide the jobs after it.
+ * Pages through the due recurring jobs until none is left. A pass tries each occurrence once, because some jobs stay
+ * due and would otherwise hide the jobs after them: those that fail to fire, are locked, are unreadable (as with a time
+ * zone that this process doesn't know), or are declared only by other executors.
  */
 export class FiringPass {
   readonly refused = new RefusedFirings();
   /** The recurring jobs that were tried and are still due, with the time of that occurrence. */
   readonly #skipped = new Map<string, Micros | null>();
+  /** The firings that the store declined: another executor was first, or the row is locked. */
+  readonly #lost = new Map<string, Micros | null>();
+  readonly #declaredIds: ReadonlySet<string>;
+  #undeclared: RecurringJob[] = [];
   /** Caches parsed cron expressions: parsing is the most expensive step here, and many jobs share an expression. */
   readonly #schedules = new Map<string, Schedule>();
   /** The unreadable schedules that were already reported, by job key. */
@@ -24,6 +29,21 @@ export class FiringPass {
   #broken = 0;
   #hasMore = false;
   #since: Micros = 0;
+
+  /** @param declaredIds the ids of the declared schedules that this pass may fire */
+  constructor(declaredIds: readonly string[] = []) {
+    this.#declaredIds = new Set(declaredIds);
+  }
+
+  /** The due declared schedules that this pass left to other executors. */
+  get undeclared(): readonly RecurringJob[] {
+    return this.#undeclared;
+  }
+
+  /** Whether the store declined a firing in this pass, so that its recurring job may still be due. */
+  get hasLost(): boolean {
+    return this.#lost.size > 0;
+  }
 
   /** When this pass began. */
   get since(): Micros {
@@ -50,6 +70,8 @@ export class FiringPass {
     if (!isContinuing) {
       this.refused.keepOnly(this.#skipped);
       this.#skipped.clear();
+      this.#lost.clear();
+      this.#undeclared = [];
       this.#broken = 0;
     }
 
@@ -58,7 +80,18 @@ export class FiringPass {
     this.#since = isContinuing ? this.#since : now;
     this.#hasMore = nextFireAt !== null && nextFireAt <= now;
 
-    return { due: due.filter(job => this.#skipped.get(keyText(job)) !== job.nextFireAt), nextFireAt };
+    const untried = () => due.filter(job => this.#skipped.get(keyText(job)) !== job.nextFireAt);
+    const undeclared = untried().filter(job => isDeclared(job) && !this.#declaredIds.has(job.id));
+    // Only a lost firing that is still due is skipped, because each skipped job makes the next queries longer.
+    const locked = due.filter(job => this.#lost.get(keyText(job)) === job.nextFireAt);
+    [...undeclared, ...locked].forEach(job => this.skip(job));
+    this.#undeclared.push(...undeclared);
+
+    return { due: untried(), nextFireAt };
+  }
+
+  lose(job: RecurringJob): void {
+    this.#lost.set(keyText(job), job.nextFireAt);
   }
 
   skip(job: RecurringJob): void {

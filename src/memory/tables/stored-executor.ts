@@ -35,6 +35,7 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     running,
+    ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),
   });
 }

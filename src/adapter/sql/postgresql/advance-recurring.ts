@@ -4,8 +4,9 @@ import { lastFired, recurringColumns } from '../recurring/recurring-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * Advances recurring jobs by compare-and-set, so only one concurrent caller fires each occurrence. Rows are locked in
- * key order, because several executors find the same ones due at once. The condition is rechecked under the lock.
+ * Advances recurring jobs by compare-and-set, so only one concurrent caller fires each occurrence. The condition is
+ * rechecked under the lock. Locked rows are skipped: an application's open transaction may hold one for any length of
+ * time, and must not delay the other schedules.
  */
 export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[]): Statement {
   return sql`
@@ -15,8 +16,7 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
         scope_hash varchar, id varchar, expected bigint, new_next bigint, new_last bigint
       )
       join ${t.recurring} r on r.scope_hash = m.scope_hash and r.id = m.id and r.next_fire_at = m.expected and not r.paused
-      order by r.scope_hash, r.id
-      for update of r
+      for update of r skip locked
     )
     update ${t.recurring}
     set next_fire_at = advanced.new_next, last_fire_at = ${lastFired}

@@ -1,4 +1,5 @@
 import type { PutBack, RecurringUpsert, Resumption } from '../../../core/contracts/recurring-store.ts';
+import { declaredMetadata } from '../../../core/recurring/declared-schedule.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { snapshotColumns } from '../job-columns.ts';
@@ -54,12 +55,13 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
   `;
 }
 
-/** Deletes the recurring jobs of a scope that aren't in `ids`. */
+/** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
 export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Statement {
   return sql`
     with kept(id) as (${values(ids.length === 0 ? [['']] : ids.map(id => [id]))})
     delete from ${t.recurring}
     where scope_hash = ${hash} and id not in (select id from kept)
+      and not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
     returning id
   `;
 }

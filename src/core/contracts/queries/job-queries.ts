@@ -98,6 +98,8 @@ export interface ExecutorSnapshot {
   /** The queues from which it takes jobs; null for all. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number | null;
+  /** The ids of the recurring jobs that its `@HandleJob` decorators declare. Absent if there are none. */
+  readonly schedules?: readonly string[];
   /** How many jobs it is running. */
   readonly running: number;
   /** Absent if it reports none. An executor that is no longer active keeps the last ones that it reported. */

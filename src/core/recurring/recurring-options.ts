@@ -1,0 +1,111 @@
+import type { Duration } from '../basics/duration.ts';
+import { InvalidOptionError } from '../basics/errors.ts';
+import type { JobKey } from '../basics/job-key.ts';
+import { checkKnown } from '../basics/known-options.ts';
+import type { Micros } from '../basics/time.ts';
+import type { Missed, Overlap, RecurringUpsert } from '../contracts/recurring-store.ts';
+import { checkedSubmission, type Submission } from '../job/submission.ts';
+import { expandCron } from './expand-cron.ts';
+import { storedInterval } from './interval.ts';
+import { checkedMissed, Schedule } from './schedule.ts';
+
+/** The schedule of a recurring (cron) job, and the job that it creates. */
+export interface RecurringOptions {
+  /**
+   * Five fields, or six with seconds first: `'0 3 * * *'`. Supports names, steps, ranges, lists and aliases such as
+   * `'@daily'`.
+   */
+  readonly cron: string;
+  readonly every?: undefined;
+  /** The IANA time zone of the expression. The machine's time zone is never used. @default 'UTC' */
+  readonly timeZone?: string;
+  /**
+   * How to handle missed occurrences: those that no executor fired within a minute of their time. `'one'`: one job for
+   * the latest. `'none'`: no job. `{ upTo }`: one job for each of the latest occurrences, up to that number.
+   * @default 'one'
+   */
+  readonly missed?: Missed;
+  /**
+   * While a job of an earlier occurrence is active, `'skip'` skips the occurrence and `'queue'` enqueues it anyway.
+   * @default 'queue'
+   */
+  readonly overlap?: Overlap;
+  /**
+   * The template for each job: a submission with the payload, queue and other options. Its id is ignored. It can't have
+   * a due time, a unique key or parents.
+   */
+  readonly job: Submission;
+}
+
+/** Like `RecurringOptions`, with a fixed interval instead of a cron expression. */
+export interface RecurringIntervalOptions extends Pick<RecurringOptions, 'missed' | 'overlap' | 'job'> {
+  /**
+   * The interval, in whole seconds: `'90m'`. It fires at the multiples of the interval since the Unix epoch, so the
+   * first run may come sooner than one interval after the upsert.
+   */
+  readonly every: Duration;
+  readonly cron?: undefined;
+  readonly timeZone?: undefined;
+}
+
+export const scheduleOptions = ['cron', 'every', 'timeZone', 'missed', 'overlap'] as const;
+
+/** Validates the options, and returns the values to store. @throws InvalidOptionError */
+export function upsertOf(
+  key: JobKey,
+  options: RecurringOptions | RecurringIntervalOptions,
+  now: Micros,
+): RecurringUpsert {
+  checkKnown(options, [...scheduleOptions, 'job']);
+  const { timeZone = 'UTC', missed = 'one', overlap = 'queue', job } = options;
+  const cron = cronOf(options);
+  const schedule = new Schedule(cron, timeZone);
+
+  return {
+    ...key,
+    cron: expandCron(cron),
+    timeZone,
+    template: checkedTemplate(key.scope, job),
+    missed: checkedMissed(missed),
+    overlap: checkedOverlap(overlap),
+    nextFireAt: schedule.next(now),
+  };
+}
+
+function cronOf({ cron, every, timeZone }: RecurringOptions | RecurringIntervalOptions): string {
+  if (every === undefined) {
+    return cron;
+  }
+  if (cron !== undefined) {
+    throw new InvalidOptionError('every', 'not be combined with `cron`', every);
+  }
+  if (timeZone !== undefined) {
+    throw new InvalidOptionError('timeZone', 'not be combined with `every`; for a local time, use `cron`', timeZone);
+  }
+
+  return storedInterval(every);
+}
+
+function checkedTemplate(scope: string, job: Submission): Submission {
+  const template = checkedSubmission(job);
+  if (template.scope !== scope) {
+    throw new InvalidOptionError('job.scope', `be '${scope}', the scope of the recurring job`, template.scope);
+  }
+  if (template.uniqueKey !== null || template.notBefore !== null || template.after.length > 0) {
+    throw new InvalidOptionError(
+      'job',
+      'have no `uniqueKey`, `notBefore`, `delay` or `after`, because each occurrence creates a separate job',
+      template.id,
+    );
+  }
+
+  return template;
+}
+
+function checkedOverlap(overlap: unknown): Overlap {
+  if (overlap !== 'queue' && overlap !== 'skip') {
+    throw new InvalidOptionError('overlap', `be 'queue' or 'skip'`, overlap);
+  }
+
+  return overlap;
+}

@@ -1,0 +1,123 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { compareTexts } from '../../core/basics/text.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import { isDeclared, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
+import { Schedule } from '../../core/recurring/schedule.ts';
+import type { ClockCheck } from './clock-check.ts';
+
+/** How long a declared schedule that no executor fires is kept, with its history, for a rollback. */
+const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
+
+export interface DeclaredSchedulesParts {
+  readonly recurring: Pick<RecurringStore, 'getRecurring' | 'upsertRecurring'>;
+  /** Lists the other executors. Without it, this one always writes. */
+  readonly store?: Partial<Pick<JobQueries, 'executors'>>;
+  readonly lease?: { readonly executorId: string };
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Stores the schedules that an executor's handlers declare. Of the active executors that declare one, only the most
+ * recently started writes it, so that two releases that run side by side don't overwrite each other.
+ */
+export class DeclaredSchedules {
+  readonly ids: readonly string[];
+  readonly #schedules: readonly DeclaredSchedule[];
+  readonly #parts: DeclaredSchedulesParts;
+  readonly #warned = new Set<string>();
+
+  constructor(schedules: readonly DeclaredSchedule[], parts: DeclaredSchedulesParts) {
+    this.ids = schedules.map(({ id }) => id);
+    this.#schedules = schedules;
+    this.#parts = parts;
+  }
+
+  /** Never rejects, and a failure of one schedule doesn't block the others. @returns the errors */
+  async write(): Promise<unknown[]> {
+    const errors: unknown[] = [];
+    const keep = (error: unknown) => void errors.push(error);
+
+    for (const schedule of (await this.#ownSchedules().catch(keep)) ?? []) {
+      await this.#writeIfChanged(schedule).catch(keep);
+    }
+    return errors;
+  }
+
+  async #ownSchedules(): Promise<readonly DeclaredSchedule[]> {
+    const { store, lease } = this.#parts;
+    if (this.#schedules.length === 0) {
+      return [];
+    }
+
+    const executors = [...((await store?.executors?.({ onlyActive: true })) ?? [])].sort(newestFirst);
+    return this.#schedules.filter(({ id }) => {
+      const newest = executors.find(({ schedules }) => schedules?.includes(id));
+      return newest === undefined || newest.id === lease?.executorId;
+    });
+  }
+
+  async #writeIfChanged(schedule: DeclaredSchedule): Promise<void> {
+    const { recurring, clock } = this.#parts;
+    const stored = await recurring.getRecurring(schedule);
+
+    if (stored !== null && !isDeclared(stored)) {
+      this.#warnOfTakenId(schedule.id);
+    } else if (stored === null || stored.unreadable !== undefined || settingsOf(stored) !== settingsOf(schedule)) {
+      const nextFireAt = new Schedule(schedule.cron, schedule.timeZone).next(clock.now());
+      await recurring.upsertRecurring({ ...schedule, nextFireAt });
+    }
+  }
+
+  #warnOfTakenId(id: string): void {
+    if (!this.#warned.has(id)) {
+      this.#warned.add(id);
+      this.#parts.logger.warn(
+        { event: 'schedule_id_taken', id },
+        `the schedule of a \`@HandleJob\` decorator is ignored, because the recurring job "${id}" was created by ` +
+          '`upsert()`; remove that recurring job to use the decorator',
+      );
+    }
+  }
+}
+
+export interface PruneUndeclaredParts {
+  readonly recurring: Pick<RecurringStore, 'getRecurring' | 'removeRecurring'>;
+  readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
+  readonly clock: Clock;
+}
+
+/**
+ * Deletes the declared schedules that are 30 days overdue, because no executor declares them any more.
+ * @param due the due schedules that this executor doesn't declare. Each is read again, as it may have changed since
+ */
+export async function pruneUndeclared(due: readonly RecurringJob[], parts: PruneUndeclaredParts): Promise<void> {
+  const { recurring, clockCheck, clock } = parts;
+
+  for (const job of due.filter(job => isAbandoned(job, clock.now()))) {
+    const time = await clockCheck.trustedTime();
+    const stored = await recurring.getRecurring(job);
+    if (time !== null && stored !== null && isAbandoned(stored, time.at)) {
+      await recurring.removeRecurring(job);
+    }
+  }
+}
+
+function isAbandoned(job: RecurringJob, now: Micros): boolean {
+  return isDeclared(job) && !job.isPaused && job.nextFireAt !== null && job.nextFireAt <= now - keptOverdue;
+}
+
+function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {
+  return b.startedAt.getTime() - a.startedAt.getTime() || compareTexts(a.id, b.id);
+}
+
+/** The settings that a decorator and its definition determine, in a form that can be compared. */
+function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSchedule): string {
+  const { name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs } = template;
+  const job = [name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs];
+
+  return JSON.stringify([cron, timeZone, missed, overlap, job]);
+}
