@@ -32,8 +32,8 @@ test('an inapplicable action names the alternative and exits with 1', async () =
     out: 'shop\n✗ a has no attempts left: use `resurrect` to retry it with new attempts\n',
   });
   expect(await operator.types('retry', '--state', 'failed')).toMatchObject({
-    code: 0,
-    out: 'shop: 0 failed jobs.\n3 jobs skipped, no attempts left: use `resurrect` to retry with new attempts.\n',
+    code: 1,
+    out: 'shop: 0 failed jobs would be retried with their remaining attempts.\n3 jobs skipped, no attempts left: use `resurrect` to retry with new attempts.\n',
   });
   expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });

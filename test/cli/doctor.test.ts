@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { jobEntities } from '../../src/index.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
 import { dropOrm, forEachDriver } from '../support/orm.ts';
 import { Operator } from './support/operator.ts';
@@ -20,6 +21,21 @@ forEachDriver(driver => {
 
     expect(others.flatMap(({ findings }) => findings)).toEqual([]);
     expect(others.filter(({ skipped }) => skipped !== null)).toEqual([]);
+  });
+
+  test('doctor says in one sentence that all tables are missing', async () => {
+    const empty = await createJobs(driver);
+    try {
+      for (const { meta } of jobEntities.toReversed()) {
+        await empty.orm.em.fork().execute(`drop table ${meta.tableName} ${driver === 'sqlite' ? '' : 'cascade'}`);
+      }
+
+      const { out } = await new Operator(whenMade(driver, () => empty)).types('doctor');
+
+      expect(out).toContain('✗ The tables are missing.\n    npx mikro-orm migration:create');
+    } finally {
+      await dropOrm(empty.orm);
+    }
   });
 
   test('doctor reports a missing index and a missing column, and nothing else', async () => {

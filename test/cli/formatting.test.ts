@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { shellQuote } from '../../src/cli/output/shell-quote.ts';
 import { closest } from '../../src/cli/options/closest.ts';
-import { parseSince } from '../../src/cli/options/parse-since.ts';
+import { parseTime } from '../../src/cli/options/parse-time.ts';
 import { formatDuration, formatTime } from '../../src/cli/output/format-time.ts';
 import { truncateTo, widthOf } from '../../src/cli/output/width.ts';
 
@@ -12,18 +12,35 @@ const now = at(24, 14, 2).getTime();
 
 test.each([
   ['30m', at(24, 13, 32)],
+  ['30min', at(24, 13, 32)],
+  [' 2 hours ago ', at(24, 12, 2)],
+  ['1h30m', at(24, 12, 32)],
+  ['1w', at(17, 14, 2)],
+  ['99999w', new Date(0)],
   ['1d', at(23, 14, 2)],
   ['13:40', at(24, 13, 40)],
   ['14:40', at(23, 14, 40)],
   ['2026-12-20', at(20, 0)],
   ['2026-12-20T10:00:00Z', new Date('2026-12-20T10:00:00Z')],
 ])('--since %s', (text, expected) => {
-  expect(parseSince(text, now)).toEqual(expected);
+  expect(parseTime('since', text, now)).toEqual(expected);
 });
 
-test.each(['', '1w', '25:00', '13', '2026-13-40', '-1d', '1e9d'])('--since %j is rejected', text => {
-  expect(() => parseSince(text, now)).toThrow(`Invalid --since "${text}"`);
+test.each([
+  ['2h', at(24, 16, 2)],
+  ['in 10 minutes', at(24, 14, 12)],
+  ['14:40', at(24, 14, 40)],
+  ['13:40', at(25, 13, 40)],
+])('--at %s', (text, expected) => {
+  expect(parseTime('at', text, now)).toEqual(expected);
 });
+
+test.each(['', '1M', '2026-02-30', '2026-04-31T10:00Z', 'in 2h', '25:00', '13', '2026-13-40', '-1d', '1e9d'])(
+  '--since %j is rejected',
+  text => {
+    expect(() => parseTime('since', text, now)).toThrow(`Invalid --since "${text}"`);
+  },
+);
 
 test.each([
   [at(24, 13, 41), '13:41:00'],

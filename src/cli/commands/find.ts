@@ -1,4 +1,5 @@
-import type { JobSnapshot, Jobs } from '../../index.ts';
+import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
+import type { Jobs } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import type { Command } from './command.ts';
 import { printJobs } from './list.ts';
@@ -22,11 +23,6 @@ export const find: Command = {
 };
 
 async function foundBy(jobs: Jobs, text: string): Promise<Matching> {
-  const withId = await jobsWithId(jobs, text);
+  const withId = await findByTypedId(text, id => jobs.admin.find(id));
   return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : jobs.admin.list({ text });
-}
-
-/** Finds the jobs with this id in all scopes. */
-export async function jobsWithId(jobs: Jobs, id: string): Promise<readonly JobSnapshot[]> {
-  return /^[\x21-\x7e]{1,128}$/.test(id) ? jobs.admin.find(id) : [];
 }

@@ -1,5 +1,6 @@
 import { changes } from './changes/all-changes.ts';
 import { commandFor } from './changes/change-command.ts';
+import { reschedule } from './changes/reschedule.ts';
 import type { Command } from './command.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
@@ -20,6 +21,7 @@ export const commands: readonly Command[] = [
   find,
   show,
   ...changes.map(commandFor),
+  reschedule,
   ...queueCommands,
   ...recurringCommands,
   messages,

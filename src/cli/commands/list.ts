@@ -5,6 +5,7 @@ import { databaseLabel } from '../output/database-label.ts';
 import { styled } from '../output/span.ts';
 import { formatTime } from '../output/format-time.ts';
 import type { Invocation, Command } from './command.ts';
+import { groupOption, withGroup } from './failure-group.ts';
 import { jobColumns, jobRow, withMaskedError } from './job-table.ts';
 import { jobsMatching, type Matching } from './matching-jobs.ts';
 import { rejectExtraArgs } from './positional-args.ts';
@@ -14,13 +15,13 @@ const defaultLimit = 50;
 export const list: Command = {
   name: 'list',
   summary: 'Lists jobs, newest first.',
-  options: filterOptions,
+  options: { ...filterOptions, ...groupOption },
   examples: ['list --state failed --since 1d', 'list --queue billing --metadata orderId=77 --limit 200'],
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation, 'To find a job, use `find`.');
     const { values, jobs, terminal } = invocation;
-    const filter = jobFilterOf(values, terminal.now());
+    const filter = await withGroup(invocation, jobFilterOf(values, terminal.now()));
     const order = areAllFinished(filter.states) ? 'ended' : 'created';
     const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
 

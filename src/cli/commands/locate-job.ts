@@ -1,7 +1,7 @@
+import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
 import type { JobSnapshot, Jobs } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { shellQuote } from '../output/shell-quote.ts';
-import { jobsWithId } from './find.ts';
 
 /**
  * Finds the job with this id, in `scope` or else in any scope. Returns null if there is none.
@@ -9,7 +9,9 @@ import { jobsWithId } from './find.ts';
  * @throws CliError if the id exists in several scopes
  */
 export async function locateJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot | null> {
-  const found = (await jobsWithId(jobs, id)).filter(job => scope === undefined || job.scope === scope);
+  const found = await findByTypedId(id, async exact => {
+    return (await jobs.admin.find(exact)).filter(job => scope === undefined || job.scope === scope);
+  });
   if (found.length > 1) {
     const scopes = found.map(job => `--scope ${shellQuote(job.scope)}`);
     throw usageError(`Job ${id} exists in ${found.length} scopes. Add ${scopes.slice(0, 5).join(' or ')}`);
@@ -25,7 +27,7 @@ export async function requireJob(jobs: Jobs, id: string, scope: string | undefin
     throw new CliError(
       'NOT_FOUND',
       exitCodes.problemFound,
-      `Job ${id} not found. Its transaction may have been rolled back, or its retention period may have ended.\nTo search for a partial ID, run: find ${shellQuote(id)}`,
+      `Job ${id.trim()} not found${scope === undefined ? '' : ` with --scope ${shellQuote(scope)}`}. Check the ID. A job also doesn't exist if its transaction was rolled back or its retention has ended.\nTo search for a partial ID, run: find ${shellQuote(id.trim())}`,
     );
   }
 

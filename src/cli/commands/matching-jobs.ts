@@ -1,4 +1,5 @@
-import type { JobFilter, JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
+import type { JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
+import { listSelected, type Selection } from './failure-group.ts';
 
 export type Matching = JobPage;
 
@@ -10,12 +11,12 @@ const pageSize = 200;
 const maxSearches = 10;
 
 /** Collects up to `limit` matching jobs into one page. */
-export async function jobsMatching(jobs: Jobs, filter: JobFilter, order: JobOrder, limit: number): Promise<Matching> {
+export async function jobsMatching(jobs: Jobs, filter: Selection, order: JobOrder, limit: number): Promise<Matching> {
   const found: JobSnapshot[] = [];
   let page: JobPage | undefined;
   for (let searches = 0; searches < maxSearches && found.length < limit && page?.next !== null;) {
     const cursor = page?.next;
-    page = await jobs.admin.list(filter, {
+    page = await listSelected(jobs, filter, {
       limit: Math.min(pageSize, limit - found.length),
       ...(order !== 'created' && { order }),
       ...(cursor !== undefined && { cursor }),

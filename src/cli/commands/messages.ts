@@ -7,7 +7,7 @@ import {
 } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
-import { parseSince } from '../options/parse-since.ts';
+import { parseTime } from '../options/parse-time.ts';
 import { limitOf, oneOf } from '../options/job-filter.ts';
 import type { OptionValues, Options } from '../options/option.ts';
 import { formatCount } from '../output/format-count.ts';
@@ -106,6 +106,6 @@ export function messageFilterOf(values: OptionValues, now: number): Omit<OutboxF
     ...(destinations !== undefined && { destinations }),
     ...(keys !== undefined && { keys }),
     ...(values.has('reason') && { reasons: oneOf(values, 'reason', stopCodes) }),
-    ...(since !== undefined && { createdFrom: parseSince(since, now) }),
+    ...(since !== undefined && { createdFrom: parseTime('since', since, now) }),
   };
 }

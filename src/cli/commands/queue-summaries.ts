@@ -18,21 +18,27 @@ export interface QueueSummary {
   readonly settings: QueueSettings | null;
 }
 
-/** All queues that have jobs or settings, highest lag first. */
-export async function queueSummaries(jobs: Jobs): Promise<QueueSummary[]> {
+/** The queues that have jobs or are paused or limited, highest lag first, and then the other ones of `idle`. */
+export async function queueSummaries(jobs: Jobs, idle: readonly string[] = []): Promise<QueueSummary[]> {
   const lanes = await jobs.admin.lanes();
   const lag = await jobs.admin.lag();
   const settings = await jobs.queues.list();
   const { details } = await jobs.admin.counts({ states: ['running'] });
+  const changed = settings.filter(({ isPaused, maxRunning }) => isPaused || maxRunning !== null);
   const names = [...lag, ...lanes, ...details].map(({ queue }) => queue);
 
-  return [...new Set([...names, ...settings.map(({ name }) => name)])].map(queue => ({
+  return [...new Set([...names, ...changed.map(({ name }) => name), ...idle])].map(queue => ({
     queue,
     ...dueIn(lag, queue),
     ...scheduledIn(lanes, queue),
     running: sum(details.filter(each => each.queue === queue).map(({ count }) => count)),
     settings: settings.find(({ name }) => name === queue) ?? null,
   }));
+}
+
+/** The queues that active executors name. */
+export async function servedQueues(jobs: Jobs): Promise<string[]> {
+  return (await jobs.admin.executors()).flatMap(({ queues }) => queues ?? []).sort();
 }
 
 function dueIn(lag: readonly QueueLag[], queue: string): Pick<QueueSummary, 'due' | 'hasMoreDue' | 'lagMs'> {

@@ -6,7 +6,7 @@ import { formatCount, formatNumber } from '../output/format-count.ts';
 import { databaseLabel } from '../output/database-label.ts';
 import { styled } from '../output/span.ts';
 import type { Invocation, Command } from './command.ts';
-import { queueColumns, queueSummaries, queueRow } from './queue-summaries.ts';
+import { queueColumns, queueSummaries, queueRow, servedQueues } from './queue-summaries.ts';
 import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const list: Command = {
@@ -18,7 +18,7 @@ const list: Command = {
   run: async invocation => {
     rejectExtraArgs(invocation, 'To change a queue, use `pause`, `resume` or `limit`.');
     const { jobs, stdout, isJson, terminal } = invocation;
-    const queues = await queueSummaries(jobs);
+    const queues = await queueSummaries(jobs, await servedQueues(jobs));
     if (isJson) {
       stdout.json({ queues });
       return exitCodes.ok;
@@ -98,11 +98,15 @@ async function changeQueue(
   change: (options: { readonly actor: string }) => Promise<QueueLoad & void>,
 ) {
   const { jobs, stdout, stderr, isJson, terminal } = invocation;
-  const known = (await queueSummaries(jobs)).map(load => load.queue);
+  const summaries = await queueSummaries(jobs);
+  const withJobs = summaries.filter(({ due, running, scheduled }) => due + running + scheduled > 0);
+  const inUse = [...withJobs.map(load => load.queue), ...(await servedQueues(jobs))];
+  const known = [...inUse, ...summaries.map(load => load.queue)];
   const previewOutput = isJson ? stderr : stdout;
   previewOutput.line(databaseLabel(invocation), `: queue ${queue} ${previewText}.`);
   if (!known.includes(queue)) {
-    const suggestion = closest(queue, known);
+    // A queue that has only settings may itself be a typo.
+    const suggestion = closest(queue, inUse) ?? closest(queue, known);
     stderr.line(
       styled('yellow', '! '),
       `This queue has no jobs.${suggestion === undefined ? '' : ` Did you mean ${suggestion}?`}`,

@@ -1,7 +1,7 @@
 import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
-import { parseSince } from '../options/parse-since.ts';
+import { parseTime } from '../options/parse-time.ts';
 import { formatCount } from '../output/format-count.ts';
 import { databaseLabel } from '../output/database-label.ts';
 import type { Cell } from '../output/printer.ts';
@@ -9,6 +9,7 @@ import { shellQuote } from '../output/shell-quote.ts';
 import { styled } from '../output/span.ts';
 import { formatDuration, formatTime } from '../output/format-time.ts';
 import type { Invocation, Command } from './command.ts';
+import { groupKey } from './failure-group.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
 import { rejectExtraArgs } from './positional-args.ts';
@@ -27,7 +28,7 @@ export const status: Command = {
     // Query this first: it throws if the tables are missing, which has its own exit code.
     const queues = await queueSummaries(jobs);
     const overview = await jobs.admin.overview({
-      failedSince: parseSince(values.text('since') ?? '1d', terminal.now()),
+      failedSince: parseTime('since', values.text('since') ?? '1d', terminal.now()),
     });
     const isHealthy = overview.problems.length === 0;
 
@@ -117,7 +118,7 @@ function unservedFinding(lane: Lane): Finding {
 }
 
 function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {
-  const findings = groups.slice(0, maxGroups).map(group => findingOf(group, isMore, now));
+  const findings = groups.slice(0, maxGroups).map(group => findingOf(group, groups, isMore, now));
   const others = groups.length - findings.length;
 
   return others > 0
@@ -125,18 +126,16 @@ function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now
     : findings;
 }
 
-function findingOf(
-  { state, name, version, count, last, pattern }: DeadLetterGroup,
-  isMore: boolean,
-  now: number,
-): Finding {
+function findingOf(group: DeadLetterGroup, all: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding {
+  const { state, name, version, count, last, pattern } = group;
+  const isAmbiguous = all.some(other => other !== group && other.state === state && other.name === name);
   const verb = state === 'interrupted' ? 'interrupted' : 'failed';
   const error = withoutSecrets(pattern ?? '', { redact: 'secrets' });
 
   return [
     `${atLeast(formatCount(count, 'job'), isMore)} ${verb}, most recently at ${formatTime(last, now)}`,
     `${nameOf({ name, version })}  ${error}`,
-    `→ list --state ${state} --name ${shellQuote(name)}`,
+    `→ list --state ${state} ${isAmbiguous ? `--group ${groupKey(group)}` : `--name ${shellQuote(name)}`}`,
   ];
 }
 

@@ -10,14 +10,17 @@ interface Schema {
 export const tables: Check = {
   name: 'tables, columns and indexes',
   run: async invocation => {
-    const missing = await missingStatements(invocation);
+    const missing = (await missingStatements(invocation)).map(missingObjectName);
+    const hasNoTables = libraryTables(invocation).every(table => missing.includes(`table ${table}`));
 
     return missing.length === 0
       ? []
       : [
           {
             level: 'broken',
-            problem: `The schema is out of date. Missing: ${missing.map(missingObjectName).join(', ')}.`,
+            problem: hasNoTables
+              ? 'The tables are missing.'
+              : `The schema is out of date. Missing: ${missing.join(', ')}.`,
             remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
           },
         ];
@@ -68,7 +71,7 @@ async function checksOfOtherOwners(invocation: Invocation): Promise<readonly str
 function missingObjectName(statement: string): string {
   const name = '["`]?([\\w.]+)["`]?';
   const [, index] = new RegExp(`^create (?:unique )?index (?:if not exists )?${name}`, 'i').exec(statement) ?? [];
-  const [, table] = new RegExp(`^create table ${name}`, 'i').exec(statement) ?? [];
+  const [, table] = new RegExp(`^create table (?:"[^"]+"\\.)?${name}`, 'i').exec(statement) ?? [];
   const [, altered, column] = new RegExp(`^alter table ${name} add (?:column )?${name}`, 'i').exec(statement) ?? [];
 
   return index

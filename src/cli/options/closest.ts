@@ -1,13 +1,17 @@
 /** The name that was probably meant, or undefined if none is similar. */
 export function closest(typed: string, names: readonly string[]): string | undefined {
   const [best] = names
-    .map(name => ({ name, edits: name.startsWith(typed) && typed.length > 2 ? 0 : editDistance(typed, name) }))
+    .map(name => ({ name, edits: editsBetween(typed.toLowerCase(), name.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
 
   // A transposition counts as two edits.
   const maxEdits = typed.length < 5 ? 1 : Math.max(2, Math.floor(typed.length / 3));
 
   return best !== undefined && best.edits <= maxEdits ? best.name : undefined;
+}
+
+function editsBetween(typed: string, name: string): number {
+  return name.startsWith(typed) && typed.length > 2 ? 0 : editDistance(typed, name);
 }
 
 /** The Levenshtein distance. */

@@ -8,7 +8,7 @@ import {
 } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { OptionValues, Options } from './option.ts';
-import { parseSince } from './parse-since.ts';
+import { parseTime } from './parse-time.ts';
 
 /** The filters of `list`, and of every command that changes jobs. */
 export const filterOptions: Options = {
@@ -21,6 +21,7 @@ export const filterOptions: Options = {
     value: 'TIME',
     summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.',
   },
+  before: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) before this time, such as 7d.' },
   metadata: { value: 'KEY=VALUE', isList: true, summary: 'Filters by a metadata entry.' },
   text: { value: 'TEXT', summary: 'Searches IDs, metadata, errors and payloads.' },
   limit: { value: 'N', summary: 'The maximum number of jobs.' },
@@ -35,7 +36,8 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     values.text('scope'),
     values.text('text'),
   ];
-  const since = values.text('since');
+  const [since, before] = [values.text('since'), values.text('before')];
+  const event = areAllFinished(states) ? 'finished' : 'created';
 
   return {
     ...(states.length > 0 && { states }),
@@ -44,7 +46,8 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     ...(scope !== undefined && { scope }),
     ...(text !== undefined && { text }),
     ...(values.has('reason') && { reasons: oneOf<FailureReason>(values, 'reason', failureReasons) }),
-    ...(since !== undefined && { [areAllFinished(states) ? 'finishedFrom' : 'createdFrom']: parseSince(since, now) }),
+    ...(since !== undefined && { [`${event}From`]: parseTime('since', since, now) }),
+    ...(before !== undefined && { [`${event}Before`]: parseTime('before', before, now) }),
     ...(values.has('metadata') && { metadata: parseMetadata(values.list('metadata')!) }),
   };
 }
@@ -63,15 +66,15 @@ export function limitOf(values: OptionValues): number | undefined {
   return text === undefined ? undefined : Number(text);
 }
 
-/** Validates an option's values against `known`. Values may be comma-separated: `--state failed,interrupted`. */
+/** Validates an option's values against `known`, ignoring case. They may be comma-separated: `failed,interrupted`. */
 export function oneOf<T extends string>(values: OptionValues, option: string, known: readonly T[]): readonly T[] {
-  const items = values.list(option)!.flatMap(value => value.split(','));
-  const unknown = items.find(value => !known.includes(value as T));
+  const items = values.list(option)!.flatMap(value => value.split(',').map(item => item.trim()));
+  const unknown = items.find(value => !known.includes(value.toLowerCase() as T));
   if (unknown !== undefined) {
     throw usageError(`Invalid --${option} "${unknown}". Use one of: ${known.join(', ')}.`);
   }
 
-  return items as T[];
+  return items.map(item => item.toLowerCase() as T);
 }
 
 function parseMetadata(labels: readonly string[]): Readonly<Record<string, string>> {

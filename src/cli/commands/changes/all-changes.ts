@@ -2,14 +2,13 @@ import {
   activeStates,
   finishedStates,
   type BulkOptions,
-  type JobFilter,
-  type JobState,
   type BulkAnswer,
   type Jobs,
   type ScopedJobs,
 } from '../../../index.ts';
 import { usageError } from '../../cli-error.ts';
 import type { OptionValues, Options } from '../../options/option.ts';
+import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from '../failure-group.ts';
 import type { Change } from './change.ts';
 
 const notFound = { not_found: 'was not found' };
@@ -24,21 +23,15 @@ const requeueResults = {
 const childrenOption: Options = {
   children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' },
 };
-const deadLetterStates = ['failed', 'interrupted', 'cancelled'] as const satisfies readonly JobState[];
 
 function withChildren(values: OptionValues) {
   return values.has('children') ? { children: true } : {};
 }
 
-/** Narrows a job filter to one for `jobs.deadLetters`. `changeMatching()` has already set and validated `states`. */
-function deadFilter(filter: JobFilter) {
-  return { ...filter, states: filter.states! };
-}
-
 const retry: Change = {
   name: 'retry',
   summary: 'Retries jobs with their remaining attempts.',
-  options: childrenOption,
+  options: { ...groupOption, ...childrenOption },
   examples: ['retry order-77:charge', 'retry --state interrupted --queue billing'],
   states: deadLetterStates,
   defaultStates: ['failed'],
@@ -49,7 +42,7 @@ const retry: Change = {
     no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts',
   },
   changeMany: (jobs, filter, options, values) =>
-    jobs.deadLetters.retry(deadFilter(filter), { ...options, ...withChildren(values) }),
+    jobs.deadLetters.retry(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   doneText: 'queued',
   skippedText: 'skipped, no attempts left: use `resurrect` to retry with new attempts',
 };
@@ -57,7 +50,7 @@ const retry: Change = {
 const resurrect: Change = {
   name: 'resurrect',
   summary: 'Retries jobs with new attempts, as many as they originally had.',
-  options: childrenOption,
+  options: { ...groupOption, ...childrenOption },
   examples: ['resurrect order-77:charge', 'resurrect --state failed --name card.charge --since 1d'],
   states: deadLetterStates,
   defaultStates: ['failed'],
@@ -65,7 +58,7 @@ const resurrect: Change = {
   changeOne: (jobs, id, { actor, values }) => jobs.resurrect(id, { actor, ...withChildren(values) }),
   resultTexts: requeueResults,
   changeMany: (jobs, filter, options, values) =>
-    jobs.deadLetters.resurrect(deadFilter(filter), { ...options, ...withChildren(values) }),
+    jobs.deadLetters.resurrect(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   doneText: 'queued',
 };
 
@@ -96,7 +89,10 @@ function cancelReasonOf(values: OptionValues) {
 const markSucceeded: Change = {
   name: 'mark-succeeded',
   summary: "Marks failed or interrupted jobs as succeeded. This can't be undone.",
-  options: { result: { value: 'TEXT', summary: 'The result to store in place of a return value from the handler.' } },
+  options: {
+    ...groupOption,
+    result: { value: 'TEXT', summary: 'The result to store in place of a return value from the handler.' },
+  },
   examples: ['mark-succeeded order-4:charge --result charge/ch_17'],
   states: ['failed', 'interrupted'],
   defaultStates: ['interrupted'],
@@ -110,8 +106,9 @@ const markSucceeded: Change = {
     ...notFound,
   },
   changeMany: (jobs, filter, options, values) => {
+    const { group: _, ...onlyIf } = filter;
     return changeOneByOne(jobs, filter, options, async (scoped, id) => {
-      const markOptions = { resultRef: values.text('result') ?? null, ...actorOf(options), onlyIf: filter };
+      const markOptions = { resultRef: values.text('result') ?? null, ...actorOf(options), onlyIf };
       return (await scoped.markSucceeded(id, markOptions)) === 'succeeded';
     });
   },
@@ -121,8 +118,8 @@ const markSucceeded: Change = {
 const purge: Change = {
   name: 'purge',
   summary: 'Deletes finished jobs, with their attempts and errors.',
-  options: {},
-  examples: ['purge --state failed --since 1d', 'purge --scope acme --state succeeded,failed'],
+  options: groupOption,
+  examples: ['purge --state failed --before 7d', 'purge --scope acme --state succeeded,failed'],
   deletes: true,
   states: finishedStates,
   defaultStates: ['failed'],
@@ -134,7 +131,7 @@ const purge: Change = {
   resultTexts: { purged: '✓ is deleted', kept: "hasn't finished, or another job depends on it", ...notFound },
   changeMany: async (jobs, filter, options) => {
     const { scope, ...others } = filter;
-    if (scope !== undefined) {
+    if (scope !== undefined && filter.group === undefined) {
       return jobs.scope(scope).purge(others, options);
     }
     if (filter.states?.includes('succeeded')) {
@@ -142,7 +139,7 @@ const purge: Change = {
         "Succeeded jobs can only be deleted one scope at a time: add --scope NAME, or --scope '' for jobs without a scope.",
       );
     }
-    return jobs.deadLetters.purge(deadFilter(filter), options);
+    return jobs.deadLetters.purge(deadLetterFilter(filter), options);
   },
   doneText: 'deleted',
 };
@@ -178,7 +175,7 @@ const pageSize = 200;
 /** Emulates a bulk call for an action that has none, newest job first. Jobs that can't be changed are skipped. */
 async function changeOneByOne(
   jobs: Jobs,
-  filter: JobFilter,
+  filter: Selection,
   { limit, preview = false, onProgress }: BulkOptions,
   change: (jobs: ScopedJobs<never>, id: string) => Promise<boolean>,
 ): Promise<BulkAnswer> {
@@ -186,7 +183,7 @@ async function changeOneByOne(
   const progress = { matched: 0, affected: 0 };
   let cursor: string | null | undefined;
   while (cursor !== null && progress.affected < max) {
-    const page = await jobs.admin.list(filter, { limit: pageSize, ...(cursor !== undefined && { cursor }) });
+    const page = await listSelected(jobs, filter, { limit: pageSize, ...(cursor !== undefined && { cursor }) });
     for (const { scope, id } of page.jobs.slice(0, max - progress.affected)) {
       progress.matched++;
       progress.affected += preview || (await change(jobs.scope(scope) as ScopedJobs<never>, id)) ? 1 : 0;

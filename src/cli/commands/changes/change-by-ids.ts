@@ -10,14 +10,15 @@ import type { Change } from './change.ts';
 /** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(
   invocation: Invocation,
-  change: Change,
+  change: Pick<Change, 'changeOne' | 'resultTexts'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
   const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
   const ids = [...new Set(args)];
   const found = new Map<string, JobSnapshot | null>();
   for (const id of ids) {
-    found.set(id, await locateJob(jobs, id, values.text('scope')));
+    const job = await locateJob(jobs, id, values.text('scope'));
+    found.set(job?.id ?? id, job);
   }
 
   const previewOutput = isJson ? stderr : stdout;
@@ -49,7 +50,7 @@ export async function changeByIds(
   return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
 }
 
-function isSuccess({ resultTexts }: Change, result: string): boolean {
+function isSuccess({ resultTexts }: Pick<Change, 'resultTexts'>, result: string): boolean {
   return resultTexts[result]?.startsWith('✓') ?? false;
 }
 

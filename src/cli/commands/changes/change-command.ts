@@ -2,6 +2,7 @@ import { usageError } from '../../cli-error.ts';
 import { confirm } from '../confirm.ts';
 import { filterOptions } from '../../options/job-filter.ts';
 import type { Command } from '../command.ts';
+import { groupOption } from '../failure-group.ts';
 import { impactOf, type Change } from './change.ts';
 import { changeByIds } from './change-by-ids.ts';
 import { changeMatching } from './change-matching.ts';
@@ -18,7 +19,9 @@ export function commandFor(change: Change): Command {
     examples,
     isReadOnly: false,
     run: async invocation => {
-      const isFiltered = Object.keys(filterOptions).some(option => invocation.values.has(option) && option !== 'scope');
+      const isFiltered = Object.keys({ ...filterOptions, ...groupOption }).some(
+        option => invocation.values.has(option) && option !== 'scope',
+      );
       if (invocation.args.length > 0) {
         if (isFiltered) {
           throw usageError('Specify job IDs or filters, not both.');

@@ -6,6 +6,7 @@ import { formatCount, formatNumber } from '../../output/format-count.ts';
 import { databaseLabel } from '../../output/database-label.ts';
 import { formatTime } from '../../output/format-time.ts';
 import type { Invocation } from '../command.ts';
+import { listSelected, withGroup, type Selection } from '../failure-group.ts';
 import { jobColumns, jobRow } from '../job-table.ts';
 import type { Change } from './change.ts';
 import { previewOf } from './preview.ts';
@@ -21,8 +22,9 @@ export async function changeMatching(
 ): Promise<ExitCode> {
   const { stdout, stderr, isJson, values, terminal } = invocation;
   const now = terminal.now();
-  const filter = asOf(now, filterOf(invocation, change, now));
+  const typed = filterOf(invocation, change, now);
   const limit = limitOf(values) ?? Infinity;
+  const filter = await withGroup(invocation, asOf(now, typed));
   const previewOutput = isJson ? stderr : stdout;
 
   // From here on, Ctrl+C stops the command between two batches.
@@ -32,18 +34,19 @@ export async function changeMatching(
     throw notConfirmed('Nothing was changed.');
   }
   const subject = formatCount(preview, `${statesText(filter.states!)} job`, isMore);
+  const hasSkipped = change.skippedText !== undefined && skipped > 0;
   previewOutput.line(
     databaseLabel(invocation),
-    `: ${subject}${describeFilter(filter, now)}${preview === 0 ? '' : ` ${change.previewText}`}.`,
+    `: ${subject}${describeFilter(typed, values.text('group'), now)}${preview === 0 && !hasSkipped ? '' : ` ${change.previewText}`}.`,
   );
-  if (change.skippedText !== undefined && skipped > 0) {
+  if (hasSkipped) {
     const among = examined === null ? '' : ` of the newest ${formatNumber(examined)}`;
     previewOutput.line(
       `${formatCount(skipped, preview === 0 || examined !== null ? 'job' : 'other job')}${among} ${change.skippedText}.`,
     );
   }
   if (preview > 0) {
-    const { jobs } = await invocation.jobs.admin.list(filter, { limit: Math.min(sampleSize, preview) });
+    const { jobs } = await listSelected(invocation.jobs, filter, { limit: Math.min(sampleSize, preview) });
     previewOutput.table(
       jobColumns,
       jobs.map(job => jobRow(job, now)),
@@ -55,7 +58,9 @@ export async function changeMatching(
   }
 
   const { result, isStopped } =
-    preview === 0 ? noChanges : await changeUpTo(invocation, change, filter, { limit, interrupted });
+    preview === 0
+      ? { result: { matched: skipped, affected: 0 }, isStopped: false }
+      : await changeUpTo(invocation, change, filter, { limit, interrupted });
   if (isJson) {
     stdout.json({ ...result, ...(isStopped && { isStopped }) });
   } else if (preview > 0) {
@@ -64,10 +69,8 @@ export async function changeMatching(
     );
   }
 
-  return isStopped || (preview > 0 && result.affected === 0) ? exitCodes.problemFound : exitCodes.ok;
+  return isStopped || ((preview > 0 || hasSkipped) && result.affected === 0) ? exitCodes.problemFound : exitCodes.ok;
 }
-
-const noChanges: BulkRun = { result: { matched: 0, affected: 0 }, isStopped: false };
 
 /**
  * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
@@ -87,10 +90,14 @@ function filterOf({ values }: Invocation, { name, states, defaultStates = states
  * confirmed.
  */
 function asOf(now: number, filter: JobFilter): JobFilter {
-  const next = new Date(now + 1);
+  const capped = (before?: Date) => new Date(Math.min(before?.getTime() ?? Infinity, now + 1));
   const isFinished = filter.states!.every(state => !(activeStates as readonly JobState[]).includes(state));
 
-  return { ...filter, createdBefore: next, ...(isFinished && { finishedBefore: next }) };
+  return {
+    ...filter,
+    createdBefore: capped(filter.createdBefore),
+    ...(isFinished && { finishedBefore: capped(filter.finishedBefore) }),
+  };
 }
 
 /** Formats the states for the preview line: `failed or interrupted`, or `unfinished` for all active states. */
@@ -103,7 +110,7 @@ function statesText(states: readonly JobState[]): string {
 async function changeUpTo(
   { jobs, values, terminal }: Invocation,
   change: Change,
-  filter: JobFilter,
+  filter: Selection,
   { limit, interrupted }: { readonly limit: number; readonly interrupted: AbortSignal },
 ): Promise<BulkRun> {
   const printProgress = ({ affected }: BulkAnswer) => {
@@ -138,8 +145,9 @@ async function changeUpTo(
 }
 
 /** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
-function describeFilter(filter: JobFilter, now: number): string {
+function describeFilter(filter: JobFilter, group: string | undefined, now: number): string {
   const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
+  const { createdBefore, finishedBefore } = filter;
   const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
 
   return [
@@ -149,8 +157,11 @@ function describeFilter(filter: JobFilter, now: number): string {
     reasons && ` with reason ${reasons.join(', ')}`,
     labels.length > 0 && ` with metadata ${labels.join(', ')}`,
     text !== undefined && ` containing "${text}"`,
+    group !== undefined && ` in failure group ${group}`,
     createdFrom && `, created since ${formatTime(createdFrom, now)}`,
     finishedFrom && `, finished since ${formatTime(finishedFrom, now)}`,
+    createdBefore && `, created before ${formatTime(createdBefore, now)}`,
+    finishedBefore && `, finished before ${formatTime(finishedBefore, now)}`,
   ]
     .filter(part => typeof part === 'string')
     .join('');

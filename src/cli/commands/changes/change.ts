@@ -1,6 +1,7 @@
-import type { BulkAnswer, BulkOptions, JobFilter, Jobs, JobState, ScopedJobs } from '../../../index.ts';
+import type { BulkAnswer, BulkOptions, Jobs, JobState, ScopedJobs } from '../../../index.ts';
 import type { OptionValues, Options } from '../../options/option.ts';
 import type { Impact } from '../confirm.ts';
+import type { Selection } from '../failure-group.ts';
 
 /** An operator action on jobs, which are selected by id or by a filter. */
 export interface Change {
@@ -23,7 +24,7 @@ export interface Change {
   /** Changes all matching jobs. */
   readonly changeMany: (
     jobs: Jobs,
-    filter: JobFilter,
+    filter: Selection,
     options: BulkOptions,
     values: OptionValues,
   ) => Promise<BulkAnswer>;
@@ -38,6 +39,6 @@ export interface ChangeContext {
   readonly values: OptionValues;
 }
 
-export function impactOf({ deletes = false }: Change, isMany: boolean): Impact {
+export function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean): Impact {
   return deletes ? 'delete' : isMany ? 'many' : 'one';
 }

@@ -1,5 +1,5 @@
-import type { JobFilter } from '../../../index.ts';
 import type { Invocation } from '../command.ts';
+import type { Selection } from '../failure-group.ts';
 import type { Change } from './change.ts';
 import { runUntilStopped } from './run-until-stopped.ts';
 
@@ -21,7 +21,7 @@ export interface Preview {
 export async function previewOf(
   { jobs, values }: Invocation,
   change: Change,
-  filter: JobFilter,
+  filter: Selection,
   limit: number,
 ): Promise<Preview> {
   const { result, isStopped } = await runUntilStopped(
@@ -29,7 +29,11 @@ export async function previewOf(
     ({ matched }) => matched >= maxExamined,
   );
   const skipped = result.matched - result.affected;
-  const { count, isMore } = isStopped ? await jobs.admin.count(filter) : { count: result.affected, isMore: false };
+  // The database can't count a group.
+  const { count, isMore } =
+    isStopped && filter.group === undefined
+      ? await jobs.admin.count(filter)
+      : { count: isStopped ? result.matched : result.affected, isMore: isStopped };
 
   const examined = isStopped ? result.matched : null;
 

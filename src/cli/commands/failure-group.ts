@@ -1,0 +1,67 @@
+import { createHash } from 'node:crypto';
+import type {
+  DeadLetterFilter,
+  DeadLetterGroup,
+  JobFilter,
+  JobPage,
+  Jobs,
+  JobState,
+  PageOptions,
+} from '../../index.ts';
+import { CliError, exitCodes } from '../cli-error.ts';
+import type { Options } from '../options/option.ts';
+import type { Invocation } from './command.ts';
+
+/** A job filter, narrowed to the dead-letter group with the id `group`. */
+export interface Selection extends JobFilter {
+  readonly group?: string;
+}
+
+export const deadLetterStates: readonly JobState[] = ['failed', 'interrupted', 'cancelled'];
+
+export const groupOption: Options = {
+  group: { value: 'KEY', summary: 'Only the jobs of a failure group, by the key that `status` prints.' },
+};
+
+/** A short name for a group. Its `id` is too long to type, and changes whenever another of its jobs fails. */
+export function groupKey({ state, name, version, reason, pattern }: DeadLetterGroup): string {
+  return createHash('sha256')
+    .update(JSON.stringify([state, name, version, reason, pattern]))
+    .digest('hex')
+    .slice(0, 8);
+}
+
+/**
+ * Narrows the filter to the group of `--group`, if that is given.
+ *
+ * @throws CliError if none of the latest 10,000 dead letters that match the filter is in that group
+ */
+export async function withGroup({ jobs, values }: Invocation, filter: JobFilter): Promise<Selection> {
+  const key = values.text('group')?.trim().toLowerCase();
+  if (key === undefined) {
+    return filter;
+  }
+
+  const states = deadLetterStates.filter(state => filter.states?.includes(state) ?? true);
+  const { groups } =
+    states.length === 0 ? { groups: [] } : await jobs.deadLetters.groups({ ...filter, states, newest: 10_000 });
+  const group = groups.find(each => groupKey(each) === key);
+  if (group === undefined) {
+    const message = `No matching job is in the failure group "${key}". Use the filters that \`status\` prints with it.`;
+    throw new CliError('NOT_FOUND', exitCodes.problemFound, message);
+  }
+
+  return { ...filter, states: [group.state], group: group.id };
+}
+
+/** The selection as a filter for `jobs.deadLetters`, which refuses the fields that a group determines. */
+export function deadLetterFilter(selection: Selection): DeadLetterFilter {
+  const { states: _, names: __, reasons: ___, finishedBefore: ____, ...others } = selection;
+  return selection.group === undefined ? selection : others;
+}
+
+export function listSelected(jobs: Jobs, selection: Selection, page: PageOptions): Promise<JobPage> {
+  return selection.group === undefined
+    ? jobs.admin.list(selection, page)
+    : jobs.deadLetters.list(deadLetterFilter(selection), page);
+}

@@ -1,0 +1,148 @@
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { failJob } from '../dashboard/support/failed-job.ts';
+import { aSubmission, useJobs } from '../support/builders.ts';
+import { Operator } from './support/operator.ts';
+
+const on = useJobs('sqlite');
+const operator = new Operator(on);
+const confirmed = ['--yes', '--database', 'shop'];
+const day = 86_400_000;
+
+async function listed(...args: string[]): Promise<string> {
+  const { jobs } = JSON.parse((await operator.types(...args, '--json')).out) as { jobs: Array<{ id: string }> };
+  return jobs
+    .map(({ id }) => id)
+    .sort()
+    .join(' ');
+}
+
+describe('ids', () => {
+  const uuid = '0b0e5f5e-aaaa-4bbb-8ccc-dddddddddddd';
+  const upper = uuid.toUpperCase();
+
+  test('an id is found with spaces around it, and a UUID in upper case', async () => {
+    await on.jobs.submit([aSubmission({ id: uuid }), aSubmission({ id: 'order-1' })]);
+
+    expect(await operator.types('show', ' order-1\r')).toMatchObject({ code: 0 });
+    expect(await operator.types('show', 'ORDER-1')).toMatchObject({ code: 1 });
+    expect(await listed('find', ` ${upper} `)).toBe(uuid);
+    expect(await operator.types('cancel', upper)).toMatchObject({ code: 0, out: `shop\n✓ ${uuid} is cancelled\n` });
+  });
+
+  test('a UUID that is stored in upper case is another job', async () => {
+    await on.jobs.submit([aSubmission({ id: uuid }), aSubmission({ id: upper })]);
+
+    await operator.types('cancel', upper);
+
+    expect(await listed('list', '--state', 'cancelled')).toBe(upper);
+  });
+});
+
+describe('filters', () => {
+  beforeEach(async () => {
+    await failJob(on, aSubmission({ id: 'old' }));
+    await on.jobs.submit(aSubmission({ id: 'old-queued' }));
+    on.clock.advance(8 * day);
+    await failJob(on, aSubmission({ id: 'new' }), { outcome: 'interrupted' });
+    await failJob(on, aSubmission({ id: 'newer' }));
+    await on.jobs.submit(aSubmission({ id: 'new-queued' }));
+  });
+
+  test('states may be in upper case, with spaces after commas', async () => {
+    expect(await listed('list', '--state', 'FAILED, Interrupted', '--since', '2 hours')).toBe('new newer');
+  });
+
+  test('--before changes only the jobs that finished, or were created, before then', async () => {
+    const { out } = await operator.types('purge', '--before', '7d', ...confirmed);
+    await operator.types('cancel', '--before', '1w', ...confirmed);
+
+    expect(out).toContain('1 failed job, finished before');
+    expect(await listed('list', '--state', 'failed')).toBe('newer');
+    expect(await listed('list', '--state', 'cancelled')).toBe('old-queued');
+  });
+});
+
+describe('failure groups', () => {
+  let filter: string[];
+
+  beforeEach(async () => {
+    for (const [id, status] of Object.entries({ a: 503, b: 404, c: 503 })) {
+      await failJob(on, aSubmission({ id }), { error: `Error: HTTP ${status}` });
+    }
+    filter = /HTTP 503 +→ list (.*)/
+      .exec((await operator.types('status')).out)![1]!
+      .trim()
+      .split(' ');
+  });
+
+  test('status tells the groups of one job apart, and its command lists one of them', async () => {
+    expect(filter).toEqual(['--state', 'failed', '--group', expect.stringMatching(/^[0-9a-f]{8}$/)]);
+    expect(await listed('list', ...filter)).toBe('a c');
+  });
+
+  test.each([['retry'], ['resurrect'], ['mark-succeeded'], ['purge'], ['purge', '--scope', '']])(
+    '%s changes only the group (%#)',
+    async (...command: string[]) => {
+      expect(await operator.types(...command, ...filter, ...confirmed)).toMatchObject({ code: 0, err: '' });
+
+      expect(await listed('list', '--state', 'failed')).toBe('b');
+    },
+  );
+
+  test('a group is combined with the other filters', async () => {
+    on.clock.advance(day);
+    await failJob(on, aSubmission({ id: 'd' }), { error: 'Error: HTTP 503' });
+
+    await operator.types('purge', ...filter, '--before', '1h', ...confirmed);
+
+    expect(await listed('list')).toBe('b d');
+  });
+
+  test('an unknown group, or a group with an id, changes nothing', async () => {
+    expect(await operator.types('purge', '--group', 'ffffffff', ...confirmed)).toMatchObject({ code: 1 });
+    expect(await operator.types('purge', '--group', '', ...confirmed)).toMatchObject({ code: 1 });
+    expect(await operator.types('purge', 'b', ...filter.slice(2), ...confirmed)).toMatchObject({ code: 2 });
+
+    expect(await listed('list')).toBe('a b c');
+  });
+});
+
+describe('queues', () => {
+  beforeEach(async () => {
+    await on.orm.em.fork().execute('delete from durable_queue');
+    const metadata = { definitions: [], queues: ['embedding', 'ocr'], concurrency: 1 };
+    await on.store.register({ id: 'idle', name: 'idle', host: 'alpha', leaseUntil: null, metadata });
+  });
+
+  test('the idle queues of executors are listed, and suggested for a typo', async () => {
+    expect((await operator.types('pause', 'Embedding')).err).toContain('Did you mean embedding?');
+    expect((await operator.types('pause', 'Embeding')).err).toContain('Did you mean embedding?');
+    expect((await operator.types('pause', 'OCR')).err).toContain('Did you mean ocr?');
+    expect((await operator.types('pause', 'ocr')).err).toBe('');
+  });
+
+  test('a misspelt queue is gone once it is resumed', async () => {
+    await operator.types('pause', 'Embedding');
+    await operator.types('resume', 'Embedding');
+
+    expect((await operator.types('status')).out).not.toContain('Embedding');
+    expect(JSON.parse((await operator.types('queues', '--json')).out)).toMatchObject({
+      queues: [{ queue: 'embedding' }, { queue: 'ocr' }],
+    });
+  });
+});
+
+test('reschedule moves a waiting job, and reports the others', async () => {
+  await on.jobs.submit(aSubmission({ id: 'a' }));
+  await failJob(on, aSubmission({ id: 'b' }));
+
+  expect(await operator.types('reschedule', 'a', '--at', '1 day')).toMatchObject({ code: 0 });
+  expect(await operator.types('reschedule', 'b', '--at', '1d')).toMatchObject({
+    code: 1,
+    out: 'shop\n✗ b is running or has finished\n',
+  });
+  expect(await operator.types('reschedule', 'a')).toMatchObject({ code: 2 });
+  expect(await operator.types('reschedule', 'a', '--at', 'soon')).toMatchObject({ code: 2 });
+
+  expect((await on.jobs.get('a'))!.nextRunAt).toEqual(new Date(on.clock.now() / 1000 + day));
+});
