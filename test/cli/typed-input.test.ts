@@ -109,7 +109,7 @@ describe('failure groups', () => {
 
 describe('queues', () => {
   beforeEach(async () => {
-    await on.orm.em.fork().execute('delete from durable_queue');
+    await on.orm.em.fork().execute('delete from durable_job_queue');
     const metadata = { definitions: [], queues: ['embedding', 'ocr'], concurrency: 1 };
     await on.store.register({ id: 'idle', name: 'idle', host: 'alpha', leaseUntil: null, metadata });
   });
