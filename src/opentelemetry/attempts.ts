@@ -56,9 +56,14 @@ export class Attempts {
       return next();
     }
 
-    attempt.span = this.#begin(job, job.trace);
+    const span = (attempt.span = this.#begin(job, job.trace));
+    const { failure } = job;
+    if (failure !== null) {
+      guardSdkCall(() => span.setAttribute(attributes.failedJobId, failure.id));
+    }
+
     try {
-      return await withSpan(attempt.span, this.#rootOf(job.trace), next);
+      return await withSpan(span, this.#rootOf(job.trace), next);
     } catch (error) {
       attempt.summary = errorSummary(error);
       throw error;

@@ -16,6 +16,7 @@ export const attributes = {
   version: 'messaging.mikro_orm_jobs.version',
   scope: 'messaging.mikro_orm_jobs.scope',
   attempt: 'messaging.mikro_orm_jobs.attempt',
+  failedJobId: 'messaging.mikro_orm_jobs.failed_job_id',
   outcome: 'messaging.mikro_orm_jobs.outcome',
   state: 'messaging.mikro_orm_jobs.state',
   problem: 'messaging.mikro_orm_jobs.problem',

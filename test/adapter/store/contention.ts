@@ -2,9 +2,12 @@ import { beforeAll } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { NotificationChannel } from '../../../src/core/stores/notification-channel.ts';
+import { OwnConnections } from '../../../src/adapter/connection/own-connections.ts';
+import { OwnSession } from '../../../src/adapter/connection/own-session.ts';
 import { preparedStatementsOf } from '../../../src/adapter/connection/prepared-statements-of.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
 import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
+import type { SqlDialect } from '../../../src/adapter/sql/dialect.ts';
 import { sqlDialectOf } from '../../../src/adapter/sql/sql-dialect-of.ts';
 import { TransactionSession } from '../../../src/adapter/connection/transaction-session.ts';
 import { CreationClock } from '../../../src/core/basics/clock.ts';
@@ -78,4 +81,29 @@ export async function openTransaction({ driver, orm, clock }: TestJobs) {
 export async function untilBlocked(orm: TestOrm, count = 1): Promise<void> {
   const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
   while ((await orm.em.fork().execute(waiting)).length < count) await nextTurn();
+}
+
+/** A store that runs `change` after its first read of jobs for a transition. */
+export function storeInterruptedBy({ orm, clock }: TestJobs, change: () => Promise<unknown>): MikroOrmJobStore {
+  const em = orm.em as never;
+  const real = sqlDialectOf(em);
+  let changing: Promise<unknown> | undefined;
+  const dialect: SqlDialect = {
+    ...real,
+    readJobs: async (...args) => {
+      const rows = await real.readJobs(...args);
+      await (changing ??= change());
+      return rows;
+    },
+  };
+
+  return new MikroOrmJobStore({
+    session: new OwnSession(new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock)), Math.random),
+    dialect,
+    clock,
+    creationClock: new CreationClock(clock),
+    hints: new NotificationChannel(),
+    logger: consoleLogger,
+    held: new HeldAttempts(),
+  });
 }

@@ -1,16 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import { OwnConnections } from '../../../src/adapter/connection/own-connections.ts';
-import { OwnSession } from '../../../src/adapter/connection/own-session.ts';
-import { preparedStatementsOf } from '../../../src/adapter/connection/prepared-statements-of.ts';
-import type { SqlDialect } from '../../../src/adapter/sql/dialect.ts';
-import { sqlDialectOf } from '../../../src/adapter/sql/sql-dialect-of.ts';
-import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
-import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
-import { CreationClock } from '../../../src/core/basics/clock.ts';
-import { consoleLogger } from '../../../src/core/basics/logger.ts';
-import { NotificationChannel } from '../../../src/core/stores/notification-channel.ts';
-import { aSubmission, useJobs, type TestJobs } from '../../support/builders.ts';
+import { aSubmission, useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
+import { storeInterruptedBy } from './contention.ts';
 import { aDueJob, aRunningJob, ended, keyOf, rescheduled, setColumns, start, stored } from './given.ts';
 
 forEachDriver(driver => {
@@ -82,28 +73,3 @@ forEachDriver(driver => {
     });
   }
 });
-
-/** A store that runs `change` after its first read of jobs for a transition. */
-function storeInterruptedBy({ orm, clock }: TestJobs, change: () => Promise<unknown>): MikroOrmJobStore {
-  const em = orm.em as never;
-  const real = sqlDialectOf(em);
-  let changing: Promise<unknown> | undefined;
-  const dialect: SqlDialect = {
-    ...real,
-    readJobs: async (...args) => {
-      const rows = await real.readJobs(...args);
-      await (changing ??= change());
-      return rows;
-    },
-  };
-
-  return new MikroOrmJobStore({
-    session: new OwnSession(new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock)), Math.random),
-    dialect,
-    clock,
-    creationClock: new CreationClock(clock),
-    hints: new NotificationChannel(),
-    logger: consoleLogger,
-    held: new HeldAttempts(),
-  });
-}
