@@ -24,7 +24,7 @@ class DurableExecutor {
   leaseUntil!: number | null;
   /** Microseconds since the Unix epoch. */
   startedAt!: number;
-  /** The queues and job definitions that it handles, and its concurrency, as a JSON string. */
+  /** The queues and job definitions that it handles, their failure jobs and its concurrency, as a JSON string. */
   metadata!: string | null;
 }
 

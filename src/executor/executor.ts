@@ -45,6 +45,7 @@ export class Executor<Em = any> {
     const logger = guardedLogger(host.logger);
     this.#host = { ...host, logger, events: host.events ?? new EventStream(logger) };
     this.#handlers = new HandlerList(handlers);
+    this.#handlers.checkFailureJobs(host.store);
     const { environment, telemetry } = host;
     const own = checkedMiddleware(middleware);
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];

@@ -66,6 +66,23 @@ test('a test drains the handlers of a module that was only compiled', async () =
   expect(await payments()).toContain('2');
 });
 
+test('a failure job is handled by a decorated method, with the injected EntityManager', async () => {
+  const order = defineJob<{ orderId: string }>()({ name: 'order.place', retry: false, onFailure: charge });
+  class Orders {
+    place(): void {
+      throw new Error('out of stock');
+    }
+  }
+  decorate(Orders, 'place', HandleJob(order));
+  const module = await shop.compile({ providers: [Billing, Orders] });
+  await module.get(Jobs).submit(order.create({ orderId: 'failed' }));
+
+  const drained = await testJobs(module.get(Jobs)).drain({ handlers: handlersOf(module) });
+
+  expect(drained).toMatchObject({ succeeded: 1, failed: 1 });
+  expect(await payments()).toContain('failed');
+});
+
 test('a request-scoped provider is created for each attempt, and its request is the job', async () => {
   class Receipts {
     static readonly made: Receipts[] = [];

@@ -61,6 +61,17 @@ forEachDriver(driver => {
     expect(placeOf(sent)).toEqual({ parent: undefined, links: [submitted.spanContext().spanId] });
   }); // prettier-ignore
 
+  test("a failure job's span links to the same span as the original's, and names the original", async () => {
+    const refund = defineJob<{ card: string }>()({ name: 'card.refund', onFailure: receipt });
+    await jobs.submit(refund.create(secret, { id: 'a' }));
+    await run([jobs.handler(refund, () => Promise.reject(new PermanentError('declined'))), jobs.handler(receipt, () => {})], 2);
+
+    const links = [recording.one('submit card.refund').spanContext().spanId];
+    expect(placeOf(recording.one('process card.refund')).links).toEqual(links);
+    expect(placeOf(recording.one('process receipt.send')).links).toEqual(links);
+    expect(recording.one('process receipt.send').attributes['messaging.mikro_orm_jobs.failed_job_id']).toBe('a');
+  }); // prettier-ignore
+
   test('spans have the attributes of the conventions, and samplers know most of them from the start', async () => {
     await jobs.submit(charge.create(secret, { id: 'a', scope: 'shop' }));
     await jobs.submit([charge.create(secret, { id: 'b' }), receipt.create(secret), receipt.create(secret)]);

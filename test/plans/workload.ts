@@ -2,7 +2,9 @@ import { expect } from '@jest/globals';
 import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
+import { defineJob } from '../../src/core/job/definition.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
+import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
 import { createDashboard } from '../../src/dashboard/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
@@ -81,6 +83,18 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await store.recover(await claim(), { requeue: 'always', reason: 'shutdown' });
     await store.settle([plain((await store.tryStart({ scope: '', id: 'due-400' }, 'executor-1'))!)]);
     await store.tryStart(keyOf(first), 'executor-1');
+  },
+
+  async 'failure jobs'({ jobs }) {
+    const { store } = jobs;
+    const report = defineJob<unknown>()({ name: 'report', queue: 'reports', onFailure: sendMail });
+    await store.register(anExecutor({ id: 'reports', metadata: definitionsMetadata([report]) }));
+    await jobs.submit(someSubmissions(3, { definition: report }));
+    const [first, ...rest] = (await store.claim(aClaim({ executorId: 'reports', definitions: [report] }))).attempts;
+
+    await store.settle([ended(first!, 'failed')]);
+    await store.retire('reports');
+    await store.recover(rest, { requeue: 'never', reason: 'shutdown' });
   },
 
   async 'a capped queue'({ jobs }) {

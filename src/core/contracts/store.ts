@@ -16,6 +16,11 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
 }
 
+/** Marks the built-in stores, which insert the failure jobs (`onFailure`) that an executor's metadata declares. */
+export interface InsertsFailureJobs {
+  readonly insertsFailureJobs: true;
+}
+
 /** What the built-in stores add to the result of a poll that found no job to start. */
 export interface PollAnswer extends ClaimAnswer {
   /**

@@ -1,6 +1,8 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
 interface Definition {
@@ -33,6 +35,14 @@ export class HandlerList<Em> {
       ...(this.schedules.length > 0 && { schedules: this.schedules.map(({ id }) => id) }),
     };
     this.definitions = this.metadata.definitions;
+  }
+
+  /** @throws InvalidOptionError if a definition has `onFailure` and the store would ignore it */
+  checkFailureJobs(store: JobStore & Partial<InsertsFailureJobs>): void {
+    const [failureJob] = this.metadata.failureJobs ?? [];
+    if (failureJob !== undefined && !store.insertsFailureJobs) {
+      throw new InvalidOptionError('onFailure', 'be omitted with a custom store', failureJob.name);
+    }
   }
 
   has(definition: Definition): boolean {

@@ -140,8 +140,8 @@ forEachDriver(driver => {
       const without = await log.of(() => on.store.settle([ended(attempts[0]!, 'failed')]));
       const withJobs = await log.of(() => on.store.settle(reports.map(attempt => ended(attempt, 'failed'))));
 
-      expect(without).toHaveLength(driver === 'postgresql' ? 2 : 6);
-      expect(withJobs).toHaveLength(driver === 'postgresql' ? 6 : 7);
+      // PostgreSQL adds `begin`, the idle timeout and `commit`. SQLite always has a transaction.
+      expect(withJobs.length - without.length).toBe(driver === 'postgresql' ? 4 : 1);
       expect([...without, ...withJobs].filter(statement => statement.includes('durable_executor'))).toEqual([]);
     });
   });
