@@ -229,6 +229,7 @@ export type { WhyWaiting } from './control/monitoring/why-waiting.ts';
 export type { Admin } from './control/admin.ts';
 export type { UnknownJobs } from './core/monitoring/unserved-jobs.ts';
 export type { BulkAnswer, BulkOptions } from './control/jobs/bulk-options.ts';
+export type { StateCounts } from './core/contracts/queries/state-counts.ts';
 export type { JobCounts } from './control/jobs/job-counts.ts';
 export type { JobPage, PageOptions } from './control/jobs/job-page.ts';
 export type { Overview, OverviewOptions } from './control/monitoring/overview.ts';

@@ -12,6 +12,7 @@ import type { AuditFilter } from '../core/contracts/audit-queries.ts';
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import type { ExecutorSnapshot } from '../core/contracts/queries/job-queries.ts';
 import type { BoundedCount, Lane } from '../core/contracts/queries/lane-queries.ts';
+import { maxCount, type StateCounts } from '../core/contracts/queries/state-counts.ts';
 import type { MessagePageOptions } from './messages/message-pages.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
 import { recurringPage, type RecurringPage, type RecurringPageOptions } from './recurring/recurring-page.ts';
@@ -43,6 +44,11 @@ export interface Admin {
    * @param options.upTo 1 to 10,000, which is the default
    */
   count(filter?: JobFilter, options?: { readonly upTo?: number }): Promise<BoundedCount>;
+  /**
+   * Counts the jobs in each state, and the scheduled and retrying ones among the queued jobs. Each count is bounded like
+   * that of `count()`, so the cost doesn't grow with the number of jobs.
+   */
+  countByState(filter?: Pick<JobFilter, 'scope' | 'queues' | 'names'>): Promise<StateCounts>;
   /**
    * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane (one queue and
    * definition) with thousands of jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It
@@ -77,8 +83,6 @@ export interface Admin {
   cancelAll(filter: JobFilter, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 }
 
-const maxCount = 10_000;
-
 export function adminOf(withStores: WithStores, clock: Clock): Admin {
   return Object.freeze({
     overview: (options: OverviewOptions = {}) => {
@@ -95,6 +99,11 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
       return withStores('admin.count()', async ({ jobs }) => {
         const { upTo = maxCount } = checkKnown(options, ['upTo']);
         return jobs.countUpTo(checkedFilter(filter), checkedInteger('upTo', upTo, 1, maxCount));
+      });
+    },
+    countByState: (filter: JobFilter = {}) => {
+      return withStores('admin.countByState()', async ({ jobs }) => {
+        return jobs.countByState(checkedFilter(filter, ['scope', 'queues', 'names']));
       });
     },
     lanes: () => withStores('admin.lanes()', async ({ jobs }) => [...(await jobs.lanes()).lanes]),

@@ -10,6 +10,8 @@ import type {
   LaneList,
   LaneQueries,
 } from '../core/contracts/queries/lane-queries.ts';
+import { boundedCountOf, type StateCountFilter, type StateCounts } from '../core/contracts/queries/state-counts.ts';
+import { jobStates, type JobState } from '../core/job/states.ts';
 import { byClaimOrder } from './operations/claim-due-jobs.ts';
 import { isActive } from './operations/executors.ts';
 import { matcherOf } from './operations/matcher-of.ts';
@@ -54,6 +56,19 @@ export class MemoryLaneQueries implements LaneQueries {
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
     const count = this.#database.jobs.all().filter(matcherOf(filter)).length;
     return Object.freeze({ count: Math.min(count, upTo), isMore: count > upTo });
+  }
+
+  async countByState(filter: StateCountFilter): Promise<StateCounts> {
+    const now = this.#clock.now();
+    const jobs = this.#database.jobs.all().filter(matcherOf(filter));
+    const later = jobs.filter(job => job.state === 'queued' && job.nextRunAt > now);
+    const states = jobStates.map(state => [state, boundedCountOf(jobs.filter(job => job.state === state).length)]);
+
+    return Object.freeze({
+      ...(Object.fromEntries(states) as Record<JobState, BoundedCount>),
+      scheduled: boundedCountOf(later.filter(job => job.failureCount === 0).length),
+      retrying: boundedCountOf(later.filter(job => job.failureCount > 0).length),
+    });
   }
 
   async countBefore(

@@ -3,6 +3,8 @@ export const addresses = {
   overview: 'page=overview',
   jobs: 'page=jobs',
   waiting: 'page=jobs&view=waiting',
+  scheduled: 'page=jobs&view=scheduled',
+  retrying: 'page=jobs&view=retrying',
   search: 'page=jobs&text=77',
   'job-failed': 'page=job&scope=&id=order-77:charge',
   'job-cancelled': 'page=job&scope=&id=order-77:receipt',

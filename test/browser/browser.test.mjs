@@ -189,7 +189,7 @@ test('a relative time shows its timestamp on keyboard focus', options, () =>
 test('hostile text is not interpreted and does not overflow the layout', options, () =>
   visit(sites.hostile, async (page, open) => {
     await open('page=jobs');
-    const jobs = await page.locator('td a.id').evaluateAll(all => all.map(link => link.search.slice(1)));
+    const jobs = await page.locator('td a.name').evaluateAll(all => all.map(link => link.search.slice(1)));
     const ofAttack = jobs.filter(query => query.includes('img'));
     assert.equal(ofAttack.length, 2);
     const opened = [...ofAttack, ...jobs.slice(-2)];

@@ -35,7 +35,7 @@ live('a list counts what is new, and keeps its rows and ticks', async ({ page, o
   await looksAfter(page, 5000);
 
   assert.match(await textOf(page, 'news'), /1 new job/);
-  assert.deepEqual(await page.locator('td a.id').allTextContents(), ['first']);
+  assert.deepEqual(await page.locator('td .id').allTextContents(), ['first']);
   assert.ok(await box.isChecked());
 });
 

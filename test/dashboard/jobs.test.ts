@@ -9,7 +9,7 @@ forEachDriver(driver => {
   const visitor = new Visitor(on);
   const idsOn = async (query: Readonly<Record<string, string>>, access = everything) => {
     const { text } = await visitor.get({ page: 'jobs', ...query }, access);
-    return [...text.matchAll(/<a\s+class="id"\s+href="[^"]*"\s*><bdi>([^<]*)/g)].map(([, id]) => id).join(' ');
+    return [...text.matchAll(/<span class="id"><bdi>([^<]*)/g)].map(([, id]) => id).join(' ');
   };
 
   describe('the list of jobs', () => {

@@ -13,13 +13,16 @@ forEachDriver(driver => {
 
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 15],
+    ['the overview', { page: 'overview' }, 20],
     ['queues', { page: 'queues' }, 7],
     ['executors', { page: 'executors' }, 3],
-    ['all jobs', { page: 'jobs' }, 1],
-    ['queued jobs', { page: 'jobs', view: 'waiting' }, driver === 'sqlite' ? 2 : 1],
-    ['failed jobs', { page: 'jobs', view: 'failed' }, 1],
-    ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 2],
+    ['all jobs', { page: 'jobs' }, 6],
+    ['queued jobs', { page: 'jobs', view: 'waiting' }, driver === 'sqlite' ? 7 : 6],
+    ['scheduled jobs', { page: 'jobs', view: 'scheduled' }, 7],
+    ['retrying jobs', { page: 'jobs', view: 'retrying' }, 7],
+    ['the jobs of a scope', { page: 'jobs', unscoped: 'yes' }, 3],
+    ['failed jobs', { page: 'jobs', view: 'failed' }, 6],
+    ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 6],
     ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 4],
     ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 10],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 4],
@@ -57,6 +60,16 @@ forEachDriver(driver => {
 
     expect(await queuesAfter(1999)).toMatch(/long 1,000 .* paused by ben/);
     expect(await queuesAfter(1)).toContain('long 1,005');
+  });
+
+  test('beside thousands of jobs, the counts on the tabs are shared, and a list takes one read', async () => {
+    await insertMany(on.orm, 'many', 1000);
+    on.clock.advance(1_800_000);
+    await new Visitor(on).get({ page: 'overview' });
+    statements.length = 0;
+
+    expect(textOf((await new Visitor(on).get({ page: 'jobs' })).text)).toContain('Queued 1,000');
+    expect(statements.filter(text => text.includes('durable_job'))).toHaveLength(1);
   });
 
   async function openTenAtOnce(query: string): Promise<void> {
@@ -100,7 +113,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 13],
+    ['overview', 16],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));

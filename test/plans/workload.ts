@@ -30,6 +30,8 @@ const pages = [
   'page=executors',
   'page=jobs',
   'page=jobs&view=waiting',
+  'page=jobs&view=scheduled',
+  'page=jobs&view=retrying',
   'page=jobs&view=failed',
   'page=job&scope=&id=failed-50',
   'page=job&scope=&id=due-500',
@@ -175,6 +177,12 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await jobs.admin.recurring();
     await jobs.admin.count({ states: ['succeeded'] }, { upTo: 100 });
     await jobs.health({ timeout: '1m' });
+  },
+
+  async 'counts by state'({ jobs }) {
+    await jobs.admin.countByState({ queues: ['default'] });
+    await jobs.admin.countByState({ scope: '' });
+    await jobs.admin.countByState({ scope: 'nobody' });
   },
 
   async 'the dashboard'({ jobs }) {

@@ -58,7 +58,7 @@ export const jobColumns = {
   createdAt: { name: 'created_at', type: 'bigint', lists: ['insert', 'snapshot'] },
   finishedAt: { name: 'finished_at', type: 'bigint', lists: ['snapshot'] },
   initialQueue: { name: 'initial_queue', type: 'varchar', lists: ['snapshot'] },
-  startedAt: { name: 'started_at', type: 'bigint', lists: [] },
+  startedAt: { name: 'started_at', type: 'bigint', lists: ['snapshot'] },
   keep: { name: 'keep', type: 'varchar', lists: ['insert'] },
   result: { name: 'result', type: 'text', lists: [] },
   dedupeHash: { name: 'dedupe_hash', type: 'varchar', lists: [] },

@@ -8,7 +8,8 @@ import { jobStates } from '../../core/job/states.ts';
 import { checkedId, checkedMetadata, checkedName } from '../../core/job/submission-checks.ts';
 
 export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
-  'states', 'queues', 'names', 'reasons', 'recurringId', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', ...searchConditions,
+  'states', 'queues', 'names', 'reasons', 'recurringId', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed',
+  ...searchConditions,
 ]; // prettier-ignore
 const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
 const maxIds = 1000;
@@ -21,10 +22,13 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
   checkList(filter, 'reasons', failureReasons);
   checkNames('queues', filter.queues);
   checkNames('names', filter.names);
-  for (const instant of ['createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore'] as const) {
+  for (const instant of ['createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter'] as const) {
     if (filter[instant] !== undefined) {
       checkedInstant(instant, filter[instant]);
     }
+  }
+  if (filter.hasFailed !== undefined && typeof filter.hasFailed !== 'boolean') {
+    throw new InvalidOptionError('hasFailed', 'be true or false', filter.hasFailed);
   }
   if (filter.recurringId !== undefined) {
     checkedText('recurringId', filter.recurringId);

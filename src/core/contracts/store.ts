@@ -4,6 +4,7 @@ import type { DoneBy } from './audit-queries.ts';
 import type { ClaimAnswer, JobStore } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
+import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
 import type { RecurringStore } from './recurring-store.ts';
 
 /**
@@ -12,6 +13,8 @@ import type { RecurringStore } from './recurring-store.ts';
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
 export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {
+  /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
+  countByState(filter: StateCountFilter): Promise<StateCounts>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
 }

@@ -14,9 +14,11 @@ import type {
   OutboxControl,
   PageOptions,
   QueueControl,
+  StateCounts,
 } from '../../index.ts';
 import type { Access } from './access.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
+import { stateCountsIn } from '../queries/state-counts.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 
 /** The subset of `Jobs` that the dashboard uses. */
@@ -95,6 +97,16 @@ export class AuthorizedJobs {
     this.in(scope);
 
     return this.#jobs.admin.count({ ...filter, scope });
+  }
+
+  /** The number of jobs in each state, within the filter's queues and names. @param scope null: all scopes */
+  async countByState(scope: string | null, { queues, names }: ListFilter, now: Date): Promise<StateCounts> {
+    if (scope === null) {
+      return stateCountsIn(this.allScopes().admin, { queues, names }, now);
+    }
+    this.in(scope);
+
+    return stateCountsIn(this.#jobs.admin, { scope, queues, names }, now);
   }
 
   /** The audit entries of a job, newest first. */

@@ -21,7 +21,7 @@ export function queueTable(
       { label: 'Due now', kind: 'number', cell: ({ name, due, hasMoreDue }) => due > 0 && jobsLink(name, 'waiting', numberText(due, hasMoreDue)) },
       { label: 'Longest wait', kind: 'number', cell: ({ dueSince }) => dueSince && duration(Math.max(0, now.getTime() - dueSince.getTime())) },
       { label: 'Running', kind: 'number', cell: runningIn },
-      { label: 'Scheduled', kind: 'number', cell: ({ scheduled, hasMoreScheduled }) => scheduled > 0 && numberText(scheduled, hasMoreScheduled) },
+      { label: 'Due later', kind: 'number', cell: ({ scheduled, hasMoreScheduled }) => scheduled > 0 && numberText(scheduled, hasMoreScheduled) },
       { label: 'State', kind: 'wide', cell: row => stateOf(row, now) },
       ...extraColumns,
     ],

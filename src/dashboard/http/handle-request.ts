@@ -11,6 +11,7 @@ import type { Context, Page, View } from '../pages/page.ts';
 import { notice, type Notice } from '../components/notice.ts';
 import { numberText } from '../components/number.ts';
 import { AuthorizedJobs } from '../access/authorized-jobs.ts';
+import { forgetStateCounts } from '../queries/state-counts.ts';
 import { readForm } from './read-form.ts';
 import { BadRequestError, ForbiddenError, NotFoundError, HttpError } from './http-errors.ts';
 import { pageResponse, redirectTo } from './responses.ts';
@@ -51,7 +52,11 @@ export async function handleRequest({
     // Actions bypass the page concurrency limit, so pausing a queue never waits for other users' searches.
     if (request.method === 'POST') {
       const result = await runAction(context, request);
-      return 'to' in result ? redirectTo(redirectUrl(result)) : render(result);
+      if (!('to' in result)) {
+        return render(result);
+      }
+      forgetStateCounts(options.jobs.admin);
+      return redirectTo(redirectUrl(result));
     }
 
     const page = pageIn(context);

@@ -1,12 +1,13 @@
 import { countsOf, type BulkCounts } from '../bulk/bulk-changes.ts';
 import { maxBatchSize, planForList, type BulkTarget, type BulkPlan } from '../bulk/bulk-plan.ts';
-import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { html, type Content, type Html } from '../html.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
-import { linkTo, linkWith } from '../links.ts';
+import { linkWith } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { actionForm, field } from '../components/form.ts';
 import { filterText } from '../components/job/job-filter.ts';
+import { jobName } from '../components/job/job-name.ts';
 import { jobSummary } from '../components/job/job-summary.ts';
 import { notice } from '../components/notice.ts';
 import { jobsText } from '../components/number.ts';
@@ -109,8 +110,7 @@ async function sampleTable(context: Context, targets: readonly BulkTarget[]): Pr
     caption: 'Sample of the affected jobs',
     rows: pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize),
     columns: [
-      { label: 'Sample jobs', kind: 'main', cell: ({ scope, id, name, queue }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
-        <span class="sub">${scope !== '' && html`${untrustedText(scope)} · `}${untrustedText(name)} · ${untrustedText(queue)}</span>` },
+      { label: 'Sample jobs', kind: 'main', cell: job => jobName(job) },
       { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
       { label: 'Details', kind: 'wide', cell: job => jobSummary(job, context) },
     ],

@@ -1,18 +1,20 @@
 import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
-import { QueryTooSlowError, type JobPage, type JobSnapshot } from '../../index.ts';
+import { QueryTooSlowError, type JobPage, type JobSnapshot, type StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk/bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { jobListOf, jobViews, type JobList, type JobViewName } from '../queries/job-list.ts';
-import { linkTo, linkWith } from '../links.ts';
+import { firstPageParams, jobListOf, type JobList, type ListField } from '../queries/job-list.ts';
+import { linkWith } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
 import { empty } from '../components/empty-state.ts';
 import { filterForm } from '../components/job/job-filter.ts';
+import { jobName } from '../components/job/job-name.ts';
 import { jobSummary } from '../components/job/job-summary.ts';
+import { stateTabs } from '../components/job/state-tabs.ts';
 import { notice, type Notice } from '../components/notice.ts';
 import { scopeTabs } from '../components/scope-tabs.ts';
 import { table, type Column } from '../components/table.ts';
-import { age, time } from '../components/time.ts';
+import { age, duration, time } from '../components/time.ts';
 import { visibleMatches } from '../redaction/visible-matches.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
 
@@ -40,7 +42,8 @@ async function listView(context: Context): Promise<View> {
   const list = jobListOf(context);
   const page = await pageOf(context, list);
   const jobs = await visibleMatches(context, page?.jobs ?? [], list.filter.text);
-  const filters = html`${scopeTabs(context, list.scope)} ${tabs(query, list.name)}
+  const counts = page && (await countsOf(context, list));
+  const filters = html`${scopeTabs(context, list.scope)} ${stateTabs(query, list.name, counts)}
   ${list.view.about !== undefined && html`<p class="about quiet">${list.view.about}</p>`}
   ${filterForm(context, list, jobs)}`;
   if (page === null) {
@@ -67,8 +70,22 @@ const timeoutNotice: Notice = {
 /** Returns null if the query timed out. */
 async function pageOf({ query, authorized }: Context, { scope, filter, view }: JobList): Promise<JobPage | null> {
   const cursor = query.get('cursor');
+  return nullIfTooSlow(authorized.list(scope, filter, { order: view.order, ...(cursor !== null && { cursor }) }));
+}
+
+/** No index narrows these filters by state, and a count of text matches would reveal what redacted values contain. */
+const uncountedFields: readonly ListField[] = ['reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group'];
+
+/** The counts for the tabs. Null if they wouldn't be those of the list, or if the query timed out. */
+async function countsOf({ query, authorized, now }: Context, { scope, filter }: JobList): Promise<StateCounts | null> {
+  return uncountedFields.some(field => query.get(field)?.trim())
+    ? null
+    : nullIfTooSlow(authorized.countByState(scope, filter, now));
+}
+
+async function nullIfTooSlow<T>(result: Promise<T>): Promise<T | null> {
   try {
-    return await authorized.list(scope, filter, { order: view.order, ...(cursor !== null && { cursor }) });
+    return await result;
   } catch (error) {
     if (error instanceof QueryTooSlowError) {
       return null;
@@ -77,17 +94,6 @@ async function pageOf({ query, authorized }: Context, { scope, filter, view }: J
   }
 }
 
-function tabs(query: URLSearchParams, current: JobViewName): Html {
-  const entries = Object.entries(jobViews).map(([name, { label }]) => {
-    const href = linkWith(query, { page: 'jobs', view: name, reason: null, group: null, ...firstPageParams });
-    return html`<a href="${href}" ${name === current && html`aria-current="page"`}>${label}</a>`;
-  });
-
-  return html`<nav class="tabs" aria-label="States">${entries}</nav>`;
-}
-
-const firstPageParams = { cursor: null, since: null, told: null, n: null, left: null } as const;
-
 function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobSnapshot[]): Html {
   const { now } = context;
   const timeColumn = {
@@ -95,9 +101,10 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
     ended: { label: 'Finished', at: (job: JobSnapshot) => job.finishedAt ?? job.createdAt },
     due: { label: 'Due', at: (job: JobSnapshot) => job.nextRunAt },
   }[view.order];
+  const hasRun = view.states?.some(state => ['running', 'succeeded', 'failed'].includes(state)) ?? true;
   const columns: ReadonlyArray<Column<JobSnapshot>> = [
     { label: 'Select', kind: 'pick', cell: checkbox },
-    { label: 'Job', kind: 'main', cell: job => nameOf(job, scope) },
+    { label: 'Job', kind: 'main', cell: job => jobName(job, scope) },
     { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
     {
       label: 'Attempts',
@@ -109,19 +116,19 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
       kind: 'wide',
       cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobSummary(job, context)),
     },
+    ...(hasRun ? [{ label: 'Duration', kind: 'number', cell: job => runTimeOf(job, now) } satisfies Column<JobSnapshot>] : []),
     { label: timeColumn.label, kind: 'small', cell: job => age(timeColumn.at(job), now) },
   ];
 
   return table({ caption: 'Jobs', columns, rows: jobs, rowKey: ({ scope, id }) => `job ${scope} ${id}` });
 }
 
-/** @param within the scope (such as a tenant) that the list is filtered by, which the row doesn't repeat */
-function nameOf({ scope, id, name, version, queue }: JobSnapshot, within: string | null): Html {
-  return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
-    <span class="sub"
-      >${scope !== '' && scope !== within && html`${untrustedText(scope)} · `}${untrustedText(`${name}@${version}`)} ·
-      ${untrustedText(queue)}</span
-    >`;
+/** How long the last attempt took, or the current one has been running. */
+function runTimeOf({ state, startedAt, finishedAt, changedBy }: JobSnapshot, now: Date): Content {
+  // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped.
+  const hasEndedWithAttempt = state === 'failed' || (state === 'succeeded' && changedBy === null);
+  const end = state === 'running' ? now : hasEndedWithAttempt && finishedAt;
+  return startedAt && end && duration(Math.max(0, end.getTime() - startedAt.getTime()));
 }
 
 function checkbox(job: JobSnapshot): Content {

@@ -2,22 +2,25 @@ import { alertsFor, type Alert } from './overview-alerts.ts';
 import { html, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { empty } from '../components/empty-state.ts';
+import { stateTiles } from '../components/job/state-tabs.ts';
 import { numberText } from '../components/number.ts';
 import { queueTable } from '../components/queue-table.ts';
 import { throughput } from '../components/throughput.ts';
 import { queueRows, runningIn, type QueueRow } from '../queries/queue-rows.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
+import { stateCountsIn } from '../queries/state-counts.ts';
 import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
 const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
   const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
   if (overview.problems.some(({ code }) => code === 'schema_missing')) {
-    return { overview, rows: null, statistics: null };
+    return { overview, rows: null, counts: null, statistics: null };
   }
 
   const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
-  return { overview, rows, statistics: await statisticsIn(jobs, now) };
+  const counts = await stateCountsIn(jobs.admin, {}, now);
+  return { overview, rows, counts, statistics: await statisticsIn(jobs, now) };
 });
 
 /** The start page: current problems, throughput and queues. Its heading is the number of problems. */
@@ -25,13 +28,14 @@ export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',
   show: async context => {
-    const { overview, rows, statistics } = await read(context);
+    const { overview, rows, counts, statistics } = await read(context);
     const alerts = alertsFor(overview, context.options, context.now);
 
     return {
       title: headingFor(alerts),
       body: html`<div class="stack">
         <div data-live="concerns">${alerts.length === 0 ? noProblems : listOf(alerts)}</div>
+        ${counts !== null && stateTiles(counts)}
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
         <section data-live="queues">
           ${

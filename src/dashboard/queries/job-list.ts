@@ -10,6 +10,8 @@ export interface JobView {
   readonly about?: string;
   /** Undefined: all states. */
   readonly states?: readonly JobState[];
+  /** Restricts the view to jobs that aren't due yet, and that have or haven't failed. */
+  readonly later?: { readonly hasFailed: boolean };
   readonly order: JobOrder;
 }
 
@@ -20,7 +22,21 @@ export const jobViews = {
     label: 'Queued',
     states: ['queued'],
     order: 'due',
-    about: 'Jobs that are scheduled for later, or due and waiting for an executor.',
+    about: 'Jobs that are due and waiting for an executor, followed by the scheduled and retrying jobs.',
+  },
+  scheduled: {
+    label: 'Scheduled',
+    states: ['queued'],
+    later: { hasFailed: false },
+    order: 'due',
+    about: 'Queued jobs that are due later and haven’t failed.',
+  },
+  retrying: {
+    label: 'Retrying',
+    states: ['queued'],
+    later: { hasFailed: true },
+    order: 'due',
+    about: 'Queued jobs that have failed, and whose next attempt isn’t due yet.',
   },
   running: { label: 'Running', states: ['running'], order: 'created' },
   awaiting: {
@@ -47,6 +63,9 @@ export const listFields = [
   'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group',
 ] as const; // prettier-ignore
 export type ListField = (typeof listFields)[number];
+
+/** The query parameters that a link to the first page of a list removes. */
+export const firstPageParams = { cursor: null, since: null, told: null, n: null, left: null } as const;
 
 /** The time ranges that the `within` parameter accepts. */
 export const periods: Readonly<Record<string, { readonly label: string; readonly ms: number }>> = {
@@ -85,6 +104,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
     scope: scopeIn({ query, access }),
     filter: {
       ...(view.states !== undefined && { states: view.states }),
+      ...(view.later !== undefined && { dueAfter: now, ...view.later }),
       ...(queue !== undefined && { queues: [queue] }),
       ...(definition !== undefined && { names: [definition] }),
       ...(reason !== undefined && { reasons: [oneOf('reason', failureReasons, reason)] }),

@@ -19,6 +19,8 @@ export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
     (recurringId === undefined || job.recurringId === recurringId) &&
     isCreatedInTime(job.createdAt) &&
     isFinishedInTime(job.finishedAt) &&
+    (filter.dueAfter === undefined || job.nextRunAt > microsOf(filter.dueAfter)) &&
+    (filter.hasFailed === undefined || filter.hasFailed === job.failureCount > 0) &&
     (ids?.includes(job.id) ?? true) &&
     job.id.startsWith(idPrefix) &&
     Object.entries(metadata).every(([label, value]) => job.metadata[label] === value) &&

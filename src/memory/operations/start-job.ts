@@ -14,6 +14,7 @@ export function startJob(database: MemoryDatabase, job: StoredJob, executorId: s
     token,
     executorId,
     attemptCount: job.attemptCount + 1,
+    startedAt: now,
     progress: 0,
     progressMessage: null,
   });

@@ -36,6 +36,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
     notBefore: dateOrNull(job.notBefore),
     nextRunAt: dateOf(job.nextRunAt),
     createdAt: dateOf(job.createdAt),
+    startedAt: dateOrNull(job.startedAt),
     finishedAt: dateOrNull(job.finishedAt),
     revision: job.revision,
   });

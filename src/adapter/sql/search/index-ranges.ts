@@ -1,7 +1,8 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
-import { microsOf } from '../../../core/basics/time.ts';
+import { microsOf, type Micros } from '../../../core/basics/time.ts';
+import type { LaneKey } from '../dialect.ts';
 import { hasOnly } from './matching.ts';
 import { oneOf } from '../one-of.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
@@ -47,7 +48,7 @@ export function ofRecurringJob(filter: JobFilter, scope: string, recurringId: st
   };
 }
 
-function ofScope(filter: JobFilter, scope: string): IndexRange {
+export function ofScope(filter: JobFilter, scope: string): IndexRange {
   return {
     where: sql`scope_hash = ${scopeHash(scope)} ${oneOf(sql`id`, filter.ids)}`,
     order: new Raw('scope_hash, id'),
@@ -88,6 +89,18 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
     order: activeOrders[state as keyof typeof activeOrders],
     isExact: hasOnly(filter, ['states']),
     hasLanes: state === 'queued' && hasOnly(filter, ['states', 'queues', 'names']),
+  };
+}
+
+/** The jobs of a lane that are due after `now`, earliest first. */
+export function laterInLane({ queue, name, version, priority }: LaneKey, now: Micros): IndexRange {
+  return {
+    where: sql`
+      queue = ${queue} and name = ${name} and version = ${version} and priority = ${priority} and state = 'queued'
+      and next_run_at > ${now}
+    `,
+    order: new Raw('next_run_at'),
+    isExact: false,
   };
 }
 

@@ -20,7 +20,7 @@ export interface TextFunctions {
  */
 export function matching(filter: JobFilter, search: TextFunctions): Statement {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix } = filter;
-  const { createdFrom, createdBefore, finishedFrom, finishedBefore } = filter;
+  const { createdFrom, createdBefore, finishedFrom, finishedBefore, dueAfter, hasFailed } = filter;
 
   return all([
     scope === undefined ? sql`` : sql`and scope_hash = ${scopeHash(scope)}`,
@@ -35,6 +35,8 @@ export function matching(filter: JobFilter, search: TextFunctions): Statement {
     createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
     finishedFrom === undefined ? sql`` : sql`and finished_at >= ${microsOf(finishedFrom)}`,
     finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
+    dueAfter === undefined ? sql`` : sql`and next_run_at > ${microsOf(dueAfter)}`,
+    hasFailed === undefined ? sql`` : hasFailed ? sql`and failure_count > 0` : sql`and failure_count = 0`,
     oneOf(sql`id`, ids),
     idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
     hasLabels(filter, search.positionOf),

@@ -10,6 +10,7 @@ import type {
   LaneList,
   LaneQueries,
 } from '../../../core/contracts/queries/lane-queries.ts';
+import type { StateCountFilter, StateCounts } from '../../../core/contracts/queries/state-counts.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { matching } from '../../sql/search/matching.ts';
 import { hashedKey } from '../../sql/job-row.ts';
@@ -24,6 +25,7 @@ import type { StoreDeps } from '../store-deps.ts';
 import { countTogether, sumTogether, type LaneCount } from './count-together.ts';
 import { backlogOf, lanesOf } from './counted-lane.ts';
 import { findLanes, maxLanes, type Reads } from './find-lanes.ts';
+import { StateCounter } from './state-counter.ts';
 
 /** The maximum number of jobs counted per lane (queue + name + version + priority). */
 const most = 10_000;
@@ -78,6 +80,12 @@ export class MikroOrmLaneQueries implements LaneQueries {
       return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#session, range, looks, left);
     });
     return Object.freeze(count);
+  }
+
+  async countByState(filter: StateCountFilter): Promise<StateCounts> {
+    return readTogether(this.#session, async session => {
+      return Object.freeze(await new StateCounter(session, this.#dialect, filter, this.#clock.now()).count());
+    });
   }
 
   async countBefore(

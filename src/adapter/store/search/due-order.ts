@@ -1,3 +1,4 @@
+import { microsOf } from '../../../core/basics/time.ts';
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { hasOnly } from '../../sql/search/matching.ts';
 import { allLanes } from '../../sql/search/positions.ts';
@@ -12,7 +13,7 @@ import type { OrderParts, SearchOrder } from './search-order.ts';
  * next due times of all lanes are merged here to determine how far each lane must be read.
  */
 export function byDueTime({ session: { read, tables }, statements, filter, matching }: OrderParts): SearchOrder {
-  const isExact = hasOnly(filter, ['states', 'queues', 'names']);
+  const isExact = hasOnly(filter, ['states', 'queues', 'names', 'dueAfter']);
   const lanes = sql`${oneOf(sql`lane_queue`, filter.queues)} ${oneOf(sql`lane_name`, filter.names)}`;
   const endOf = async (after: SearchPosition | null, count: number, part: Pick<DueTimesPart, 'most' | 'share'>) => {
     const rows = await read(statements.dueTimes(tables, { lanes, after, ...part }));
@@ -21,7 +22,8 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
 
   return {
     isExact,
-    read: async (after, to, limit) => {
+    read: async (cursor, to, limit) => {
+      const after = startOf(cursor, filter.dueAfter);
       if (isExact && statements.duePage !== undefined) {
         return read(statements.duePage(tables, { lanes, after, limit }));
       }
@@ -35,9 +37,18 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
     },
     endOf: (after, count) => {
       const share = sql`(select cast(${count} / count(*) + 1 as integer) from lane)`;
-      return endOf(after, count, { most: allLanes, share });
+      return endOf(startOf(after, filter.dueAfter), count, { most: allLanes, share });
     },
   };
+}
+
+/** Moves the cursor past the jobs that `dueAfter` excludes, so that a backlog of due jobs isn't scanned. */
+function startOf(cursor: SearchPosition | null, dueAfter: Date | undefined): SearchPosition | null {
+  if (dueAfter === undefined || (cursor !== null && cursor.at > microsOf(dueAfter))) {
+    return cursor;
+  }
+
+  return { at: microsOf(dueAfter) + 1, createdAt: 0, scopeHash: '', id: '' };
 }
 
 const endOfTime: SearchTimes = { at: Number.MAX_SAFE_INTEGER, createdAt: Number.MAX_SAFE_INTEGER };

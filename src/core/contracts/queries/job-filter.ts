@@ -18,6 +18,10 @@ export interface JobFilter {
   readonly finishedFrom?: Date;
   /** Finished before this time. */
   readonly finishedBefore?: Date;
+  /** Due after this time, by `nextRunAt`. */
+  readonly dueAfter?: Date;
+  /** Whether `failureCount` is above 0. Among queued jobs, true selects the retries. */
+  readonly hasFailed?: boolean;
   /** Up to 1,000 ids. */
   readonly ids?: readonly string[];
   /** A prefix of the id. */

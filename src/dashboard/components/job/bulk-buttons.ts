@@ -18,6 +18,8 @@ export const bulkLabels: Readonly<Record<BulkName, (jobs: string) => string>> = 
 const actionsByView: Readonly<Record<JobViewName, readonly BulkName[]>> = {
   all: [],
   waiting: ['bulk-cancel'],
+  scheduled: ['bulk-cancel'],
+  retrying: ['bulk-cancel'],
   running: ['bulk-cancel'],
   awaiting: ['bulk-cancel'],
   succeeded: ['bulk-purge'],

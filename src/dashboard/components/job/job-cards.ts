@@ -1,8 +1,8 @@
 import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { jobGraph } from './job-graph.ts';
+import { jobName } from './job-name.ts';
 import { compacted, indented } from '../../redaction/json-text.ts';
-import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import { redacted, type Redacted } from '../../redaction/secrets.ts';
 import { auditPhrases } from '../audit-labels.ts';
@@ -109,8 +109,7 @@ export function dependenciesCard(job: JobDetails, { jobs, edges, isMore }: JobFa
       caption: 'Dependencies',
       rows: jobs,
       columns: [
-        { label: 'Job', kind: 'main', cell: ({ scope, id, name }) => html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
-          <span class="sub">${untrustedText(name)}</span>` },
+        { label: 'Job', kind: 'main', cell: member => jobName(member, job.scope) },
         { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
         { label: 'Relation', kind: 'wide', cell: ({ id }) => roleOf(id) },
       ],

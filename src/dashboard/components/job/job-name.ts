@@ -1,0 +1,18 @@
+import type { JobSnapshot } from '../../../index.ts';
+import { html, untrustedText, type Html } from '../../html.ts';
+import { linkTo } from '../../links.ts';
+
+/**
+ * The first cell of a job's row: its name, and below it its id, scope and queue.
+ *
+ * @param within the scope (such as a tenant) that the list is filtered by, which the row doesn't repeat
+ */
+export function jobName({ scope, id, name, version, queue }: JobSnapshot, within: string | null = null): Html {
+  return html`<a class="name" href="${linkTo({ page: 'job', scope, id })}"
+      >${untrustedText(version === '1' ? name : `${name}@${version}`)}</a
+    >
+    <span class="sub"
+      ><span class="id">${untrustedText(id)}</span> ·
+      ${scope !== '' && scope !== within && html`${untrustedText(scope)} · `}${untrustedText(queue)}</span
+    >`;
+}

@@ -1,0 +1,50 @@
+import { jobStates, type BoundedCount, type StateCounts } from '../../../index.ts';
+import { html, type Content, type Html } from '../../html.ts';
+import { linkTo, linkWith } from '../../links.ts';
+import { firstPageParams, jobViews, type JobViewName } from '../../queries/job-list.ts';
+import { numberText } from '../number.ts';
+
+const viewNames = Object.keys(jobViews) as JobViewName[];
+
+/** The tabs of the job list. @param counts null to show none */
+export function stateTabs(query: URLSearchParams, current: JobViewName, counts: StateCounts | null): Html {
+  const tabs = viewNames.map(name => {
+    const href = linkWith(query, { page: 'jobs', view: name, reason: null, group: null, ...firstPageParams });
+    // Only the count is live: auto-refresh skips a region that has the focus.
+    return html`<a href="${href}" ${name === current && html`aria-current="page"`}
+      >${jobViews[name].label}
+      <span class="count" data-live="count ${name}">${counts !== null && countText(countIn(name, counts))}</span></a
+    >`;
+  });
+
+  return html`<nav class="tabs" aria-label="States">${tabs}</nav>`;
+}
+
+/** The overview's counts, each a link to its tab. */
+export function stateTiles(counts: StateCounts): Html {
+  const tiles = viewNames
+    .filter(name => name !== 'all')
+    .map(name => {
+      return html`<a href="${linkTo({ page: 'jobs', view: name })}"
+        ><span class="quiet">${jobViews[name].label}</span>
+        <strong data-live="count ${name}">${countText(countIn(name, counts))}</strong></a
+      >`;
+    });
+
+  return html`<nav class="tiles card" aria-label="Jobs by state">${tiles}</nav>`;
+}
+
+function countIn(view: JobViewName, counts: StateCounts): BoundedCount {
+  if (view !== 'all') {
+    return counts[view === 'waiting' ? 'queued' : view];
+  }
+
+  const parts = jobStates.map(state => counts[state]);
+  return { count: parts.reduce((sum, { count }) => sum + count, 0), isMore: parts.some(({ isMore }) => isMore) };
+}
+
+function countText({ count, isMore }: BoundedCount): Content {
+  return isMore
+    ? html`<span title="Counting stopped early, so there may be more">${numberText(count, true)}</span>`
+    : numberText(count);
+}
