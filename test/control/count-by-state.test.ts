@@ -67,7 +67,9 @@ function onEveryStore(open: () => Promise<{ jobs: Jobs | MemoryJobs; now: Date }
     expect(await idsOf({ dueAfter: now, hasFailed: false })).toBe('scheduled snoozed');
     expect(await idsOf({ hasFailed: true })).toBe('due-retry retrying');
     expect(await jobs.admin.count({ states: ['queued'], dueAfter: now })).toEqual({ count: 3, isMore: false });
-    expect(await jobs.admin.cancelAll({ dueAfter: now, hasFailed: true }, { limit: 10 })).toMatchObject({ affected: 1 });
+    expect(await jobs.admin.cancelAll({ dueAfter: now, hasFailed: true }, { limit: 10 })).toMatchObject({
+      affected: 1,
+    });
   });
 
   test('a snapshot has the start of the last attempt', async () => {

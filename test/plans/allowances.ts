@@ -22,6 +22,9 @@ const allowances: readonly Allowance[] = [
   },
   // A lane is counted up to 10,000 due and 10,000 scheduled jobs.
   { statement: /: with lanes\(.* as counted/, rows: () => 30_000 },
+  // Each state is counted up to 10,000 jobs, and so are the jobs of a scope, or those due later. state-counts.test.ts checks that bound.
+  { statement: /: select \? as position, looked_at, matches from/, rows: () => 50_000 },
+  { statement: /: select state, is_later, has_failed,/, rows: () => 20_000 },
   // For the pruner's default batch, a scan of tables this small is the cheapest plan. The last step checks that pruning scales.
   { statement: /^an executor: with (prunable|old\(id\)|results) as /, rows: size => 3 * size },
   // Setting jobs aside reads the first 1,000 of their lane, and each of them again to update it.

@@ -74,7 +74,16 @@ async function pageOf({ query, authorized }: Context, { scope, filter, view }: J
 }
 
 /** No index narrows these filters by state, and a count of text matches would reveal what redacted values contain. */
-const uncountedFields: readonly ListField[] = ['reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group'];
+const uncountedFields: readonly ListField[] = [
+  'reason',
+  'recurring',
+  'label',
+  'text',
+  'within',
+  'from',
+  'before',
+  'group',
+];
 
 /** The counts for the tabs. Null if they wouldn't be those of the list, or if the query timed out. */
 async function countsOf({ query, authorized, now }: Context, { scope, filter }: JobList): Promise<StateCounts | null> {
@@ -116,7 +125,9 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
       kind: 'wide',
       cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobSummary(job, context)),
     },
-    ...(hasRun ? [{ label: 'Duration', kind: 'number', cell: job => runTimeOf(job, now) } satisfies Column<JobSnapshot>] : []),
+    ...(hasRun
+      ? [{ label: 'Duration', kind: 'number', cell: job => runTimeOf(job, now) } satisfies Column<JobSnapshot>]
+      : []),
     { label: timeColumn.label, kind: 'small', cell: job => age(timeColumn.at(job), now) },
   ];
 

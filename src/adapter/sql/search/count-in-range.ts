@@ -1,3 +1,4 @@
+import { opaqueLimit } from '../opaque-limit.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { IndexRange } from './index-ranges.ts';
@@ -20,7 +21,7 @@ export function countInRange(
       from ${t.job}
       where ${where}
       order by ${order}
-      limit ${limit} offset ${offset}
+      limit ${opaqueLimit(limit)} offset ${offset}
     ) as part
   `;
 }

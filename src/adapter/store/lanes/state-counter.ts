@@ -80,7 +80,9 @@ export class StateCounter {
     const { queues, names } = this.#filter;
     const { examined, countedPerStatement } = this.#dialect.search;
     const found = await findLanes(this.#session, this.#dialect);
-    const asked = found.filter(({ queue, name }) => (queues?.includes(queue) ?? true) && (names?.includes(name) ?? true));
+    const asked = found.filter(
+      ({ queue, name }) => (queues?.includes(queue) ?? true) && (names?.includes(name) ?? true),
+    );
     const statement: LaneCount['statement'] = (some, limit) => countLanes(this.#session.tables, some, this.#now, limit);
     const count = { statement, entriesAtOnce: countedPerStatement };
     const lanes = await countTogether(this.#session, asked, count, { most: maxCount });
