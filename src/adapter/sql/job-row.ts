@@ -99,7 +99,7 @@ export function toSnapshot(row: Row): JobSnapshot {
     notBefore: dateOrNull(row.initial_not_before),
     nextRunAt: dateOf(Number(row.next_run_at)),
     createdAt: dateOf(Number(row.created_at)),
-    startedAt: dateOrNull(row.started_at),
+    startedAt: row.state === 'queued' ? null : dateOrNull(row.started_at),
     finishedAt: dateOrNull(row.finished_at),
     revision: Number(row.revision),
   });

@@ -36,7 +36,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
     notBefore: dateOrNull(job.notBefore),
     nextRunAt: dateOf(job.nextRunAt),
     createdAt: dateOf(job.createdAt),
-    startedAt: dateOrNull(job.startedAt),
+    startedAt: job.state === 'queued' ? null : dateOrNull(job.startedAt ?? null),
     finishedAt: dateOrNull(job.finishedAt),
     revision: job.revision,
   });

@@ -60,7 +60,7 @@ export interface StoredJob extends JobKey {
   /** The ids of its parents: the jobs of the same scope that must succeed before it is queued. */
   readonly after: readonly string[];
   readonly createdAt: Micros;
-  readonly startedAt: Micros | null;
+  readonly startedAt?: Micros;
   readonly finishedAt: Micros | null;
   readonly revision: number;
 }
@@ -106,7 +106,6 @@ export function newJob(
     heldKey: uniqueKey === null ? null : uniqueKeyOf(scope, uniqueKey),
     metadata: Object.freeze({ ...submission.metadata }),
     after: Object.freeze([...submission.after]),
-    startedAt: null,
     finishedAt: null,
     revision: 1,
   }; // prettier-ignore

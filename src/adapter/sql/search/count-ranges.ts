@@ -1,4 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import type { LaneKey } from '../dialect.ts';
 import { opaqueLimit } from '../opaque-limit.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -44,6 +45,18 @@ export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: S
     from (${unionOf(parts)}) as parts
     group by state, is_later, has_failed
   `;
+}
+
+/** The jobs of a lane that are due after `now`, earliest first. */
+export function laterInLane({ queue, name, version, priority }: LaneKey, now: Micros): IndexRange {
+  return {
+    where: sql`
+      queue = ${queue} and name = ${name} and version = ${version} and priority = ${priority} and state = 'queued'
+      and next_run_at > ${now}
+    `,
+    order: new Raw('next_run_at'),
+    isExact: false,
+  };
 }
 
 function unionOf(parts: readonly Statement[]): Statement {

@@ -1,8 +1,7 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
-import { microsOf, type Micros } from '../../../core/basics/time.ts';
-import type { LaneKey } from '../dialect.ts';
+import { microsOf } from '../../../core/basics/time.ts';
 import { hasOnly } from './matching.ts';
 import { oneOf } from '../one-of.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
@@ -89,18 +88,6 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
     order: activeOrders[state as keyof typeof activeOrders],
     isExact: hasOnly(filter, ['states']),
     hasLanes: state === 'queued' && hasOnly(filter, ['states', 'queues', 'names']),
-  };
-}
-
-/** The jobs of a lane that are due after `now`, earliest first. */
-export function laterInLane({ queue, name, version, priority }: LaneKey, now: Micros): IndexRange {
-  return {
-    where: sql`
-      queue = ${queue} and name = ${name} and version = ${version} and priority = ${priority} and state = 'queued'
-      and next_run_at > ${now}
-    `,
-    order: new Raw('next_run_at'),
-    isExact: false,
   };
 }
 
