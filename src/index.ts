@@ -10,6 +10,7 @@ export {
   type PayloadInput,
 } from './core/job/definition.ts';
 export type { Duration } from './core/basics/duration.ts';
+export type { Dedupe, DedupeOptions } from './core/job/dedupe.ts';
 export type { Identity, Submission, SubmissionOptions } from './core/job/submission.ts';
 export type { ResolvedRetryPolicy, RetryPolicy } from './core/job/retry-policy.ts';
 export type { StandardSchema } from './core/job/standard-schema.ts';
@@ -260,9 +261,9 @@ export { entryOf, noteOf, type AuditNote } from './core/stores/audit-note.ts';
 export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/stores/attempt-status.ts';
 export { CreationClock } from './core/basics/clock.ts';
 export { occurrencesOf } from './core/recurring/occurrences-of.ts';
-export { refuseCircle } from './core/job/refuse-circle.ts';
+export { refuseCircle } from './core/stores/refuse-circle.ts';
 export { refuseForeignRepair } from './core/stores/refuse-foreign-repair.ts';
-export { differencesBetween, type RequestFields } from './core/job/same-request.ts';
+export { differencesBetween, type RequestFields } from './core/stores/same-request.ts';
 export type { Micros } from './core/basics/time.ts';
 
 export {

@@ -15,6 +15,8 @@ const rest = [
   'test/released/samples.test.ts',
   'test/cli/',
   'test/dashboard/',
+  'test/dedupe/races.test.ts',
+  'test/dedupe/random-races.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',
@@ -41,6 +43,7 @@ const onOneDatabase = [
   'test/opentelemetry/',
   'test/control/',
   'test/adapter/',
+  'test/dedupe/',
   'test/conformance/mikro-orm.test.ts',
 ];
 
@@ -52,6 +55,7 @@ const ofMikroOrm = [
   'test/cli/read-commands.test.ts',
   'test/conformance/mikro-orm.test.ts',
   'test/control/',
+  'test/dedupe/',
   'test/entities/',
   'test/executor/',
   'test/hostile/',

@@ -6,6 +6,7 @@ import type { SettableClock } from '../core/basics/settable-clock.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import type { OutboxStore } from '../core/contracts/messages/outbox-store.ts';
 import type { NotificationChannel } from '../core/stores/notification-channel.ts';
+import { SharedKeyWarning } from '../core/stores/shared-key-warning.ts';
 import { resolvedEmitter, emitStaged } from '../core/events/emit-job-events.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
@@ -74,6 +75,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly #callers: CallerDeps;
   readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
+  readonly #sharedKeys: SharedKeyWarning;
 
   constructor(options: AdapterOptions<Em>) {
     const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
@@ -120,6 +122,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       logger,
     });
     this.#submitter = this.#makeSubmitter();
+    this.#sharedKeys = new SharedKeyWarning(logger);
   }
 
   /** Stores for one public method, such as `job.once()`. Waiting for a connection times out, naming `operation`. */
@@ -143,8 +146,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
-  stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
-    return stage(this.#callers, em, submissions);
+  async stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
+    return this.#sharedKeys.check(submissions, await stage(this.#callers, em, submissions));
   }
 
   /** `jobs.outbox.add()`: stores an outgoing message in the open transaction of `em`. */
@@ -164,7 +167,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** `jobs.submit()`: enqueues jobs and commits them, independently of the application's transactions. */
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
-    return submissions.length === 0 ? [] : this.#submitter.submit(submissions);
+    return submissions.length === 0 ? [] : this.#sharedKeys.check(submissions, await this.#submitter.submit(submissions));
   }
 
   /** `jobs.scope(…).in(em)`: job operations such as `cancel()` that run in the open transaction of `em`. */

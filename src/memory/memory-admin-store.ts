@@ -5,15 +5,40 @@ import type { CancelAnswer, RetryAnswer } from '../core/contracts/operator-answe
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/operator-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
+import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';
+import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
+import type { Submission } from '../core/job/submission.ts';
+import { submitJobs } from './operations/submit-jobs.ts';
+import { snapshotOf } from './tables/snapshots.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
 
 /** Extends the public `MemoryJobStore` with the methods of the internal `Store` contract, which the admin API needs. */
 export class MemoryAdminStore extends MemoryJobStore implements Store {
   readonly #database: MemoryStoreParts['database'];
+  readonly #creationClock: MemoryStoreParts['creationClock'];
 
   constructor(parts: MemoryStoreParts) {
     super(parts);
     this.#database = parts.database;
+    this.#creationClock = parts.creationClock;
+  }
+
+  /** @param onInserted called before the new jobs are merged, so that their events can be emitted in order */
+  override async submit(
+    submissions: readonly Submission[],
+    onInserted?: (results: readonly StageResult[]) => void,
+  ): Promise<StageResult[]> {
+    return submitJobs(this.#database, submissions, this.#creationClock, onInserted);
+  }
+
+  async listByKey(key: DedupeKey): Promise<JobSnapshot[]> {
+    const { jobs } = this.#database;
+    const hash = dedupeHash(key);
+
+    return [jobs.holderOf(hash) ?? [], jobs.awaitingKey(hash)]
+      .flat()
+      .sort((a, b) => a.createdAt - b.createdAt)
+      .map(snapshotOf);
   }
 
   async cancelAll(keys: readonly JobKey[], how: Parameters<Store['cancelAll']>[1]): Promise<CancelAnswer[]> {

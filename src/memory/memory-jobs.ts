@@ -22,6 +22,7 @@ import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
 import type { WithStores } from '../control/with-stores.ts';
 import type { RecurringControl } from '../control/recurring/recurring-control.ts';
 import { SettableClock } from '../core/basics/settable-clock.ts';
+import { SharedKeyWarning } from '../core/stores/shared-key-warning.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { Submission } from '../core/job/submission.ts';
@@ -29,6 +30,7 @@ import { testBench, type TestBench } from '../core/contracts/test-bench.ts';
 import { Executor } from '../executor/executor.ts';
 import type { RunningHost } from '../executor/executor-host.ts';
 import { MemoryDatabase } from './tables/memory-database.ts';
+import type { MemoryAdminStore } from './memory-admin-store.ts';
 import { MemoryEnvironment } from './memory-environment.ts';
 import { internalMemoryStores } from './memory-stores.ts';
 import { MemoryTestBench } from './memory-test-bench.ts';
@@ -93,6 +95,8 @@ export class MemoryJobs extends WithoutScope {
   readonly [testBench]: TestBench<undefined>;
   readonly #accepted: (value: unknown) => Submission;
   readonly #withStores: WithStores;
+  readonly #jobs: MemoryAdminStore;
+  readonly #sharedKeys: SharedKeyWarning;
   readonly #tracing: Tracing;
   readonly #executorHost: RunningHost<undefined>;
 
@@ -112,6 +116,8 @@ export class MemoryJobs extends WithoutScope {
     this.#accepted = acceptedBy(clock);
     this[testBench] = new MemoryTestBench(database, stores, environment, clock, logger);
     this.store = jobs;
+    this.#jobs = jobs;
+    this.#sharedKeys = new SharedKeyWarning(logger);
     this.#withStores = async (_, work) => work({ jobs, queues, recurring, events, logger });
     this.queues = queueControlOf(this.#withStores);
     this.admin = adminOf(this.#withStores, clock);
@@ -140,10 +146,8 @@ export class MemoryJobs extends WithoutScope {
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return oneOrSeveral(given, this.#accepted, async submissions => {
-      const results = await this.store.submit(this.#tracing.applied(submissions));
-      emitStaged(this.#executorHost.events, createdOf(results));
-
-      return results;
+      const emit = (inserted: readonly StageResult[]) => emitStaged(this.#executorHost.events, createdOf(inserted));
+      return this.#sharedKeys.check(submissions, await this.#jobs.submit(this.#tracing.applied(submissions), emit));
     });
   }
 

@@ -45,6 +45,9 @@ export class Instrumentation implements JobsTelemetry, GaugeSource {
       this.#limits.stopped(executorId);
       this.#attempts.executorStopped(executorId);
     },
+    job_merged: ({ name }) => {
+      guardSdkCall(() => instruments().merged.add(1, { [attributes.system]: system, [attributes.destination]: name }));
+    },
     attempt_started: event => this.#attempts.started(event),
     attempt_settled: event => this.#attempts.settled(event),
     attempt_recovered: event => this.#attempts.endUnsettled(event, 'interrupted', event.failureReason),

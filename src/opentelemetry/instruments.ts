@@ -8,6 +8,7 @@ export interface Instruments {
   readonly consumedMessages: Counter;
   readonly processDuration: Histogram;
   readonly waitDuration: Histogram;
+  readonly merged: Counter;
 }
 
 const byProvider = new WeakMap<MeterProvider, Instruments>();
@@ -46,5 +47,9 @@ function createInstruments(meter: Meter): Instruments {
     }),
     processDuration: duration(metricNames.processDuration, 'Duration of job attempts and message processing.'),
     waitDuration: duration(metricNames.waitDuration, 'Time from when a job became due until its attempt started.'),
+    merged: meter.createCounter(metricNames.merged, {
+      description: 'Number of jobs merged into another job with their dedupe key.',
+      unit: '{job}',
+    }),
   };
 }

@@ -93,6 +93,8 @@ export class Drain<Em> {
   /** @returns when the next remaining job is due */
   async #runDue(stores: TestStores): Promise<Micros | null> {
     for (;;) {
+      // Jobs that were staged in a test's open transaction have had no commit, and so no merge.
+      await stores.store().merge?.();
       const { attempts, nextDueAt } = await this.#claim(stores.store());
       const [attempt] = attempts;
       if (attempt === undefined) {

@@ -11,7 +11,7 @@ import {
 } from '../../src/core/job/submission.ts';
 import { microsOf } from '../../src/core/basics/time.ts';
 import { sendMail } from './builders.ts';
-import { refuseCircle } from '../../src/core/job/refuse-circle.ts';
+import { refuseCircle } from '../../src/core/stores/refuse-circle.ts';
 import { randomNumbers } from '../support/random.ts';
 
 type Options = SubmissionOptions & Identity;

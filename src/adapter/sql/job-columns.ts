@@ -61,8 +61,8 @@ export const jobColumns = {
   startedAt: { name: 'started_at', type: 'bigint', lists: ['snapshot'] },
   keep: { name: 'keep', type: 'varchar', lists: ['insert'] },
   result: { name: 'result', type: 'text', lists: [] },
-  dedupeHash: { name: 'dedupe_hash', type: 'varchar', lists: [] },
-  dedupe: { name: 'dedupe', type: 'text', lists: [] },
+  dedupeHash: { name: 'dedupe_hash', type: 'varchar', lists: ['insert'] },
+  dedupe: { name: 'dedupe', type: 'text', lists: ['insert', 'snapshot'] },
   failure: { name: 'failure', type: 'text', lists: [] },
 } as const satisfies Record<JobField, JobColumn>;
 

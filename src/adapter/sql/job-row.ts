@@ -4,6 +4,7 @@ import { isCrash } from '../../core/stores/suspicion.ts';
 import { storedFailureOf } from '../../core/job/failure-job.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
+import { dedupeHashOf, isMergeable, storedDedupeOf } from '../../core/job/dedupe.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { AttemptState, JobState, OnInterrupt } from '../../core/job/states.ts';
@@ -27,8 +28,9 @@ export function newJobRow(
   recurringId: string | null,
 ): NewJobRow {
   const notBefore = submission.notBefore === null ? null : microsOf(submission.notBefore);
-  const isAwaiting = submission.after.length > 0;
-  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting the parents.
+  const isAwaiting = submission.after.length > 0 || isMergeable(submission);
+  const dedupeHash = dedupeHashOf(submission);
+  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting.
   const firstDue = isAwaiting ? Math.max(notBefore ?? now, now) : (notBefore ?? now);
 
   return {
@@ -54,7 +56,9 @@ export function newJobRow(
     retry_until: submission.lifetimeMs === null ? null : Math.max(firstDue, now) + microsOfMs(submission.lifetimeMs),
     progress: 0,
     unique_key: submission.uniqueKey,
-    unique_hash: submission.uniqueKey === null ? null : uniqueHash(submission.scope, submission.uniqueKey),
+    unique_hash: heldHashOf(submission, dedupeHash),
+    dedupe_hash: dedupeHash,
+    dedupe: submission.dedupe === undefined ? null : JSON.stringify(submission.dedupe),
     metadata: submission.metadata === null ? null : JSON.stringify(submission.metadata),
     recurring_id: recurringId,
     trace_parent: submission.trace?.traceParent ?? null,
@@ -64,13 +68,23 @@ export function newJobRow(
   };
 }
 
+/** The key that a job takes with its insert. A mergeable job gets its key from the merge that queues it. */
+function heldHashOf(submission: Submission, dedupeHash: string | null): string | null {
+  if (submission.uniqueKey !== null) {
+    return uniqueHash(submission.scope, submission.uniqueKey);
+  }
+
+  return isMergeable(submission) ? null : dedupeHash;
+}
+
 /** The snapshot of a row that was just inserted, without reading it back. */
 export function snapshotOfNew(row: NewJobRow): JobSnapshot {
   return toSnapshot(row as unknown as Row);
 }
 
 export function toSnapshot(row: Row): JobSnapshot {
-  return Object.freeze({
+  const dedupe = storedDedupeOf(row.dedupe);
+  const job = {
     scope: row.scope as string,
     id: row.id as string,
     name: row.name as string,
@@ -102,7 +116,9 @@ export function toSnapshot(row: Row): JobSnapshot {
     startedAt: row.state === 'queued' ? null : dateOrNull(row.started_at),
     finishedAt: dateOrNull(row.finished_at),
     revision: Number(row.revision),
-  });
+  };
+
+  return Object.freeze(dedupe === undefined ? job : { ...job, dedupe });
 }
 
 /** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */

@@ -49,7 +49,7 @@ export class CommitWatch implements EventSubscriber {
 
   /** Records post-commit work for this EntityManager's transaction. `onCommit` receives all of it, merged. */
   addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<PostCommitWork>): void {
-    const staged = { awaiting: [], ended: [], lanes: [], ...work };
+    const staged = { awaiting: [], ended: [], unmerged: [], released: [], lanes: [], ...work };
     this.watch(em);
     const root = rootOf(em.getTransactionContext() as DriverTransaction);
     const byTables = this.#work.get(root) ?? new Map<Tables, PostCommitWork>();
@@ -137,6 +137,8 @@ function merge(before: PostCommitWork | undefined, staged: PostCommitWork): Post
   return {
     awaiting: [...before.awaiting, ...staged.awaiting],
     ended: [...before.ended, ...staged.ended],
+    unmerged: [...before.unmerged, ...staged.unmerged],
+    released: [...before.released, ...staged.released],
     lanes: isKnown ? mergedLanes([...before.lanes, ...staged.lanes]) : 'anywhere',
   };
 }

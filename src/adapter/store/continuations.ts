@@ -3,6 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
+import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
@@ -12,6 +13,7 @@ import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates, JobStateRow, SqlDialect } from '../sql/dialect.ts';
+import { Merges } from './dedupe/merges.ts';
 import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
 import type { TransitionDeps } from './store-deps.ts';
 import type { ChangedJob } from './transitions/apply-transitions.ts';
@@ -36,7 +38,10 @@ const pageSize = 10_000;
 /** The maximum number of job keys per statement. */
 const maxKeys = 5000;
 
-/** Resolves job dependencies: queues or cancels awaiting jobs, in separate statements that read the parents' states. */
+/**
+ * Continues awaiting jobs, in statements that follow the commit that they waited for: queues or cancels them according
+ * to their parents' states, or merges them with the other jobs of their `dedupe` key.
+ */
 export class Continuations {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
@@ -46,8 +51,11 @@ export class Continuations {
   readonly #emitStaged: TransitionDeps['emitStaged'];
   readonly #emitResolved: TransitionDeps['emitResolved'];
   readonly #deferUntilCommit: TransitionDeps['deferUntilCommit'];
+  readonly #merges: Merges;
 
-  constructor({ session, dialect, clock, hints, logger, emitStaged, emitResolved, deferUntilCommit }: TransitionDeps) {
+  constructor(deps: TransitionDeps) {
+    const { session, dialect, clock, hints, logger, emitStaged, emitResolved, deferUntilCommit } = deps;
+    this.#merges = new Merges(deps);
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
@@ -62,6 +70,11 @@ export class Continuations {
     return this.#resolve(keys === undefined ? { of: 'all', limit } : { of: 'keys', keys: keys.map(hashedKey), limit });
   }
 
+  /** Merges the `dedupe` keys whose merge was lost. */
+  async merge(): Promise<void> {
+    await this.#merges.sweep();
+  }
+
   /**
    * Marks all ended jobs as possible parents if their settlement (storing their outcomes) was slow, as it can be in an
    * already open transaction. `touchParents` may then have timed out for a child that the settlement didn't see.
@@ -72,10 +85,24 @@ export class Continuations {
     return this.#clock.now() - began < longWait ? ended : ended.map(row => ({ ...row, is_parent: true }));
   }
 
-  /** Resolves the children of the jobs that have finished, and notifies the executors of those that are queued. */
+  /** Continues the jobs that waited for those that have finished, and notifies the executors of those that are queued. */
   async afterChange(changed: readonly ChangedJob[]): Promise<void> {
+    await this.afterRelease(releasedBy(changed));
     await this.afterFinish(changed);
     this.#wake(lanesToPollFor(changed.filter(isQueued)));
+  }
+
+  /** Queues the jobs that waited for these `dedupe` keys, whose holders have finished. Never rejects. */
+  async afterRelease(released: readonly string[]): Promise<void> {
+    if (released.length === 0) {
+      return;
+    }
+
+    if (this.#deferUntilCommit === undefined) {
+      await this.#merges.afterCommit([], released);
+    } else {
+      this.#deferUntilCommit({ released });
+    }
   }
 
   /**
@@ -101,12 +128,15 @@ export class Continuations {
   }
 
   /**
-   * Runs a transaction's post-commit work: notifies executors of due jobs and resolves dependencies, even in a process
+   * Runs a transaction's post-commit work: notifies executors, merges and resolves dependencies, even in a process
    * without an executor. Never rejects, because the commit has already succeeded. The caller's commit awaits it,
    * because the application may close the ORM next and no statement may be in flight then.
    */
-  async afterCommit({ awaiting, ended, lanes }: PostCommitWork): Promise<void> {
+  async afterCommit({ awaiting, ended, unmerged, released, lanes }: PostCommitWork): Promise<void> {
     this.#wake(lanes);
+    if (unmerged.length + released.length > 0) {
+      await this.#merges.afterCommit(unmerged, released);
+    }
 
     try {
       await this.#resolveNewChildren(awaiting);
@@ -172,6 +202,7 @@ export class Continuations {
 
     this.#emitResolved?.(moved);
     this.#wake(lanesToPollFor(moved.filter(isQueued)));
+    await this.afterRelease(releasedBy(cancelled));
     return { queued, cancelled: cancelled.length + (await this.#cancelDescendants(cancelled)) };
   }
 
@@ -195,6 +226,13 @@ export class Continuations {
 
 function isQueued({ state }: JobStateRow): boolean {
   return state === 'queued';
+}
+
+/** The hashes of the `dedupe` keys of those of the jobs that have finished. */
+function releasedBy(jobs: readonly JobStateRow[]): string[] {
+  return jobs
+    .filter(({ state, dedupe_hash: hash }) => typeof hash === 'string' && isFinished(state as JobState))
+    .map(({ dedupe_hash: hash }) => hash as string);
 }
 
 function isAwaited({ state, is_parent: isParent = true }: EndedJobRow): boolean {

@@ -13,6 +13,7 @@ import type {
 } from '../../core/contracts/queries/job-queries.ts';
 import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
 import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts/queries/operator-queries.ts';
+import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
 import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
@@ -23,6 +24,7 @@ import { briefSearch } from '../sql/search/brief-search.ts';
 import { matching } from '../sql/search/matching.ts';
 import type { SearchStatements } from '../sql/search/search-statements.ts';
 import { readTogether, type Row, type Session } from '../sql/session.ts';
+import { listByKey } from '../sql/dedupe/jobs-of-keys.ts';
 import { parentsAmong } from '../sql/dependencies/is-parent.ts';
 import { countCancelledChildren } from '../sql/dependencies/cancelled-children.ts';
 import { countJobs, countJobsByReason, readExecutors } from '../sql/jobs/list-jobs.ts';
@@ -63,6 +65,11 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     const [row] = await read(readJob(tables, ...hashedKey(key)));
 
     return row === undefined ? null : toSnapshot(row);
+  }
+
+  async listByKey(key: DedupeKey): Promise<JobSnapshot[]> {
+    const { read, tables } = this.#session;
+    return (await read(listByKey(tables, dedupeHash(key)))).map(toSnapshot);
   }
 
   async attempts(key: JobKey): Promise<AttemptSnapshot[]> {

@@ -7,6 +7,7 @@ import {
   checkedText,
 } from '../../core/job/option-checks.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import { checkDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { checkedScope } from '../../core/job/scope.ts';
 import type { JobDetails } from '../../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
@@ -42,6 +43,13 @@ export interface SingleJobs {
   get(id: string, options: { readonly payload: true }): Promise<JobDetails | null>;
   /** Returns the job, or null if there is none. */
   get(id: string): Promise<JobSnapshot | null>;
+
+  /**
+   * Returns the unfinished jobs of a definition's name that have this `dedupe` key, oldest first.
+   *
+   * @throws InvalidOptionError for an invalid definition or key
+   */
+  listByKey(definition: AnyDefinition, key: string): Promise<JobSnapshot[]>;
 
   /** Returns all attempts of the job, oldest first. */
   attempts(id: string): Promise<AttemptSnapshot[]>;
@@ -164,6 +172,12 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
       const asked = typeof options === 'number' ? {} : options;
       return withStores('get()', async ({ jobs }) => getJob(jobs, keyOf(id), asked));
     }) as SingleJobs['get'],
+    listByKey: (definition: AnyDefinition, key: string) => {
+      return withStores('listByKey()', async ({ jobs }) => {
+        checkDefinition(definition);
+        return jobs.listByKey({ scope: checked, name: definition.name, key: checkedText('key', key) });
+      });
+    },
     attempts: (id: string) => withStores('attempts()', async ({ jobs }) => jobs.attempts(keyOf(id))),
     cancel: (id: string, options: { readonly reason?: string } & ActorOption = {}) => {
       return withStores('cancel()', async ({ jobs, events }) => {

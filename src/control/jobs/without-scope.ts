@@ -3,6 +3,7 @@ import type { Control, JobsById } from '../control.ts';
 /** The methods that delegate to the scope `''`. It is a record so that the compiler reports a missing one. */
 const methods: Readonly<Record<keyof JobsById, true>> = {
   get: true,
+  listByKey: true,
   attempts: true,
   cancel: true,
   retry: true,

@@ -21,6 +21,8 @@ export type WaitingReason =
     }
   /** It waits for these jobs, which haven't succeeded. */
   | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }
+  /** The job `holderId` has its `dedupe` key. It is queued when that job has finished. */
+  | { readonly reason: 'dedupe'; readonly holderId: string }
   /** It is delayed, or was snoozed. */
   | { readonly reason: 'due_later'; readonly dueAt: Date }
   /** Its last attempt failed, and it is retried at `dueAt`. */
@@ -76,6 +78,8 @@ export interface NotServed {
 export interface WaitingFacts {
   /** The parents that haven't succeeded. */
   readonly parents: readonly AwaitedParent[];
+  /** The job that has the `dedupe` key that this one awaits. */
+  readonly holderId?: string | undefined;
   /** Undefined if the queue has the default settings. */
   readonly settings: QueueSettings | undefined;
   /** The number of running jobs in the queue; counted only if it has a concurrency limit. */
@@ -88,10 +92,13 @@ export interface WaitingFacts {
 /** Returns the reason that blocks a job regardless of the backlog; null if it only waits for its turn. */
 export function blockingReason(
   job: JobSnapshot,
-  { parents, settings, running, executors, now }: WaitingFacts,
+  { parents, holderId, settings, running, executors, now }: WaitingFacts,
 ): WaitingReason | null {
+  if (holderId !== undefined) {
+    return { reason: 'dedupe', holderId };
+  }
   if (job.state === 'awaiting') {
-    // If all parents have succeeded, the job is about to be queued.
+    // If all parents have succeeded, or its key is free, the job is about to be queued.
     return parents.length > 0 ? { reason: 'parents', parents } : { reason: 'about_to_start' };
   }
   if (job.state !== 'queued') {

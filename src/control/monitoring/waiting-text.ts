@@ -24,6 +24,8 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
       return found.parents.some(({ state }) => state === 'interrupted')
         ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`retry()\`.`
         : `It is waiting for ${namesOf(found.parents)}, and starts when all of them have succeeded.`;
+    case 'dedupe':
+      return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
     case 'due_later':
       return `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
     case 'waits_for_retry':

@@ -9,6 +9,7 @@ import {
   type WaitingReason,
 } from './waiting-reason.ts';
 import { waitingText } from './waiting-text.ts';
+import { isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
 import type { Store } from '../../core/contracts/store.ts';
@@ -45,12 +46,13 @@ async function reasonFor(
   const now = clock.now();
   const isDue = job.state === 'queued' && microsOf(job.nextRunAt) <= now;
   const parents = job.state === 'awaiting' ? await jobs.awaitedParents(key) : [];
+  const holderId = awaitsKey(job) ? await holderIdOf(jobs, job) : undefined;
   const allSettings = isDue ? await queues.queueSettings() : [];
   const executors = isDue ? await jobs.executors({ onlyActive: true }) : [];
   const settings = allSettings.find(({ name }) => name === job.queue);
   const running = settings?.maxRunning ? await runningIn(jobs, job.queue, settings.maxRunning) : 0;
 
-  const obstacle = blockingReason(job, { parents, settings, running, executors, now });
+  const obstacle = blockingReason(job, { parents, holderId, settings, running, executors, now });
   if (obstacle !== null) {
     return obstacle;
   }
@@ -61,6 +63,15 @@ async function reasonFor(
     await jobs.countBefore(key, lanesAheadOf(job, candidates, allSettings), maxCount),
     candidates,
   );
+}
+
+function awaitsKey(job: JobSnapshot): boolean {
+  return job.state === 'awaiting' && isMergeable(job);
+}
+
+async function holderIdOf(jobs: Store, { scope, id, name, dedupe }: JobSnapshot): Promise<string | undefined> {
+  const ofKey = await jobs.listByKey({ scope, name, key: dedupe!.key });
+  return ofKey.find(job => job.id !== id && !awaitsKey(job))?.id;
 }
 
 async function runningIn(jobs: Store, queue: string, maxRunning: number): Promise<number> {

@@ -1,5 +1,7 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
+import type { DedupeKey } from '../job/dedupe.ts';
+import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { ClaimAnswer, JobStore } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
@@ -17,6 +19,8 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
   countByState(filter: StateCountFilter): Promise<StateCounts>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
+  /** The job that holds a `dedupe` key and those that await it, oldest first. */
+  listByKey(key: DedupeKey): Promise<JobSnapshot[]>;
 }
 
 /** Marks the built-in stores, which insert the failure jobs (`onFailure`) that an executor's metadata declares. */
@@ -47,3 +51,9 @@ export type RecurringAdminStore = RecurringStore & Required<Pick<RecurringStore,
 
 /** The store methods that return pages of the jobs that match a filter. */
 export type JobLister = Pick<Store, 'list' | 'search' | 'searchBriefly'>;
+
+/** A store that merges `dedupe` keys after the commit, so that a crash can come in between. */
+export interface MergingStore {
+  /** Merges the keys whose merge failed or never ran. Sends one cheap query if there are none. */
+  merge(): Promise<void>;
+}

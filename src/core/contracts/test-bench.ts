@@ -5,6 +5,7 @@ import type { RecurringStore } from './recurring-store.ts';
 import type { SettableClock } from '../basics/settable-clock.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobStore } from './job-store.ts';
+import type { MergingStore } from './store.ts';
 import type { StoreHint } from './store-hint.ts';
 
 /**
@@ -36,7 +37,7 @@ export interface TestStores {
    * Creates a new store each time: a store briefly caches where its last claim found due jobs, and under a frozen clock
    * that cache would never expire.
    */
-  store(): JobStore;
+  store(): JobStore & Partial<MergingStore>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly environment: ExecutorEnvironment<unknown>;

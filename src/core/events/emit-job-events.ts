@@ -118,18 +118,38 @@ export function isRequeued(answer: RetryAnswer | null): answer is 'queued' | 'aw
   return answer === 'queued' || answer === 'awaiting';
 }
 
-/** A job that waited for its parents, with its new state. */
-export interface ResolvedJob extends EventJob {
-  readonly state: 'queued' | 'cancelled';
-}
+/** An awaiting job with its new state, or a job that was merged into another. */
+export type ResolvedJob = EventJob &
+  ({ readonly state: 'queued' | 'cancelled' } | { readonly state: 'merged'; readonly into: string });
 
-/** Returns a function that emits `job_resolved` for jobs that no longer wait for parents. Call it after the commit. */
+/** Returns a function that emits `job_resolved` and `job_merged`. Call it after the commit. */
 export function resolvedEmitter(events: EventStream): (jobs: readonly ResolvedJob[]) => void {
   return jobs => {
     if (events.isHeard) {
-      for (const { scope, id, name, version, queue, state } of jobs) {
-        events.emit({ event: 'job_resolved', scope, id, name, version, queue, state });
+      for (const job of jobs) {
+        const { scope, id, name, version, queue } = job;
+        events.emit(
+          job.state === 'merged'
+            ? { event: 'job_merged', scope, id, name, version, queue, into: job.into }
+            : { event: 'job_resolved', scope, id, name, version, queue, state: job.state },
+        );
       }
     }
   };
+}
+
+/** What to report of a merge: the jobs that it deleted, and the survivor if it was queued. */
+export function resolvedBy(merge: {
+  readonly survivor: EventJob;
+  readonly patch?: { readonly state: string };
+  readonly duplicates: readonly EventJob[];
+  readonly replacedHolder?: EventJob;
+}): ResolvedJob[] {
+  const { survivor, patch, duplicates, replacedHolder } = merge;
+  const deleted = replacedHolder === undefined ? duplicates : [replacedHolder, ...duplicates];
+
+  return [
+    ...deleted.map(job => ({ ...job, state: 'merged' as const, into: survivor.id })),
+    ...(patch?.state === 'queued' ? [{ ...survivor, state: 'queued' as const }] : []),
+  ];
 }

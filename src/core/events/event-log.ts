@@ -71,6 +71,7 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
     case 'job_resurrected':
     case 'job_marked_succeeded':
     case 'job_resolved':
+    case 'job_merged':
     case 'attempt_started':
     case 'attempt_progressed':
     case 'attempt_released':

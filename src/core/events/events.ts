@@ -33,7 +33,7 @@ export interface EventMessage {
 export interface EventFields {
   /** A new job was committed. Not emitted for a job that already existed. */
   readonly job_staged: EventJob & {
-    /** `awaiting`: it waits for its parents. */
+    /** `awaiting`: it waits for its parents, or to be merged with the other jobs of its `dedupe` key. */
     readonly state: JobState;
   };
   /** A job was cancelled. `cancelled`: it won't start. `requested`: it is running, and its signal will be aborted. */
@@ -57,8 +57,10 @@ export interface EventFields {
   readonly children_left_cancelled: JobKey & { readonly children: number };
   /** An operator marked a failed or interrupted job as succeeded. */
   readonly job_marked_succeeded: JobKey & { readonly resultRef: string | null; readonly actor: string | null };
-  /** A job no longer waits for its parents: it was `queued`, or `cancelled` because of one of them. */
+  /** A job no longer waits for its parents or its `dedupe` key: it was `queued`, or `cancelled` because of a parent. */
   readonly job_resolved: EventJob & { readonly state: 'queued' | 'cancelled' };
+  /** A job was deleted before it started, because the job with the id `into` runs for its `dedupe` key instead. */
+  readonly job_merged: EventJob & { readonly into: string };
   /** A job was claimed, and its handler is starting. */
   readonly attempt_started: EventAttempt & {
     readonly executorId: string;
@@ -162,8 +164,8 @@ export interface EventFields {
 }
 
 /**
- * The name of a background loop. Besides those listed, an executor has `'unserved'`, `'prune_history'`, `'statistics'`
- * and `'problems'`, and the outbox relay has `'relay'`.
+ * The name of a background loop. Besides those listed, an executor has `'merge'`, `'unserved'`, `'prune_history'`,
+ * `'statistics'` and `'problems'`, and the outbox relay has `'relay'`.
  */
 export type ExecutorLoop =
   | 'claim'

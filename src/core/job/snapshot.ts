@@ -1,3 +1,4 @@
+import type { Dedupe } from './dedupe.ts';
 import type { FailureReason } from './failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { AttemptState, JobState, OnInterrupt } from './states.ts';
@@ -34,6 +35,8 @@ export interface JobSnapshot extends JobKey {
   readonly cancelRequestedAt: Date | null;
   readonly cancelReason: string | null;
   readonly uniqueKey: string | null;
+  /** Absent unless the job was submitted with the `dedupe` option. */
+  readonly dedupe?: Dedupe;
   /** Whether an operator has replaced the submitted payload. */
   readonly isRepaired: boolean;
   /** The `actor` of the last operator action; null if there was none, or it had no `actor`. */
@@ -74,8 +77,8 @@ export interface AttemptSnapshot extends JobKey {
 }
 
 /**
- * Which stored job a submission matched: none, one with the same scope and id, or an active one with the same unique
- * key.
+ * Which stored job a submission matched: none, one with the same scope and id, or an active one with the same
+ * `uniqueKey` or `dedupe` key.
  */
 export type Matched = 'none' | 'identity' | 'uniqueKey';
 

@@ -1,9 +1,11 @@
 import { timerMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError, shown } from '../basics/errors.ts';
+import type { JobKey } from '../basics/job-key.ts';
 import type { OnInterrupt } from './states.ts';
 import { byteLength, isStorable, storable } from '../basics/text.ts';
 
 const maxMetadataBytes = 65_536;
+const maxParents = 100;
 
 /** Validates a name, version, queue or key: 1 to `max` characters that every database stores unchanged. */
 export function checkedName(field: string, value: unknown, max = 255): string {
@@ -103,4 +105,34 @@ function isOversize(metadata: Readonly<Record<string, unknown>>): boolean {
 
 function isLabel([key, value]: readonly [string, unknown]): boolean {
   return isStorable(key) && typeof value === 'string' && isStorable(value);
+}
+
+export function checkedPayload(payload: string): string {
+  if (!isStorable(payload)) {
+    throw new InvalidSubmissionError('payload', 'be a well-formed string without NUL');
+  }
+
+  return payload;
+}
+
+export function checkedParents(key: JobKey, parents: ReadonlyArray<JobKey>): readonly string[] {
+  if (!Array.isArray(parents) || parents.length > maxParents) {
+    throw new InvalidSubmissionError('after', `be an array of at most ${maxParents} jobs`);
+  }
+
+  const ids = (parents as ReadonlyArray<JobKey | null | undefined>).map(parent => {
+    if (typeof parent?.scope !== 'string') {
+      throw new InvalidSubmissionError('after', 'name each job as a submission or as { scope, id }');
+    }
+    if (parent.scope !== key.scope) {
+      throw new InvalidSubmissionError('after', 'name jobs of the same scope only');
+    }
+    if (parent.id === key.id) {
+      throw new InvalidSubmissionError('after', 'not name the job itself');
+    }
+
+    return checkedId(parent.id);
+  });
+
+  return Object.freeze([...new Set(ids)]);
 }

@@ -3,6 +3,7 @@ import { delayInMs, type Duration } from '../basics/duration.ts';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
+import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
 import { keepOf, type Keep } from './keep.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { checkedScope } from './scope.ts';
@@ -13,10 +14,11 @@ import {
   checkedMetadata,
   checkedName,
   checkedOnInterrupt,
+  checkedParents,
+  checkedPayload,
   checkedPriority,
   checkedTimeout,
 } from './submission-checks.ts';
-import { isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 import type { OnInterrupt } from './states.ts';
@@ -44,9 +46,12 @@ export interface SubmissionOptions {
   readonly keep?: Keep;
   /**
    * Deduplicates jobs: only one active job (queued, running or awaiting) in the scope can have this key, and a second
-   * submission returns that job. The key is released when the job finishes. Up to 255 characters.
+   * submission returns that job, even one of another definition. The key is released when the job finishes. Up to 255
+   * characters. For a key that belongs to one definition, use `dedupe`.
    */
   readonly uniqueKey?: string;
+  /** Deduplicates or debounces the jobs of this definition and scope that have the same key. */
+  readonly dedupe?: DedupeOptions;
   /**
    * Strings for operators and the handler, at most 64 KiB as JSON. Not part of the identity (the fields that must be
    * equal when the same id is submitted again).
@@ -107,6 +112,8 @@ export interface Submission<Name extends string = string> extends JobKey {
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
   readonly lifetimeMs: number | null;
   readonly uniqueKey: string | null;
+  /** Absent unless the submission has the `dedupe` option. */
+  readonly dedupe?: Dedupe;
   readonly metadata: Readonly<Record<string, string>> | null;
   /** The ids of its parents, without duplicates. They are in the same scope. */
   readonly after: readonly string[];
@@ -139,10 +146,9 @@ const notBeforeOnRead = {
     return this[notBeforeMs] === undefined ? null : new Date(this[notBeforeMs]);
   },
 };
-const maxParents = 100;
 const noParents: readonly string[] = Object.freeze([]);
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
-  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'metadata', 'after', 'trace', 'notBefore', 'delay',
+  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'dedupe', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
 
 /** @throws InvalidSubmissionError naming the field and the rule, before any SQL */
@@ -182,6 +188,12 @@ export function createSubmission<Name extends string>(
     trace: traceContextOf(trace),
   };
 
+  if (after !== undefined) {
+    refuseMergeableParents(after);
+  }
+  if (options.dedupe !== undefined) {
+    Object.assign(submission, { dedupe: checkedDedupe(options.dedupe, submission, id !== undefined) });
+  }
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
   Object.defineProperty(submission, brand, { value: true });
   if (notBefore !== null) {
@@ -245,14 +257,6 @@ function checkOptions(options: SubmissionOptions & Identity): void {
   }
 }
 
-function checkedPayload(payload: string): string {
-  if (!isStorable(payload)) {
-    throw new InvalidSubmissionError('payload', 'be a well-formed string without NUL');
-  }
-
-  return payload;
-}
-
 /** Returns the earliest start time in epoch ms; null for immediately. */
 function notBeforeOf(options: SubmissionOptions & Identity, now: Micros): number | null {
   const { notBefore } = options;
@@ -274,26 +278,4 @@ function checkedInstant(instant: Date): number {
   }
 
   return instant.getTime();
-}
-
-function checkedParents(key: JobKey, parents: ReadonlyArray<JobKey>): readonly string[] {
-  if (!Array.isArray(parents) || parents.length > maxParents) {
-    throw new InvalidSubmissionError('after', `be an array of at most ${maxParents} jobs`);
-  }
-
-  const ids = (parents as ReadonlyArray<JobKey | null | undefined>).map(parent => {
-    if (typeof parent?.scope !== 'string') {
-      throw new InvalidSubmissionError('after', 'name each job as a submission or as { scope, id }');
-    }
-    if (parent.scope !== key.scope) {
-      throw new InvalidSubmissionError('after', 'name jobs of the same scope only');
-    }
-    if (parent.id === key.id) {
-      throw new InvalidSubmissionError('after', 'not name the job itself');
-    }
-
-    return checkedId(parent.id);
-  });
-
-  return Object.freeze([...new Set(ids)]);
 }

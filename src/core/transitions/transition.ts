@@ -42,8 +42,9 @@ export interface JobRecord extends JobKey {
 export type JobPatch = Partial<
   Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt'> & {
     readonly executorId: null;
-    /** Null frees the job's unique key. */
-    readonly heldKey: null;
+    /** Null frees the job's unique key. Only a merge sets one. */
+    readonly heldKey: string | null;
+    readonly createdAt: Micros;
     readonly priority: number;
     readonly payloadOverride: string;
     readonly cancelReason: string | null;

@@ -13,6 +13,7 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
+import { mergeKeyOf } from './merge-key.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
 import { withFailureJob } from './with-failure-job.ts';
 
@@ -129,6 +130,7 @@ export function settleAttempt(
 
 function writeJob(database: MemoryDatabase, stored: StoredJob, patch: JobPatch, now: Micros): void {
   if (isFinished(database.jobs.update(stored, patch).state)) {
+    mergeKeyOf(database, stored, now);
     resolveChildren(database, stored, now);
   }
 }

@@ -1,18 +1,19 @@
 import type { CreationClock } from '../../core/basics/clock.ts';
 import { JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
+import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/keep.ts';
-import { parentsByKey } from '../../core/job/parents-by-key.ts';
-import { differencesBetween, type RequestFields } from '../../core/job/same-request.ts';
+import { parentsByKey } from '../../core/stores/parents-by-key.ts';
+import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { dateOf } from '../../core/basics/time.ts';
-import { keyOf, uniqueKeyOf } from '../tables/keys.ts';
+import { keyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import { refuseCircle } from '../../core/job/refuse-circle.ts';
+import { refuseCircle } from '../../core/stores/refuse-circle.ts';
 import { resolveJobs } from './resolve-jobs.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
-import { newJob, type StoredJob } from '../tables/stored-job.ts';
+import { heldKeyOf, newJob, type StoredJob } from '../tables/stored-job.ts';
 
 /**
  * Inserts the submissions, or returns the existing jobs with the same identity (scope and id) or unique key. Results
@@ -56,14 +57,15 @@ function insertOrMatch(
   clock: CreationClock,
   recurringId: string | null,
 ): Match {
-  const { scope, id, uniqueKey } = submission;
+  const { scope, id } = submission;
   const stored = database.jobs.get(submission);
   if (stored !== undefined) {
     assertSameRequest(requestOf(stored), submission);
     return { key: stored, matched: 'identity' };
   }
 
-  const holder = uniqueKey === null ? undefined : database.jobs.holderOf(uniqueKeyOf(scope, uniqueKey));
+  const heldKey = heldKeyOf(submission);
+  const holder = heldKey === null ? undefined : database.jobs.holderOf(heldKey);
   if (holder !== undefined) {
     return { key: holder, matched: 'uniqueKey' };
   }
@@ -105,6 +107,10 @@ function assertParentsExist(database: MemoryDatabase, { scope, id }: JobKey): vo
   const leaving = after.find(parent => database.jobs.get({ scope, id: parent })?.keep === 'nothing');
   if (leaving !== undefined) {
     throw parentWontRemain(leaving);
+  }
+  const mergeable = after.find(parent => isMergeable(database.jobs.get({ scope, id: parent }) ?? {}));
+  if (mergeable !== undefined) {
+    throw parentMayBeMerged(mergeable);
   }
   const missing = after.find(parent => !database.jobs.get({ scope, id: parent }));
   if (missing !== undefined) {

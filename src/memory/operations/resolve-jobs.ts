@@ -1,11 +1,13 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { Micros } from '../../core/basics/time.ts';
+import { isMergeable } from '../../core/job/dedupe.ts';
 import { withoutWait, type ParentsState } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
+import { mergeKeyOf } from './merge-key.ts';
 
-type Note = MemoryDatabase['noteResolved'];
+type Note = (job: StoredJob, state: 'queued' | 'cancelled') => void;
 
 /**
  * Resolves up to `limit` awaiting candidates: queues those whose parents have all succeeded, and cancels those with a
@@ -16,7 +18,7 @@ export function resolveJobs(
   candidates: readonly JobKey[],
   limit: number,
   now: Micros,
-  note: Note = (job, state) => database.noteResolved(job, state),
+  note: Note = (job, state) => database.noteResolved({ ...job, state }),
 ): ResolveAnswer {
   let moved = 0;
   let queued = 0;
@@ -24,7 +26,9 @@ export function resolveJobs(
 
   for (const key of candidates) {
     const job = database.jobs.get(key);
-    const parents = job?.state === 'awaiting' && moved < limit ? parentsStateOf(database, job) : 'waiting';
+    // A mergeable job has no parents, and only a merge may queue it.
+    const isCandidate = job?.state === 'awaiting' && !isMergeable(job) && moved < limit;
+    const parents = isCandidate ? parentsStateOf(database, job) : 'waiting';
 
     if (parents === 'ready') {
       database.jobs.update(job!, { ...withoutWait(job!, now), state: 'queued', failureReason: null });
@@ -72,6 +76,7 @@ function cancelWithDescendants(database: MemoryDatabase, job: StoredJob, now: Mi
       heldKey: null,
     });
     note(each, 'cancelled');
+    mergeKeyOf(database, each, now);
     for (const child of database.jobs.childrenOf(each)) {
       if (child.state === 'awaiting' && !reached.has(child.id)) {
         reached.set(child.id, child);

@@ -1,4 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
+import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
 import { jobStates, type JobState } from '../../core/job/states.ts';
 import { checkJob } from './check-job.ts';
 import type { Journal } from './journal.ts';
@@ -6,11 +7,12 @@ import { keyOf } from './keys.ts';
 import type { StoredJob } from './stored-job.ts';
 import { Table } from './table.ts';
 
-/** The jobs table, with indexes by state, by held unique key and by parent. */
+/** The jobs table, with indexes by state, by held unique key, by awaited `dedupe` key and by parent. */
 export class JobTable {
   readonly #rows: Table<StoredJob>;
   readonly #byState = new Map<JobState, Map<string, StoredJob>>(jobStates.map(state => [state, new Map()]));
   readonly #holders = new Map<string, string>();
+  readonly #awaiting = new Map<string, Set<string>>();
   readonly #children = new Map<string, Set<string>>();
 
   /** @param onWritten called with the old and new row on every write; undefined if the row didn't or doesn't exist */
@@ -37,6 +39,11 @@ export class JobTable {
   holderOf(heldKey: string): StoredJob | undefined {
     const holder = this.#holders.get(heldKey);
     return holder === undefined ? undefined : this.#rows.get(holder);
+  }
+
+  /** The mergeable jobs that await the `dedupe` key with this hash. */
+  awaitingKey(hash: string): StoredJob[] {
+    return [...(this.#awaiting.get(hash) ?? [])].map(job => this.#rows.get(job)!);
   }
 
   childrenOf(parent: JobKey): StoredJob[] {
@@ -83,6 +90,9 @@ export class JobTable {
       if (before.heldKey !== null) {
         this.#holders.delete(before.heldKey);
       }
+      if (awaitsKey(before)) {
+        removeFrom(this.#awaiting, dedupeHashOf(before)!, key);
+      }
       before.after.forEach(id => this.#children.get(keyOf({ scope: before.scope, id }))?.delete(key));
     }
 
@@ -92,14 +102,25 @@ export class JobTable {
       if (after.heldKey !== null) {
         this.#holders.set(after.heldKey, key);
       }
-      after.after.forEach(id => this.#childrenUnder(keyOf({ scope: after.scope, id })).add(key));
+      if (awaitsKey(after)) {
+        addTo(this.#awaiting, dedupeHashOf(after)!, key);
+      }
+      after.after.forEach(id => addTo(this.#children, keyOf({ scope: after.scope, id }), key));
     }
   }
+}
 
-  #childrenUnder(parent: string): Set<string> {
-    const children = this.#children.get(parent) ?? new Set<string>();
-    this.#children.set(parent, children);
+function awaitsKey(job: StoredJob): boolean {
+  return job.state === 'awaiting' && isMergeable(job);
+}
 
-    return children;
+function addTo(index: Map<string, Set<string>>, entry: string, job: string): void {
+  index.set(entry, (index.get(entry) ?? new Set<string>()).add(job));
+}
+
+function removeFrom(index: Map<string, Set<string>>, entry: string, job: string): void {
+  const jobs = index.get(entry);
+  if (jobs?.delete(job) && jobs.size === 0) {
+    index.delete(entry);
   }
 }

@@ -9,7 +9,6 @@ import { JobTable } from './job-table.ts';
 import { Journal } from './journal.ts';
 import { attemptKeyOf } from './keys.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
-import type { StoredJob } from './stored-job.ts';
 import type { StoredKey } from './stored-key.ts';
 import type { StoredExecutor } from './stored-executor.ts';
 import type { StoredRecurringJob } from './stored-recurring-job.ts';
@@ -52,8 +51,8 @@ export class MemoryDatabase {
   readonly audit = new AuditLog(this.#journal);
   readonly hints: NotificationChannel;
   /**
-   * Called after each `atomically()` with the awaiting jobs that it queued or cancelled because of their parents'
-   * states.
+   * Called after each `atomically()` with the awaiting jobs that it queued or cancelled, and the jobs that it merged
+   * into others.
    */
   onResolved: (jobs: readonly ResolvedJob[]) => void = () => {};
 
@@ -89,8 +88,8 @@ export class MemoryDatabase {
   }
 
   /** Records a job for `onResolved`. Call it inside `atomically()`. */
-  noteResolved({ scope, id, name, version, queue }: StoredJob, state: ResolvedJob['state']): void {
-    this.#resolved.push({ scope, id, name, version, queue, state });
+  noteResolved(job: ResolvedJob): void {
+    this.#resolved.push(job);
   }
 
   /** Deletes one attempt directly, bypassing the stores, like a manual SQL `delete`. */

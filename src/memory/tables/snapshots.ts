@@ -29,6 +29,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
     cancelRequestedAt: dateOrNull(job.cancelRequestedAt),
     cancelReason: job.cancelReason,
     uniqueKey: job.uniqueKey,
+    ...(job.dedupe !== undefined && { dedupe: job.dedupe }),
     isRepaired: job.payloadOverride !== null,
     changedBy: job.changedBy,
     metadata: job.metadata,

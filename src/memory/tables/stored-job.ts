@@ -1,4 +1,5 @@
 import type { JobFailure } from '../../core/job/failure-job.ts';
+import { dedupeHashOf, isMergeable, type Dedupe } from '../../core/job/dedupe.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
@@ -48,9 +49,10 @@ export interface StoredJob extends JobKey {
   /** Set for a failure job (`onFailure`). */
   readonly failure?: JobFailure;
   readonly uniqueKey: string | null;
+  readonly dedupe?: Dedupe;
   /**
-   * Scope and `uniqueKey` as one string, while the job deduplicates submissions with that key. Null once the job has
-   * finished; a retry doesn't reacquire it.
+   * Scope and `uniqueKey` as one string, or the hash of its `dedupe` key, while the job holds that key. Null once the
+   * job has finished; a retry doesn't reacquire it.
    */
   readonly heldKey: string | null;
   readonly metadata: Readonly<Record<string, string>>;
@@ -77,8 +79,8 @@ export function newJob(
   const { scope, id, name, version, payload, queue, priority, maxAttempts, onInterrupt, timeoutMs } = submission;
   const { retryPolicy, lifetimeMs, uniqueKey, trace } = submission;
   const notBefore = submission.notBefore === null ? null : microsOf(submission.notBefore);
-  const isAwaiting = submission.after.length > 0;
-  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting the parents.
+  const isAwaiting = submission.after.length > 0 || isMergeable(submission);
+  // Clamp a past `notBefore` to now, or the difference would later count as time spent awaiting.
   const firstDue = isAwaiting ? Math.max(notBefore ?? now, now) : (notBefore ?? now);
 
   return {
@@ -103,10 +105,20 @@ export function newJob(
     resultRef: null,
     failureReason: null,
     lastError: null,
-    heldKey: uniqueKey === null ? null : uniqueKeyOf(scope, uniqueKey),
+    ...(submission.dedupe !== undefined && { dedupe: submission.dedupe }),
+    heldKey: heldKeyOf(submission),
     metadata: Object.freeze({ ...submission.metadata }),
     after: Object.freeze([...submission.after]),
     finishedAt: null,
     revision: 1,
   }; // prettier-ignore
+}
+
+/** The key that a job takes with its insert. A mergeable job gets its key from the merge that queues it. */
+export function heldKeyOf(submission: Submission): string | null {
+  if (submission.uniqueKey !== null) {
+    return uniqueKeyOf(submission.scope, submission.uniqueKey);
+  }
+
+  return isMergeable(submission) ? null : dedupeHashOf(submission);
 }

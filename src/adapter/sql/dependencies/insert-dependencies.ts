@@ -1,3 +1,4 @@
+import { isMergeableRow } from '../dedupe/jobs-of-keys.ts';
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
@@ -8,15 +9,16 @@ export function insertDependencies(t: Tables, dependencies: readonly Dependency[
   return sql`insert into ${t.dependency} (scope_hash, job_id, parent_id) ${values(dependencies)}`;
 }
 
-/** Selects the dependencies whose parent doesn't exist or is deleted on success (`keep: 'nothing'`). */
+/** Selects the dependencies whose parent doesn't exist, is deleted on success (`keep: 'nothing'`) or is mergeable. */
 export function missingParents(t: Tables, dependencies: readonly Dependency[]): Statement {
   // A subquery, because a join may compare each job with each dependency if the statistics show an empty table.
   const parent = sql`from ${t.job} p where p.scope_hash = wanted.scope_hash and p.id = wanted.parent_id`;
+  const flaw = sql`case when p.keep = 'nothing' then 'unkept' when ${isMergeableRow('p')} then 'mergeable' else 'none' end`;
 
   return sql`
     with wanted(scope_hash, job_id, parent_id) as (${values(dependencies)})
-    select wanted.scope_hash, wanted.job_id, wanted.parent_id, (select p.keep ${parent}) as keep
+    select wanted.scope_hash, wanted.job_id, wanted.parent_id, (select ${flaw} ${parent}) as flaw
     from wanted
-    where coalesce((select coalesce(p.keep, 'everything') ${parent}), 'nothing') = 'nothing'
+    where coalesce((select ${flaw} ${parent}), 'missing') <> 'none'
   `;
 }

@@ -14,7 +14,7 @@ import { hasState } from '../has-state.ts';
  * `keep: 'nothing'`. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile or are
  * no longer owned are left to the general path (`readJobs`, then `writeJobs`).
  *
- * Returns one row: the tokens of the settled attempts, and of those whose jobs have children.
+ * Returns one row: the tokens of the settled attempts and of those whose jobs have children, and their `dedupe` keys.
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const { keep, results } = attempts;
@@ -23,14 +23,15 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     // A job with `keep: 'nothing'` can't have children.
     return prepared(sql`
       with ended as (
-        delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked)) returning j.attempt_token as token
+        delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked))
+        returning j.attempt_token as token, j.dedupe_hash
       )
-      select string_agg(token, ',') as tokens, null as parents from ended
+      select string_agg(token, ',') as tokens, null as parents, string_agg(dedupe_hash, ',') as dedupe_hashes from ended
     `);
   }
 
   const tokens = sql`
-    select string_agg(token, ',') as tokens,
+    select string_agg(token, ',') as tokens, string_agg(dedupe_hash, ',') as dedupe_hashes,
            string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents
     from ended
   `;
@@ -41,7 +42,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     from (${locked}) locked
     where j.ctid = locked.row_id
     returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
-              coalesce(j.started_at, j.next_run_at) as started_at
+              coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash
   `;
   if (keep === 'job') {
     return prepared(sql`with ended as (${ended}) ${tokens}`);

@@ -38,7 +38,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     // MikroORM 6 returns no rows for a statement that starts with `delete`.
     return prepared(sql`
       with owned(row_id) as (${owned})
-      delete from ${t.job} where rowid in (select row_id from owned) returning rowid as row_id
+      delete from ${t.job} where rowid in (select row_id from owned) returning rowid as row_id, dedupe_hash
     `);
   }
 
@@ -58,7 +58,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     set state = 'succeeded', attempt_token = null, ${attempts.keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
         finished_at = ${now}, unique_hash = null, revision = revision + 1
     ${target}
-    returning rowid as row_id, ${isParent(t, key)} as is_parent
+    returning rowid as row_id, dedupe_hash, ${isParent(t, key)} as is_parent
   `);
 }
 

@@ -1,10 +1,11 @@
 import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../../core/basics/errors.ts';
 import type { CreationClock } from '../../../core/basics/clock.ts';
 import { keyText, type JobKey } from '../../../core/basics/job-key.ts';
+import { isMergeable, parentMayBeMerged } from '../../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../../core/job/keep.ts';
-import { parentsByKey } from '../../../core/job/parents-by-key.ts';
-import { refuseCircle } from '../../../core/job/refuse-circle.ts';
-import { differencesBetween, type RequestFields } from '../../../core/job/same-request.ts';
+import { parentsByKey } from '../../../core/stores/parents-by-key.ts';
+import { refuseCircle } from '../../../core/stores/refuse-circle.ts';
+import { differencesBetween, type RequestFields } from '../../../core/stores/same-request.ts';
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
@@ -52,7 +53,7 @@ export async function insertOrGet(
     for (const chunk of insertsOf(distinct)) {
       await storeChunk(to, chunk);
     }
-    if (distinct.some(isCreatedAwaiting)) {
+    if (distinct.some(isNewChild)) {
       await waitForParents(to, distinct, clock);
     }
   } catch (error) {
@@ -164,7 +165,7 @@ async function waitForParents(
   items: readonly Item[],
   clock: CreationClock,
 ): Promise<void> {
-  const children = items.filter(isCreatedAwaiting);
+  const children = items.filter(isNewChild);
   const parents = parentsByKey(items.map(({ submission, result }) => ({ submission, ...result! })));
 
   for (const chunk of childChunksOf(children)) {
@@ -172,8 +173,8 @@ async function waitForParents(
       return (parents.get(submission) ?? submission.after).map(parentId => [row.scope_hash, row.id, parentId] as const);
     });
     const [missing] = await run(missingParents(tables, dependencies));
-    if (missing?.keep === 'nothing') {
-      throw parentWontRemain(missing.parent_id as string);
+    if (missing?.flaw === 'unkept' || missing?.flaw === 'mergeable') {
+      throw (missing.flaw === 'unkept' ? parentWontRemain : parentMayBeMerged)(missing.parent_id as string);
     }
     if (missing !== undefined) {
       const child = chunk.find(
@@ -269,8 +270,8 @@ function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 
   return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
 }
 
-function isCreatedAwaiting({ result }: Item): boolean {
-  return result!.created && result!.job.state === 'awaiting';
+function isNewChild({ result, submission }: Item): boolean {
+  return result!.created && result!.job.state === 'awaiting' && !isMergeable(submission);
 }
 
 function isPending(item: Item): boolean {

@@ -11,7 +11,7 @@ import type { Run, Session } from '../../sql/session.ts';
 import { payloadChunksOf } from './inserts.ts';
 
 /** The fields that `isSimilar` checks one by one, or that are inserted per job. */
-type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'after' | 'notBefore' | 'trace';
+type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'dedupe' | 'after' | 'notBefore' | 'trace';
 
 /**
  * The fields that must be equal in all submissions, because every job gets the first one's values. `satisfies` makes
@@ -94,6 +94,7 @@ function isSimilar(first: Submission, submission: Submission): boolean {
   return (
     common.every(field => submission[field] === first[field]) &&
     submission.uniqueKey === null &&
+    submission.dedupe === undefined &&
     submission.after.length === 0 &&
     submission.notBefore === null &&
     submission.trace?.traceParent === first.trace?.traceParent &&

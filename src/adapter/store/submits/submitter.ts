@@ -52,9 +52,10 @@ export class Submitter {
 }
 
 /**
- * Whether the insert can't conflict with another row. Any other insert may wait for an open transaction's lock, and
- * would delay the submissions that share its statement.
+ * Whether the insert can't conflict with another row, and needs no merge. Any other submit may wait for an open
+ * transaction's lock, and would delay the submissions that share its statement.
  */
 function neverWaits(submission: Submission): boolean {
-  return hasGeneratedId(submission) && submission.uniqueKey === null && submission.after.length === 0;
+  const { uniqueKey, dedupe, after } = submission;
+  return hasGeneratedId(submission) && uniqueKey === null && dedupe === undefined && after.length === 0;
 }

@@ -30,6 +30,8 @@ export function stateExplanation(
     case 'parents':
       return html`The job is waiting for ${found.parents.map(({ id, state }) => html`<a class="id" href="${linkTo({ page: 'job', scope: job.scope, id })}">${untrustedText(id)}</a>
         (${state === null ? 'deleted' : stateBadge(state)}) `)} and starts when all of them have succeeded.`; // prettier-ignore
+    case 'dedupe':
+      return html`The job starts after <a class="id" href="${linkTo({ page: 'job', scope: job.scope, id: found.holderId })}">${untrustedText(found.holderId)}</a>, which has the same dedupe key.`; // prettier-ignore
     case 'due_later':
       return html`The job is due ${age(found.dueAt, now)}.`;
     case 'waits_for_retry':

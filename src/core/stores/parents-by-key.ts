@@ -1,7 +1,7 @@
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import { refuseCircle } from './refuse-circle.ts';
-import type { Matched } from './snapshot.ts';
-import type { Submission } from './submission.ts';
+import type { Matched } from '../job/snapshot.ts';
+import type { Submission } from '../job/submission.ts';
 
 /** A submission, and the job that it created or matched. */
 interface StagedSubmission {

@@ -1,5 +1,5 @@
 import type { IdentityDifference } from '../basics/errors.ts';
-import type { Submission } from './submission.ts';
+import type { Submission } from '../job/submission.ts';
 
 /** The fields that must be equal for a submission to count as a repeat of the job stored under its scope and id. */
 export type RequestFields = Pick<Submission, 'name' | 'version' | 'payload' | 'queue' | 'maxAttempts' | 'notBefore'>;

@@ -1,6 +1,6 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { keyText } from '../basics/job-key.ts';
-import type { Submission } from './submission.ts';
+import type { Submission } from '../job/submission.ts';
 
 interface Node {
   readonly submission: Pick<Submission, 'scope' | 'id' | 'after'>;

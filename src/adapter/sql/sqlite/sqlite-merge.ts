@@ -1,0 +1,20 @@
+import { awaitingOfKeys, mergedColumns } from '../dedupe/jobs-of-keys.ts';
+import type { MergeStatements } from '../dedupe/merge-statements.ts';
+import { prepared, sql } from '../statement.ts';
+import { jsonRows } from './json-rows.ts';
+
+export const sqliteMerge: MergeStatements = {
+  // An update that matches no row takes the write lock, which covers every key and job.
+  lockKeys: t => prepared(sql`update ${t.job} set revision = revision where rowid = 0`),
+
+  lockAwaiting: (t, hashes) => sql`select ${mergedColumns} ${awaitingOfKeys(t, hashes)}`,
+
+  // MikroORM 6 returns no rows for a statement that starts with `delete`.
+  deleteUnchanged: (t, jobs) => sql`
+    with unchanged(row_id) as (
+      select j.rowid from ${jsonRows(jobs, ['scope_hash', 'id', 'revision'])} as seen cross join ${t.job} j
+      where j.scope_hash = seen.scope_hash and j.id = seen.id and j.revision = seen.revision
+    )
+    delete from ${t.job} where rowid in (select row_id from unchanged) returning scope_hash, id
+  `,
+};

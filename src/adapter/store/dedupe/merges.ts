@@ -1,0 +1,140 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
+import { dateOf } from '../../../core/basics/time.ts';
+import { resolvedBy } from '../../../core/events/emit-job-events.ts';
+import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { dueLanesOf } from '../../../core/stores/due-lanes.ts';
+import { dueHint } from '../../../core/stores/notification-channel.ts';
+import { isLockTimeout, isRowRejected, isUniqueViolation } from '../../sql/database-errors.ts';
+import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
+import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
+import type { Statement } from '../../sql/statement.ts';
+import type { TransitionDeps } from '../store-deps.ts';
+import { withIdleTimeout } from '../with-idle-timeout.ts';
+import { mergeKeys } from './merge-keys.ts';
+
+/** Keys per transaction. Each takes an entry of PostgreSQL's shared lock table, which has 64 for each connection. */
+const keysPerMerge = 50;
+/** Keys per read. */
+const pageSize = 1000;
+/** How long a merge waits for a lock. An application's transaction or a frozen process may hold one much longer. */
+const waitMs = 500;
+/** The same for each key of a merge that has failed, and is repeated key by key. */
+const repeatedWaitMs = 50;
+
+/**
+ * Merges the jobs with `dedupe.while: 'waiting'` (see `mergeOf`). A key is merged after every commit that adds a job to
+ * it or finishes its holder, so whichever of the two commits comes last sees the other. `sweep` makes up for a merge
+ * that failed or never ran.
+ */
+export class Merges {
+  readonly #deps: TransitionDeps;
+
+  constructor(deps: TransitionDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Never rejects, because the commit has already succeeded.
+   *
+   * @param unmerged the hashes of keys that got an awaiting job
+   * @param released the hashes of keys whose holder has finished. Most have no awaiting job, so that is read first.
+   */
+  async afterCommit(unmerged: readonly string[], released: readonly string[]): Promise<void> {
+    const errors: unknown[] = [];
+    try {
+      const hashes = [...unmerged];
+      for (const slice of slicesOf(released, pageSize)) {
+        hashes.push(...(await this.#readHashes(awaitedKeys(this.#deps.session.tables, slice))));
+      }
+      errors.push(...(await this.#mergeAll(hashes)));
+    } catch (error) {
+      errors.push(error);
+    }
+
+    if (errors.length > 0) {
+      this.#deps.logger.warn(
+        { event: 'merge_committed_failed', error: errors[0] },
+        'could not merge the jobs of a dedupe key after a commit; the next maintenance run will merge them',
+      );
+    }
+  }
+
+  /** Merges every key that needs it, except those that are locked. */
+  async sweep(): Promise<void> {
+    const errors: unknown[] = [];
+    let page: string[] = [];
+    do {
+      page = await this.#readHashes(unmergedKeys(this.#deps.session.tables, page.at(-1) ?? '', pageSize));
+      errors.push(...(await this.#mergeAll(page)).filter(error => !isLockTimeout(error)));
+    } while (page.length === pageSize);
+
+    if (errors.length > 0) {
+      throw errors[0];
+    }
+  }
+
+  async #readHashes(statement: Statement): Promise<string[]> {
+    return (await this.#deps.session.read(statement)).map(row => row.dedupe_hash as string);
+  }
+
+  /**
+   * The keys are sorted, so that concurrent merges lock them in the same order.
+   *
+   * @returns the errors of single keys, which don't keep the others from being merged
+   */
+  async #mergeAll(hashes: readonly string[]): Promise<unknown[]> {
+    const errors: unknown[] = [];
+
+    for (const [index, slice] of [...slicesOf([...new Set(hashes)].sort(), keysPerMerge)].entries()) {
+      // SQLite's statements don't yield to the event loop.
+      if (index > 0) await nextTurn();
+      const error = await this.#tryMerge(slice, waitMs);
+      // A unique violation: a job with `while: 'active'` has taken the key meanwhile.
+      if (error !== null && (slice.length > 1 || isUniqueViolation(error))) {
+        for (const hash of slice) {
+          errors.push(await this.#tryMerge([hash], repeatedWaitMs));
+        }
+      } else {
+        errors.push(error);
+      }
+    }
+
+    return errors.filter(error => error !== null);
+  }
+
+  /** @returns null, or an error that may be due to one of the keys */
+  async #tryMerge(hashes: readonly string[], waitMs: number): Promise<unknown> {
+    try {
+      await this.#merge(hashes, waitMs);
+      return null;
+    } catch (error) {
+      const isOfKey = isLockTimeout(error) || isRowRejected(error) || error instanceof UpdateRefusedError;
+      if (!isOfKey || this.#deps.session.isTransaction) {
+        throw error;
+      }
+      return error;
+    }
+  }
+
+  async #merge(hashes: readonly string[], waitMs: number): Promise<void> {
+    const { session, dialect, clock, hints, emitResolved } = this.#deps;
+    const { tables } = session;
+    const merges = await withIdleTimeout(session, dialect, async run => {
+      // The open transaction of a test (`drain({ em })`) would keep the key locks and the timeout until it ends.
+      if (!session.isTransaction) {
+        await run(dialect.merge.lockKeys(tables, hashes, waitMs));
+      }
+      return mergeKeys({ run, tables, dialect }, hashes, () => clock.now());
+    });
+
+    emitResolved?.(merges.flatMap(resolvedBy));
+    const lanes = dueLanesOf(
+      merges.flatMap(({ survivor, patch }) =>
+        patch === undefined ? [] : { ...survivor, state: patch.state, nextRunAt: dateOf(patch.nextRunAt) },
+      ),
+    );
+    if (lanes.length > 0) {
+      hints.send(dueHint(lanes));
+    }
+  }
+}
