@@ -20,6 +20,7 @@ const rest = [
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',
+  'test/recurring/declared.test.ts',
   'test/invalid-arguments.test.ts',
   'test/conformance/sqlite-file.test.ts',
   'test/executor/signals.test.ts',
@@ -42,6 +43,7 @@ const onOneDatabase = [
   'test/executor/',
   'test/opentelemetry/',
   'test/control/',
+  'test/recurring/',
   'test/adapter/',
   'test/dedupe/',
   'test/conformance/mikro-orm.test.ts',
@@ -63,6 +65,7 @@ const ofMikroOrm = [
   'test/opentelemetry/',
   'test/outages/',
   'test/processes/',
+  'test/recurring/',
   'test/relay/',
   'test/testing/',
   'test/unit-of-work/',

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { aSubmission, sendMail, useJobs } from '../support/builders.ts';
+import { declaredMetadata } from '../../src/core/recurring/declared-schedule.ts';
+import { anExecutor, aSubmission, sendMail, useJobs } from '../support/builders.ts';
 import { aMessage } from '../relay/world.ts';
 import { Operator } from './support/operator.ts';
 
@@ -66,6 +67,18 @@ test('recurring jobs are listed and controlled in any scope', async () => {
   expect((await operator.types('recurring', 'remove', 'nightly')).code).toBe(2);
   expect((await operator.types('recurring', 'remove', 'nightly', '--yes', '--database', 'shop')).code).toBe(0);
   expect(await operator.types('recurring', 'run', 'nightly')).toMatchObject({ code: 1 });
+});
+
+test('recurring shows an interval, and a declared schedule that no executor fires', async () => {
+  await on.jobs.recurring.upsert('sync', { every: '90m', job: sendMail.create({}) });
+  await on.jobs.recurring.upsert('declared:a', { cron: '@daily', job: sendMail.create({}, { metadata: declaredMetadata }) });
+
+  const { out } = await operator.types('recurring');
+  expect(out).toMatch(/sync +every 1h30m +mail\.send/);
+  expect(out).toMatch(/declared:a +0 0 \* \* \* +UTC .*no executor declares it/);
+
+  await on.store.register(anExecutor({ id: 'declarer', metadata: { schedules: ['declared:a'] } }));
+  expect((await operator.types('recurring')).out).not.toContain('no executor declares it');
 });
 
 test('messages in review are listed, resent and discarded', async () => {

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { aSubmission, useJobs } from '../support/builders.ts';
+import { declaredMetadata } from '../../src/core/recurring/declared-schedule.ts';
+import { anExecutor, aSubmission, useJobs } from '../support/builders.ts';
 import { textOf, Visitor } from './support/visitor.ts';
 
 const on = useJobs('sqlite');
@@ -54,4 +55,19 @@ test('users limited to some scopes see only their recurring jobs', async () => {
 
   expect(await textFor('acme')).toContain('nightly');
   expect(await textFor('globex')).toContain('No recurring jobs');
+});
+
+test('an interval is shown with units', async () => {
+  await on.jobs.scope('acme').recurring.upsert('nightly', { every: '90m', job: aSubmission({ scope: 'acme' }) });
+
+  expect(await textOfPage()).toMatch(/every 1 h 30 min .*Tue 1 Jan 01:30/);
+});
+
+test('a declared schedule is inactive unless an executor declares it', async () => {
+  await on.jobs.recurring.upsert('declared:a', { cron: '@daily', job: aSubmission({ metadata: declaredMetadata }) });
+  expect(await textOfPage()).toContain('No running executor declares it.');
+
+  await on.store.register(anExecutor({ id: 'declarer', metadata: { schedules: ['declared:a'] } }));
+  expect(await textOfPage()).not.toContain('No running executor declares it.');
+  await on.jobs.recurring.remove('declared:a');
 });

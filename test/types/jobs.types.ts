@@ -130,7 +130,7 @@ export async function control(): Promise<void> {
   await acme.resurrect('a', { repaired: { invoiceId: '1' } });
 }
 
-export async function recurring(): Promise<void> {
+export async function recurring(em: EntityManager): Promise<void> {
   await jobs().recurring.upsert('close-eu', {
     cron: '0 3 * * *',
     timeZone: 'Europe/Berlin',
@@ -145,6 +145,15 @@ export async function recurring(): Promise<void> {
   expectType<string[]>()(await jobs().recurring.replaceAll({ 'close-eu': { cron: '0 3 * * *', job: submission } }));
   expectType<boolean>()(await jobs().recurring.pause('close-eu'));
   expectType<JobSnapshot | null>()(await jobs().recurring.runNow('close-eu'));
+  await jobs().recurring.upsert('sync', { every: '90m', missed: 'none', job: submission });
+  await jobs().in(em).recurring.upsert('sync', { cron: '@daily', job: submission });
+  expectType<boolean>()(await jobs().scope('acme').in(em).recurring.remove('sync'));
+  // @ts-expect-error only `upsert` and `remove` run in a transaction
+  await jobs().in(em).recurring.pause('sync');
+  // @ts-expect-error either `cron` or `every`
+  await jobs().recurring.upsert('sync', { every: '90m', cron: '@daily', job: submission });
+  // @ts-expect-error an interval has no time zone
+  await jobs().recurring.upsert('sync', { every: '90m', timeZone: 'UTC', job: submission });
   // @ts-expect-error no job
   await jobs().recurring.upsert('close-eu', { cron: '0 3 * * *' });
   // @ts-expect-error a definition is no submission
