@@ -30,7 +30,7 @@ class DurableRecurringJob {
   /** The scope (the namespace of job ids, such as a tenant) in readable form. Rows are identified by the hash. */
   scope!: string;
 
-  /** The cron expression as given. */
+  /** The cron expression, with aliases and open steps expanded, or an interval such as `@every 5400s`. */
   cron!: string;
   /** The IANA time zone of the cron expression. */
   timeZone!: string;
