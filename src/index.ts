@@ -6,9 +6,13 @@ export {
   type AnyDefinition,
   type DefinitionOptions,
   type JobDefinition,
+  type JobDefinitionWithResult,
+  type JobResult,
   type Payload,
   type PayloadInput,
 } from './core/job/definition.ts';
+export { NoResultError } from './core/job/result.ts';
+export type { TypedJob } from './control/jobs/typed-job.ts';
 export type { Duration } from './core/basics/duration.ts';
 export type { Dedupe, DedupeOptions } from './core/job/dedupe.ts';
 export type { Identity, Submission, SubmissionOptions } from './core/job/submission.ts';
@@ -59,7 +63,8 @@ export type { DeadLetteredMessage, InboxFilter, ReplayAnswer } from './core/cont
 export type { OutboxControl, OutboxPage } from './control/messages/outbox-control.ts';
 export type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot } from './core/contracts/messages/outbox-queries.ts';
 export { outboxStates, stopCodes, type OutboxState, type StopCode } from './core/messages/outbox-states.ts';
-export type { FromJson, OnceOptions } from './core/attempts/once-options.ts';
+export type { FromJson } from './core/basics/from-json.ts';
+export type { OnceOptions } from './core/attempts/once-options.ts';
 export type { HandlerResult, RegisteredHandler, RunningJob } from './core/attempts/handler.ts';
 export { AttemptAbortedError, type AbortWhy } from './core/attempts/abort-reason.ts';
 export {

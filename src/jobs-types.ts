@@ -1,14 +1,14 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { OutboxControl } from './control/messages/outbox-control.ts';
-import type { JobHandler as Handler, RunningJob } from './core/attempts/handler.ts';
-import type { AnyDefinition, Payload } from './core/job/definition.ts';
+import type { JobHandler as Handler, JobOf as Job } from './core/attempts/handler.ts';
+import type { AnyDefinition } from './core/job/definition.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 
 /** The type of a standalone handler function: `JobHandler<typeof chargeCard, EntityManager>`. */
 export type JobHandler<D extends AnyDefinition, Em = EntityManager> = Handler<D, Em>;
 
 /** The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. */
-export type JobOf<D extends AnyDefinition, Em = EntityManager> = RunningJob<Payload<D>, Em>;
+export type JobOf<D extends AnyDefinition, Em = EntityManager> = Job<D, Em>;
 
 /** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */
 export interface JobsOutbox extends OutboxControl {

@@ -7,7 +7,7 @@ import { adminOf, type Admin } from './control/admin.ts';
 import { controlOf, type ScopedJobs, type TransactionControl } from './control/control.ts';
 import type { AnyDefinition } from './core/job/definition.ts';
 import { deadLettersOf, type DeadLetters } from './control/dead-letters/dead-letters.ts';
-import { registerHandler, type RegisteredHandler } from './core/attempts/handler.ts';
+import { registerHandler, type AcceptedHandler, type RegisteredHandler } from './core/attempts/handler.ts';
 import { EventStream } from './core/events/event-stream.ts';
 import type { JobsEvents } from './core/events/events.ts';
 import { MessagingProblems } from './core/events/messaging-problems.ts';
@@ -227,7 +227,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   }
 
   /** Creates a handler for a definition. The payload and EntityManager types are inferred. */
-  handler<D extends AnyDefinition>(definition: D, run: JobHandler<D, Em>): RegisteredHandler<Em> {
+  handler<D extends AnyDefinition>(definition: D, run: AcceptedHandler<D, Em>): RegisteredHandler<Em> {
     return registerHandler(definition, run);
   }
 

@@ -13,11 +13,12 @@ import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './
 import type { Duration } from '../core/basics/duration.ts';
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import { jobControlOf, type JobControl, type SingleJobs } from './jobs/job-control.ts';
+import { checkedResultDefinition, isDefinition, type AnyResultDefinition, type JobResult } from '../core/job/definition.ts';
 import type { JobFamily } from '../core/job/job-details.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedId } from '../core/job/submission-checks.ts';
 import { warnOfUndefined } from './jobs/undefined-filter.ts';
-import { waitForEnd } from './jobs/wait.ts';
+import { waitForEnd, waitForResult } from './jobs/wait.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { WithStores } from './with-stores.ts';
 
@@ -37,6 +38,13 @@ export interface JobsById extends SingleJobs {
    */
   family(id: string, options?: { readonly limit?: number }): Promise<JobFamily>;
 
+  /**
+   * Waits until the job has finished, and returns its result. It polls, at intervals that grow from 20 to 500 ms.
+   *
+   * @throws NoResultError if the job didn't succeed, doesn't exist, has another definition or has no stored result
+   * @throws WaitTimeoutError if the job hasn't finished within `timeout`
+   */
+  wait<D extends AnyResultDefinition>(definition: D, id: string, options: { readonly timeout: Duration }): Promise<JobResult<D>>;
   /**
    * Waits until the job has finished. It polls, so use it in scripts and tests, not in requests.
    *
@@ -132,13 +140,15 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
         return purgeFinished(stores, scoped, options, done => ({ event: 'jobs_purged', scope, ...done }));
       });
     },
-    wait: (id: string, options: { readonly timeout: Duration }) => {
+    wait: ((first: unknown, ...rest: readonly unknown[]) => {
       return withStores('wait()', async ({ jobs }) => {
+        const definition = isDefinition(first) ? checkedResultDefinition(first) : null;
+        const [id, options] = (definition === null ? [first, ...rest] : rest) as [string, { timeout: Duration }];
         const key = { scope: control.scope, id: asOption('id', id, checkedId) };
         const { timeout } = checkKnown(options, ['timeout']);
-        return waitForEnd(jobs, key, timeout);
+        return definition === null ? waitForEnd(jobs, key, timeout) : waitForResult(jobs, definition, key, timeout);
       });
-    },
+    }) as JobsById['wait'],
     deadLetters: deadLettersOf(withStores, control.scope),
   });
 }

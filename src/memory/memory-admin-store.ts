@@ -5,6 +5,7 @@ import type { CancelAnswer, RetryAnswer } from '../core/contracts/operator-answe
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/operator-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
+import type { StoredResult } from '../core/job/result.ts';
 import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
@@ -60,6 +61,12 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
 
   async searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {
     return this.search(filter, request);
+  }
+
+  async results(scope: string, ids: readonly string[]): Promise<StoredResult[]> {
+    return ids
+      .flatMap(id => this.#database.jobs.get({ scope, id }) ?? [])
+      .map(({ id, name, version, state, result = null }) => ({ id, name, version, state, result }));
   }
 
   async areParents(keys: readonly JobKey[]): Promise<boolean[]> {

@@ -12,7 +12,7 @@ import { oneOrSeveral } from '../core/job/one-or-several.ts';
 import { resolvedEmitter, emitStaged } from '../core/events/emit-job-events.ts';
 import { Tracing, type TraceHook } from '../core/job/tracing.ts';
 import { knownExecutorOptions, type ExecutorOptions } from '../core/attempts/executor-options.ts';
-import { registerHandler, type JobHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
+import { registerHandler, type AcceptedHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
 import { WithoutScope } from '../control/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from '../control/monitoring/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -181,7 +181,7 @@ export class MemoryJobs extends WithoutScope {
   }
 
   /** Creates a handler for a definition. The payload type is inferred. */
-  handler<D extends AnyDefinition>(definition: D, run: JobHandler<D, undefined>): RegisteredHandler<undefined> {
+  handler<D extends AnyDefinition>(definition: D, run: AcceptedHandler<D, undefined>): RegisteredHandler<undefined> {
     return registerHandler(definition, run);
   }
 

@@ -1,7 +1,6 @@
 import { systemClock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { HandlerResult } from '../core/attempts/handler.ts';
-import { checkDefinition, type AnyDefinition, type PayloadInput } from '../core/job/definition.ts';
+import { checkDefinition, type AnyDefinition, type PayloadInput, type Returned } from '../core/job/definition.ts';
 import { declaredSchedule, type DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
 import {
   scheduleOptions,
@@ -27,7 +26,7 @@ type ScheduleOptions<Input> = (Omit<RecurringOptions, 'job'> | Omit<RecurringInt
 
 type NoSchedule = Partial<Record<(typeof scheduleOptions)[number] | 'payload', undefined>>;
 
-type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => HandlerResult | Promise<HandlerResult>;
+type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => Returned<D, unknown> | Promise<Returned<D, unknown>>;
 
 /**
  * Registers a method of a provider or controller as the handler of a job definition. Each attempt has its own request

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import type { HandlerResult, RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
+import type { RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { declaredBy, withSchedule } from '../core/recurring/declared-schedule.ts';
 import type { Jobs } from '../jobs.ts';
@@ -8,7 +8,6 @@ import type { DiscoveredMethod } from './discover-methods.ts';
 import type { JobMethodMetadata } from './method-metadata.ts';
 
 type AnyJob = RunningJob<unknown, EntityManager>;
-type Result = HandlerResult | Promise<HandlerResult>;
 
 /**
  * Creates a handler for each `@HandleJob` method, and rejects two methods for one definition.
@@ -50,10 +49,10 @@ export function jobHandlers(
   return handlers;
 }
 
-function handlerFunction({ metadata, call }: DiscoveredMethod<JobMethodMetadata>): (job: AnyJob) => Result {
+function handlerFunction({ metadata, call }: DiscoveredMethod<JobMethodMetadata>): (job: AnyJob) => unknown {
   return metadata.isTransactional
-    ? job => job.transactional(async em => (await call(job, withEm(job, em))) as string)
-    : job => call(job, job) as Result;
+    ? job => job.transactional(async em => (await call(job, withEm(job, em))) as object)
+    : job => call(job, job);
 }
 
 /** Copies the job with the transaction's EntityManager. Spreading would needlessly evaluate the lazy `em` getter. */

@@ -26,6 +26,7 @@ export async function runAttempt(
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
   const running = new RunningAttempts(() => {});
   const runner = new AttemptRunner({
+    store: stores.store(),
     handlers,
     middleware: [],
     events: new EventStream(logger),

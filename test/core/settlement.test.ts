@@ -82,11 +82,11 @@ describe('the settlement of a finished attempt', () => {
     ['its reference has 2,049 characters', returned('x'.repeat(2049)), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
     ['its reference has NUL', returned('a\u0000'), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
     ['its reference has a lone surrogate', returned('\ud800'), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
-    ['it returned an object', returned({ ok: true }), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
-    ['it returned a number', returned(0), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
-    ['it returned false', returned(false), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
-    ['it returned an error', returned(new PermanentError('x')), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
-    ['it returned a revoked proxy', returned(revoked()), {}, {}, { outcome: 'failed', failureReason: 'result_invalid' }],
+    ['it returned an object', returned({ ok: true }), {}, {}, { outcome: 'succeeded', resultRef: null }],
+    ['it returned a number', returned(0), {}, {}, { outcome: 'succeeded', resultRef: null }],
+    ['it returned false', returned(false), {}, {}, { outcome: 'succeeded', resultRef: null }],
+    ['it returned an error', returned(new PermanentError('x')), {}, {}, { outcome: 'succeeded', resultRef: null }],
+    ['it returned a revoked proxy', returned(revoked()), {}, {}, { outcome: 'succeeded', resultRef: null }],
   ]; // prettier-ignore
 
   test.each(rows)('%s', (_, outcome, attempt, context, expected) => {
@@ -133,16 +133,10 @@ describe('the settlement of a finished attempt', () => {
 
     expect(settlement).toMatchObject({
       error: expect.stringMatching(
-        /^ResultInvalidError: A handler must return nothing or .*, but it returned a string of 7 characters\./,
+        /^ResultInvalidError: A string that a handler returns must be .*, but it returned a string of 7 characters\./,
       ),
     });
     expect(JSON.stringify(settlement)).not.toContain('secret');
-  });
-
-  test('the type of an invalid return value is stored', () => {
-    expect(decide(returned({ ok: true }))).toMatchObject({
-      error: expect.stringContaining('it returned a value of type object.'),
-    });
   });
 
   test('for any error and policy, the next run time is an integer that fits its column', () => {

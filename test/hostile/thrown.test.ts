@@ -136,7 +136,7 @@ forEachStore(kind => {
   });
 
   test.each(['returned', 'returned by a transaction'])(
-    'a result that is %s and not a valid reference fails its job visibly, once',
+    'an invalid string that is %s fails its job visibly, once, and any other value is dropped',
     async way => {
       const scope = way;
       await host.jobs.submit(oddResults.map((_, index) => returning.create(index, { id: `job-${index}`, scope })));
@@ -147,17 +147,13 @@ forEachStore(kind => {
 
       await runAll(host, [handler], oddResults.length);
 
-      for (const [index, [title]] of oddResults.entries()) {
+      const lastError = expect.stringContaining('well-formed string of at most 2048 characters without NUL');
+      const failed = { state: 'failed', failureReason: 'result_invalid', lastError };
+      for (const [index, [title, make]] of oddResults.entries()) {
         const job = await host.jobs.scope(scope).get(`job-${index}`);
         expect([title, job]).toEqual([
           title,
-          expect.objectContaining({
-            state: 'failed',
-            failureReason: 'result_invalid',
-            resultRef: null,
-            attemptCount: 1,
-            lastError: expect.stringContaining('well-formed string of at most 2048 characters without NUL'),
-          }),
+          expect.objectContaining({ resultRef: null, attemptCount: 1, ...(typeof make() === 'string' ? failed : { state: 'succeeded' }) }),
         ]);
       }
     },

@@ -140,6 +140,5 @@ export function types(): void {
   handle(Typed.prototype, 'right', methods.right);
   // @ts-expect-error another payload
   handle(Typed.prototype, 'wrong', methods.wrong);
-  // @ts-expect-error an object is not a result reference
   handle(Typed.prototype, 'object', methods.object);
 }

@@ -70,14 +70,6 @@ export async function handlers(): Promise<void> {
 
 export function wrongHandlers(): void {
   const { pg, core } = makeJobs();
-  // @ts-expect-error an object is not a result reference
-  pg.handler(sendInvoice, async () => ({ ok: true }));
-  // @ts-expect-error nor is a number
-  pg.handler(sendInvoice, () => 5);
-  // @ts-expect-error nor null
-  pg.handler(sendInvoice, async () => null);
-  // @ts-expect-error an object is not a result reference in a transaction either
-  pg.handler(sendInvoice, job => job.transactional(async () => ({ ok: true })));
   // @ts-expect-error a transaction is asynchronous
   pg.handler(sendInvoice, job => job.transactional(() => 'x'));
   // @ts-expect-error the handler of another payload

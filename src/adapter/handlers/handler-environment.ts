@@ -1,7 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
+import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
+import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
@@ -16,10 +17,10 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
 
-type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore;
+type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore;
 
 /** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
-export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em> {
+export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em>, ResultEnvironment<Em> {
   readonly #em: Em;
   readonly #session: OwnSession;
   readonly #dialect: SqlDialect;
@@ -72,6 +73,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements Exe
 
   refuseTransaction(em: Em, operation: string, advice: string): void {
     assertNoAmbientTransaction(em, operation, advice);
+  }
+
+  async resultStoreIn(em: Em): Promise<ResultStore | null> {
+    return isInAmbientTransaction(em) ? this.#storeIn(em.getContext(false), await this.#session.locatedTables()) : null;
   }
 
   hasUnflushed(em: Em): boolean {

@@ -88,6 +88,7 @@ export class ExpiredJobs {
         of: 'keys',
         keys,
         states: [state],
+        isRetention: true,
         condition: sql`and (j.finished_at < ${before}) is true`,
       });
       return true;

@@ -1,4 +1,5 @@
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
+import { resultIn } from '../../core/contracts/store.ts';
 import type { Keep } from '../../core/job/keep.ts';
 import type { Successes, ResultRow } from '../sql/dialect.ts';
 import { attemptKey } from '../sql/job-row.ts';
@@ -72,7 +73,7 @@ export class HeldAttempts {
    * `settlements` has two outcomes for one attempt, because the first must win.
    */
   successesAmong(settlements: readonly Settlement[]): Successes[] {
-    const groups = new Map<Group, { rowIds: string[]; tokens: string[]; keep: Keep; results: ResultRow[] | null }>();
+    const groups = new Map<Group, GrowingSuccesses>();
     const seen = new Set<string>();
     for (const settlement of settlements) {
       const { token } = settlement;
@@ -87,16 +88,28 @@ export class HeldAttempts {
           tokens: [],
           keep: kind === 'results' ? 'everything' : kind,
           results: kind === 'results' ? [] : null,
+          json: null,
         };
         groups.set(kind, group);
         group.rowIds.push(held.rowId);
         group.tokens.push(token);
         group.results?.push(resultRow(settlement));
+        const result = resultIn(settlement);
+        if (result !== null) {
+          (group.json ??= {})[token] = result;
+        }
       }
     }
 
     return [...groups.values()];
   }
+}
+
+interface GrowingSuccesses extends Successes {
+  readonly rowIds: string[];
+  readonly tokens: string[];
+  readonly results: ResultRow[] | null;
+  json: Record<string, string> | null;
 }
 
 /** A job with an earlier failed or interrupted attempt keeps all its rows. */
@@ -112,13 +125,14 @@ export function heldAttempt(attempt: Attempt, row: Row, executorId: string, hasC
 type Success = Extract<Settlement, { outcome: 'succeeded' }>;
 
 /**
- * Which successes share a statement: `'results'` for those with a result or a final progress to store, and otherwise
- * those with the same `keep` option.
+ * Which successes share a statement: `'results'` for those with a result reference or a final progress to store, and
+ * otherwise those with the same `keep` option. A job with a JSON result keeps everything.
  */
 type Group = 'results' | Keep;
 
-function groupOf({ resultRef, progress }: Success, held: HeldAttempt): Group {
-  const keep = rowsToKeep(held);
+function groupOf(success: Success, held: HeldAttempt): Group {
+  const { resultRef, progress } = success;
+  const keep = resultIn(success) === null ? rowsToKeep(held) : 'everything';
   return resultRef !== null || (progress !== null && keep !== 'nothing') ? 'results' : keep;
 }
 

@@ -16,6 +16,7 @@ import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts
 import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
 import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
+import type { StoredResult } from '../../core/job/result.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
@@ -32,7 +33,7 @@ import { readAttempts, readJob } from '../sql/jobs/read-jobs.ts';
 import type { Statement } from '../sql/statement.ts';
 import { AuditTrail, type AuditDeps } from './audit/audit-trail.ts';
 import { JobSearch } from './search/job-search.ts';
-import { findJobs, readDependencyGraph, readJobDetails } from './search/single-jobs.ts';
+import { findJobs, readDependencyGraph, readJobDetails, readStoredResults } from './search/single-jobs.ts';
 import { StoredStatistics } from './statistics/stored-statistics.ts';
 import { MikroOrmLaneQueries } from './lanes/mikro-orm-lane-queries.ts';
 import type { StoreDeps } from './store-deps.ts';
@@ -70,6 +71,10 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   async listByKey(key: DedupeKey): Promise<JobSnapshot[]> {
     const { read, tables } = this.#session;
     return (await read(listByKey(tables, dedupeHash(key)))).map(toSnapshot);
+  }
+
+  async results(scope: string, ids: readonly string[]): Promise<StoredResult[]> {
+    return readStoredResults(this.#session, scope, ids);
   }
 
   async attempts(key: JobKey): Promise<AttemptSnapshot[]> {

@@ -7,7 +7,7 @@ import {
   checkedText,
 } from '../../core/job/option-checks.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { checkDefinition, type AnyDefinition } from '../../core/job/definition.ts';
+import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { checkedScope } from '../../core/job/scope.ts';
 import type { JobDetails } from '../../core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
@@ -34,11 +34,19 @@ import {
   retryAndEmit,
 } from '../../core/events/emit-job-events.ts';
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
+import { getTypedJob, type TypedJob } from './typed-job.ts';
 import { undefinedKeysOf } from './undefined-filter.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 
 /** Reads and controls single jobs by id. */
 export interface SingleJobs {
+  /**
+   * Returns the job with its parsed, current payload and its result, or null if there is no job of this definition
+   * (name and version) with this id.
+   *
+   * @throws PayloadInvalidError, NoResultError if the stored payload or result doesn't match its schema
+   */
+  get<D extends AnyDefinition>(definition: D, id: string): Promise<TypedJob<D> | null>;
   /** Returns the job with its payload and the other fields of `JobDetails`, or null if there is none. */
   get(id: string, options: { readonly payload: true }): Promise<JobDetails | null>;
   /** Returns the job, or null if there is none. */
@@ -167,10 +175,14 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
 
   return Object.freeze({
     scope: checked,
-    get: ((id: string, options: GetOptions | number = {}) => {
-      // `ids.map(scope.get)` passes an index.
-      const asked = typeof options === 'number' ? {} : options;
-      return withStores('get()', async ({ jobs }) => getJob(jobs, keyOf(id), asked));
+    get: ((first: string | AnyDefinition, second: string | GetOptions | number | undefined) => {
+      return withStores('get()', async ({ jobs }) => {
+        if (isDefinition(first)) {
+          return getTypedJob(jobs, first, keyOf(second as string));
+        }
+        // `ids.map(scope.get)` passes an index.
+        return getJob(jobs, keyOf(first), second === undefined || typeof second === 'number' ? {} : (second as GetOptions));
+      });
     }) as SingleJobs['get'],
     listByKey: (definition: AnyDefinition, key: string) => {
       return withStores('listByKey()', async ({ jobs }) => {

@@ -5,8 +5,10 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { Store } from '../../core/contracts/store.ts';
-import type { JobDetails } from '../../core/job/job-details.ts';
+import type { AnyResultDefinition } from '../../core/job/definition.ts';
 import type { Keep } from '../../core/job/keep.ts';
+import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
+import { snapshotOf } from './typed-job.ts';
 
 /** The job didn't finish within the `timeout` of `wait()`. */
 export class WaitTimeoutError extends JobsError {
@@ -32,11 +34,11 @@ const longestPauseMs = 500;
  * @throws WaitTimeoutError
  */
 export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): Promise<JobSnapshot> {
-  const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
+  const pause = pauses(key, timeout);
 
   let seen: JobSnapshot | null = null;
   let keep: Keep | undefined;
-  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
+  for (;;) {
     let job: JobSnapshot | null;
     if (seen === null) {
       // Only `details()` returns the job's `keep` option. Call it instead of `get()`, not after it: the job may be
@@ -55,32 +57,47 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
       return Object.freeze({ ...seen, state: 'succeeded' });
     }
     seen = job;
+    await pause(job?.state ?? null);
+  }
+}
+
+/**
+ * Polls until a job has finished, and returns its result.
+ * @throws NoResultError, WaitTimeoutError
+ */
+export async function waitForResult(
+  jobs: Store,
+  definition: AnyResultDefinition,
+  key: JobKey,
+  timeout: Duration,
+): Promise<unknown> {
+  const pause = pauses(key, timeout);
+
+  for (;;) {
+    const [job] = await jobs.results(key.scope, [key.id]);
+    if (job === undefined || !isOfDefinition(job, definition) || isFinished(job.state)) {
+      return parsedResult(definition, key, job);
+    }
+    await pause(job.state);
+  }
+}
+
+/** Returns a function that waits longer with each call, and throws `WaitTimeoutError` once `timeout` has passed. */
+function pauses(key: JobKey, timeout: Duration): (state: JobState | null) => Promise<void> {
+  const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
+  let pauseMs = firstPauseMs;
+
+  return async state => {
     if (signal.aborted) {
-      throw new WaitTimeoutError(key, job?.state ?? null);
+      throw new WaitTimeoutError(key, state);
     }
 
     await delay(pauseMs, undefined, { signal }).catch(() => {});
-  }
+    pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+  };
 }
 
 /** Only a successful first attempt deletes a job with `keep: 'nothing'`. Any other job that is gone was purged. */
 function canSucceedOnFirstAttempt({ state, attemptCount, cancelRequestedAt }: JobSnapshot): boolean {
   return cancelRequestedAt === null && attemptCount === (state === 'running' ? 1 : 0);
 }
-
-function snapshotOf(details: JobDetails): JobSnapshot {
-  const fields = Object.entries(details).filter(([field]) => !(field in detailFields));
-  return Object.freeze(Object.fromEntries(fields)) as JobSnapshot;
-}
-
-/** The fields that `JobDetails` adds to a snapshot. It is a record so that the compiler reports a missing one. */
-const detailFields: Readonly<Record<Exclude<keyof JobDetails, keyof JobSnapshot>, true>> = {
-  payload: true,
-  repairedPayload: true,
-  trace: true,
-  timeoutMs: true,
-  retryUntil: true,
-  executorId: true,
-  keep: true,
-  failure: true,
-};

@@ -1,12 +1,20 @@
-import { checkDefinition, type AnyDefinition, type Payload } from '../job/definition.ts';
+import {
+  checkDefinition,
+  type AnyDefinition,
+  type AnyResultDefinition,
+  type JobResult,
+  type Payload,
+  type Returned,
+} from '../job/definition.ts';
 import type { JobFailure } from '../job/failure-job.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
-import type { FromJson, OnceOptions } from './once-options.ts';
+import type { FromJson } from '../basics/from-json.ts';
+import type { OnceOptions } from './once-options.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 
-/** The job that a handler receives. `Em` is the type of your EntityManager. */
-export interface RunningJob<P, Em> extends JobKey {
+/** The job that a handler receives. `Em` is the type of your EntityManager, `R` that of the result to return. */
+export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   /** The output of the definition's schema; without a schema, the parsed JSON. */
   readonly payload: P;
   /** The stored JSON string, byte for byte. */
@@ -39,8 +47,8 @@ export interface RunningJob<P, Em> extends JobKey {
   progress(percent: number, message?: string): void;
   /**
    * Runs `work` in a transaction that also completes the job, so the writes through its EntityManager take effect
-   * exactly once, or not at all. The return value of `work` is the result reference, a string stored as the job's
-   * `resultRef`. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.
+   * exactly once, or not at all. The return value of `work` takes the place of the handler's, and is stored in that
+   * transaction. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.
    *
    * If the job is cancelled, times out or is lost (this attempt no longer owns it) meanwhile, everything is rolled
    * back. On PostgreSQL with MikroORM 7 the running statement is cancelled; elsewhere `work` runs to completion first.
@@ -48,8 +56,9 @@ export interface RunningJob<P, Em> extends JobKey {
    *
    * @throws the signal's reason if the job was cancelled, timed out or lost; the writes of `work` are rolled back
    * @throws AttemptSettledError if it was called before, whatever the result, or after the handler has ended
+   * @throws ResultInvalidError if the return value of `work` can't be stored; its writes are rolled back
    */
-  transactional<T extends string | void>(work: (em: Em) => Promise<T>): Promise<T>;
+  transactional<T extends R>(work: (em: Em) => Promise<T>): Promise<T>;
   /**
    * Deduplicates a side effect outside the database: runs `work` only if no result is stored under this idempotency
    * key, and returns the result, parsed from JSON even the first time. All jobs of the scope share the key. Only one
@@ -68,15 +77,42 @@ export interface RunningJob<P, Em> extends JobKey {
    * @throws the signal's reason if the attempt has lost the job; AttemptSettledError after `transactional`
    */
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>>;
+  /**
+   * Returns the stored result of another job of this scope, such as a parent. It doesn't wait for that job. Inside a
+   * transaction it reads through that transaction.
+   *
+   * @throws NoResultError if the job hasn't succeeded, doesn't exist, has another definition or has no stored result
+   * @throws InvalidOptionError before any SQL, for an invalid id or a definition without `result`
+   */
+  resultOf<D extends AnyResultDefinition>(definition: D, id: string): Promise<JobResult<D>>;
+  /** Returns the results of several jobs, in the order of `ids`. Throws if one of them has none. */
+  resultOf<D extends AnyResultDefinition>(definition: D, ids: readonly string[]): Promise<Array<JobResult<D>>>;
 }
 
-/** The return value of a handler: `void`, or a string of at most 2,048 characters, stored as the job's `resultRef`. */
+/**
+ * What middleware receives from a handler and may replace: `void`, or a string of at most 2,048 characters, stored as
+ * the job's `resultRef`.
+ */
 export type HandlerResult = string | void;
 
-/** The handler of a definition. If it returns a string, that is stored as the job's `resultRef`. */
-export type JobHandler<D extends AnyDefinition, Em> = (
-  job: RunningJob<Payload<D>, Em>,
-) => HandlerResult | Promise<HandlerResult>;
+/**
+ * The handler of a definition. With the `result` option, its return value is the job's result. Without it, a string is
+ * stored as the job's `resultRef`, and any other value is dropped.
+ */
+export type JobHandler<D extends AnyDefinition, Em> = HandlerReturning<D, Em, Returned<D, HandlerResult>>;
+
+/**
+ * What `jobs.handler()` accepts: without `result`, any return type. The index keeps the type unresolved until `D` is
+ * inferred; otherwise TypeScript would widen the literals in a returned object.
+ */
+export type AcceptedHandler<D extends AnyDefinition, Em> = [HandlerReturning<D, Em, Returned<D, unknown>>][D extends unknown ? 0 : never];
+
+export type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>>;
+
+/** Any value. As a constraint, `unknown` would widen a string literal. */
+type AnyValue = HandlerResult | NonNullable<unknown> | null;
+
+type HandlerReturning<D, Em, R> = (job: JobOf<D, Em>) => R | Promise<R>;
 
 /** A definition with its handler, created by `jobs.handler()`. */
 export interface RegisteredHandler<Em> {
@@ -87,7 +123,7 @@ export interface RegisteredHandler<Em> {
 
 export function registerHandler<D extends AnyDefinition, Em>(
   definition: D,
-  run: JobHandler<D, Em>,
+  run: AcceptedHandler<D, Em>,
 ): RegisteredHandler<Em> {
   checkDefinition(definition);
   if (typeof run !== 'function') {

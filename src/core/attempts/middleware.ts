@@ -1,13 +1,14 @@
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import type { HandlerResult, RunningJob } from './handler.ts';
 
-/** The job that middleware receives: the running job without `progress`, `transactional` and `once`. */
-export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'transactional' | 'once'>;
+/** The job that middleware receives: the running job without `progress`, `transactional`, `once` and `resultOf`. */
+export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'transactional' | 'once' | 'resultOf'>;
 
 /**
  * Wraps the handlers of an executor, for example to set a context, measure or log. Call `next()` once to run the
- * handler, and return its result; returning another string replaces the job's stored result (`resultRef`). An error
- * that middleware throws counts as the handler's.
+ * handler, and return its result; returning another string replaces the job's `resultRef`. If the definition has
+ * `result`, `next()` resolves to undefined and the middleware's return value is ignored. An error that middleware
+ * throws counts as the handler's.
  *
  * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
  * awaited, the executor still waits for the handler, and an error of the handler still fails the attempt.

@@ -4,6 +4,7 @@ import { ResultInvalidError } from '../basics/handler-errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { jsonText } from '../job/payload.ts';
 import { isStorable } from '../basics/text.ts';
+import type { FromJson } from '../basics/from-json.ts';
 
 /** The options of `job.once()`. */
 export interface OnceOptions {
@@ -17,22 +18,6 @@ export interface OnceOptions {
    */
   readonly claimTtl?: Duration;
 }
-
-/**
- * The type of a value after a round trip through JSON, which is what `job.once` returns: a Date becomes a string, and
- * an object with a `toJSON` becomes what that returns.
- */
-export type FromJson<T> = 0 extends 1 & T
-  ? T
-  : T extends { toJSON(...args: never): infer Json }
-    ? FromJson<Json>
-    : T extends string | number | boolean | null | undefined | void
-      ? T
-      : T extends bigint | symbol | ((...args: never) => unknown)
-        ? never
-        : T extends object
-          ? { [Key in keyof T]: FromJson<T[Key]> }
-          : T;
 
 /**
  * The delay before a job rechecks a `job.once()` key that another attempt holds: 2 s after the first attempt, doubling

@@ -3,8 +3,9 @@ import { classify } from './classification.ts';
 import { errorText } from '../basics/error-text.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
-import type { Outcome } from './outcome.ts';
-import { isResultRef, resultRefRule } from '../job/result-ref.ts';
+import { noResult, type Outcome } from './outcome.ts';
+import type { ResultSettlement } from '../contracts/store.ts';
+import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
 import { retryDelayMs, type ResolvedRetryPolicy } from '../job/retry-policy.ts';
 import { latestInstant, microsOfMs, type Micros } from '../basics/time.ts';
 
@@ -12,6 +13,8 @@ const hourInMs = 3_600_000;
 
 export interface SettlementContext {
   readonly policy: ResolvedRetryPolicy | false;
+  /** The `result` option of the job's definition. */
+  readonly result?: ResultOption | undefined;
   readonly progress: Progress | null;
   readonly now: Micros;
   /** A random number for the retry jitter, from 0 (inclusive) to 1. */
@@ -29,7 +32,8 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
     case 'threw':
       return threw(attempt, outcome.error, context);
     case 'payload_invalid':
-      return failed(attempt, 'payload_invalid', outcome.error, context);
+    case 'result_invalid':
+      return failed(attempt, outcome.kind, outcome.error, context);
     case 'timed_out':
       return failed(attempt, 'timeout', outcome.error, context);
     case 'cancelled':
@@ -44,8 +48,12 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
 }
 
 function returned(attempt: Attempt, value: unknown, context: SettlementContext): Settlement {
-  const resultRef = value ?? null;
+  if (context.result !== undefined && value !== noResult) {
+    return withResult(attempt, value, context.result, context);
+  }
 
+  // Any other value is dropped: the handler has done its work, and running it again would repeat that.
+  const resultRef = typeof value === 'string' ? value : null;
   if (resultRef === null || isResultRef(resultRef)) {
     // No object spread on this hot path: V8 is slow to add properties after one.
     const { scope, id, token } = attempt;
@@ -53,15 +61,28 @@ function returned(attempt: Attempt, value: unknown, context: SettlementContext):
   }
 
   const error = new ResultInvalidError(
-    `A handler must return nothing or ${resultRefRule}, but it returned ${kindOf(resultRef)}.`,
+    `A string that a handler returns must be ${resultRefRule}, but it returned a string of ` +
+      `${(value as string).length} characters. To store more, give the definition the \`result\` option.`,
   );
 
   return failed(attempt, 'result_invalid', error, context);
 }
 
-/** Describes a value's type without revealing its content. */
-function kindOf(value: NonNullable<unknown>): string {
-  return typeof value === 'string' ? `a string of ${value.length} characters` : `a value of type ${typeof value}`;
+function withResult(
+  attempt: Attempt,
+  value: unknown,
+  option: ResultOption,
+  context: SettlementContext,
+): Settlement | ResultSettlement {
+  const { scope, id, token } = attempt;
+  const { progress } = context;
+
+  try {
+    const result = resultText(value, option);
+    return { scope, id, attempt: attempt.attempt, token, progress, outcome: 'succeeded', resultRef: null, result };
+  } catch (error) {
+    return failed(attempt, 'result_invalid', error, context);
+  }
 }
 
 function threw(attempt: Attempt, error: unknown, context: SettlementContext): Settlement {

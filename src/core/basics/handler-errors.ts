@@ -55,8 +55,8 @@ export class PayloadInvalidError extends JobsError {
 }
 
 /**
- * The handler's return value isn't a valid result reference (a string of at most 2,048 characters), or the result of a
- * `job.once` callback can't be stored. The job fails with the reason `result_invalid`.
+ * The return value of a handler or a `job.once` callback can't be stored: it doesn't match the definition's `result`,
+ * isn't JSON, or is too large. The job fails with the reason `result_invalid`.
  */
 export class ResultInvalidError extends JobsError {
   readonly code = 'RESULT_INVALID';

@@ -3,6 +3,8 @@ import type { Micros } from '../basics/time.ts';
 import type { DedupeKey } from '../job/dedupe.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DoneBy } from './audit-queries.ts';
+import type { StoredResult } from '../job/result.ts';
+import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, JobStore } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
@@ -14,7 +16,7 @@ import type { RecurringStore } from './recurring-store.ts';
  * required. The admin API (`src/control`) runs only on these stores, so it needs no fallbacks. New store operations are
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
-export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries> {
+export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore {
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
   /** Changes the due time of a queued or awaiting job. */
@@ -56,4 +58,28 @@ export type JobLister = Pick<Store, 'list' | 'search' | 'searchBriefly'>;
 export interface MergingStore {
   /** Merges the keys whose merge failed or never ran. Sends one cheap query if there are none. */
   merge(): Promise<void>;
+}
+
+/** A store that has this method also stores the `result` of a `ResultSettlement`. */
+export interface ResultStore {
+  /** Returns those of the jobs that exist, in no particular order. */
+  results(scope: string, ids: readonly string[]): Promise<StoredResult[]>;
+}
+
+export function storesResults(store: object): store is ResultStore {
+  return typeof (store as Partial<ResultStore>).results === 'function';
+}
+
+/** What the environment of the SQL store adds to `ExecutorEnvironment`. */
+export interface ResultEnvironment<Em> {
+  /** Returns a store that reads through the handler's open transaction; null outside one. */
+  resultStoreIn(em: Em): Promise<ResultStore | null>;
+}
+
+/** The success of a job whose definition has the `result` option. */
+export type ResultSettlement = Extract<Settlement, { outcome: 'succeeded' }> & { readonly result: string };
+
+/** The JSON string to store as the job's result; null if there is none. */
+export function resultIn(settlement: Settlement): string | null {
+  return (settlement as Partial<ResultSettlement>).result ?? null;
 }

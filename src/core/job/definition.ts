@@ -1,13 +1,15 @@
 import { systemClock } from '../basics/clock.ts';
 import type { Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
+import type { FromJson } from '../basics/from-json.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { failureFields } from './failure-job.ts';
 import { checkedKeep, type Keep } from './keep.ts';
 import { asOption } from './option-checks.ts';
 import { checkAgainstSchema, checkedJson, parsePayload, payloadText } from './payload.ts';
+import type { ResultOption } from './result.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
-import type { SchemaInput, SchemaOutput, StandardSchema } from './standard-schema.ts';
+import { isStandardSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
 import type { OnInterrupt } from './states.ts';
 import {
   createSubmission,
@@ -25,6 +27,7 @@ import {
 } from './submission-checks.ts';
 
 declare const types: unique symbol;
+declare const resultTypes: unique symbol;
 
 /** A job type: its name, version and payload type, and the defaults for its submissions. */
 export interface JobDefinition<Input, Output, Name extends string = string> {
@@ -55,12 +58,38 @@ export interface JobDefinition<Input, Output, Name extends string = string> {
   readonly [types]?: { readonly input: Input; readonly output: Output };
 }
 
+/** A job type whose handler returns a `Returned`, which is stored as JSON and read as a `Result`. */
+export interface JobDefinitionWithResult<Input, Output, Returned, Result, Name extends string = string>
+  extends JobDefinition<Input, Output, Name> {
+  /** The `result` option. */
+  readonly result: ResultOption;
+  /** Carries the result types; absent at run time. */
+  readonly [resultTypes]?: { readonly input: Returned; readonly output: Result };
+}
+
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the only type that every definition is assignable to
 export type AnyDefinition = JobDefinition<any, any>;
 /** The payload type that a definition's `create` accepts. */
 export type PayloadInput<D> = D extends { readonly [types]?: { readonly input: infer I } } ? I : never;
 /** The payload type that a definition's handler receives. */
 export type Payload<D> = D extends { readonly [types]?: { readonly output: infer O } } ? O : never;
+
+export type AnyResultDefinition = AnyDefinition & { readonly result: ResultOption };
+/**
+ * The type that a definition's handler returns; `Otherwise` without the `result` option. An index, because nothing is
+ * assignable to a conditional type in code that is generic in `D`.
+ */
+export type Returned<D, Otherwise> = {
+  result: D extends HasResult<infer I, unknown> ? I : never;
+  none: Otherwise;
+}[D extends { readonly result: ResultOption } ? 'result' : 'none'];
+/** The type of a definition's stored result, as `wait`, `get` and `job.resultOf` return it. */
+export type JobResult<D> = D extends HasResult<unknown, infer O> ? O : never;
+
+interface HasResult<Input, Output> {
+  readonly result: ResultOption;
+  readonly [resultTypes]?: { readonly input: Input; readonly output: Output };
+}
 
 /** The options of `defineJob`. */
 export interface DefinitionOptions<Name extends string, Input = never> {
@@ -103,6 +132,15 @@ export interface DefinitionOptions<Name extends string, Input = never> {
 }
 
 /**
+ * Defines a job with a schema and a result. The `result` schema validates what the handler returns, which is stored
+ * with the job's success; `true` accepts any JSON.
+ *
+ * @throws InvalidOptionError for an invalid or unknown option
+ */
+export function defineJob<const Name extends string, S extends StandardSchema, R extends ResultOption>(
+  options: DefinitionOptions<Name, SchemaInput<S>> & { readonly schema: S; readonly result: R },
+): JobDefinitionWithResult<SchemaInput<S>, SchemaOutput<S>, SchemaInput<R>, SchemaOutput<R>, Name>;
+/**
  * Defines a job with a schema. The payload types are inferred from the schema, which validates payloads on submission
  * and again before the handler runs.
  *
@@ -115,32 +153,63 @@ export function defineJob<const Name extends string, S extends StandardSchema>(
  * Defines a job without a schema, so payloads aren't validated at run time. Pass the payload type explicitly:
  * `defineJob<{ id: string }>()({ name: 'mail.send' })`.
  */
-export function defineJob<P>(): <const Name extends string>(
-  options: DefinitionOptions<Name, P>,
-) => JobDefinition<P, P, Name>;
-export function defineJob(options?: DefinitionOptions<string> & { readonly schema?: unknown }): unknown {
+export function defineJob<P>(): {
+  <const Name extends string, R extends ResultOption>(
+    options: DefinitionOptions<Name, P> & { readonly result: R },
+  ): JobDefinitionWithResult<P, P, SchemaInput<R>, SchemaOutput<R>, Name>;
+  <const Name extends string>(options: DefinitionOptions<Name, P>): JobDefinition<P, P, Name>;
+};
+/**
+ * Defines a job with a result and without schemas. Pass both types explicitly:
+ * `defineJob<{ id: string }, { url: string }>()({ name: 'report.build', result: true })`.
+ */
+export function defineJob<P, R>(): <const Name extends string>(
+  options: DefinitionOptions<Name, P> & { readonly result: true },
+) => JobDefinitionWithResult<P, P, R, FromJson<R>, Name>;
+export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
   if (options === undefined) {
-    return (later: DefinitionOptions<string>) => definitionOf(checkKnown(later, knownOptions), undefined);
+    return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined);
   }
 
   const { schema } = checkKnown(options, [...knownOptions, 'schema']);
   return definitionOf(options, checkedSchema(schema));
 }
 
+type GivenOptions = DefinitionOptions<string> & { readonly result?: unknown };
+
 /** @throws InvalidOptionError unless the value was created by `defineJob` */
 export function checkDefinition(definition: AnyDefinition): void {
-  // `parse` alone isn't enough: a schema has that method too.
-  if (typeof definition?.parse !== 'function' || typeof definition.createFromJson !== 'function') {
+  if (!isDefinition(definition)) {
     throw new InvalidOptionError('definition', 'be created by `defineJob`', definition);
   }
 }
 
-const knownOptions: ReadonlyArray<keyof DefinitionOptions<string>> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'onFailure',
+export function isDefinition(value: unknown): value is AnyDefinition {
+  const definition = value as Partial<AnyDefinition> | null | undefined;
+  // `parse` alone isn't enough: a schema has that method too.
+  return typeof definition?.parse === 'function' && typeof definition.createFromJson === 'function';
+}
+
+export function hasResult(definition: AnyDefinition): definition is AnyResultDefinition {
+  return 'result' in definition;
+}
+
+/** @throws InvalidOptionError unless the value was created by `defineJob` with the `result` option */
+export function checkedResultDefinition(definition: AnyDefinition): AnyResultDefinition {
+  checkDefinition(definition);
+  if (!hasResult(definition)) {
+    throw new InvalidOptionError('definition', 'have the `result` option', definition.name);
+  }
+
+  return definition;
+}
+
+const knownOptions: ReadonlyArray<keyof GivenOptions> = [
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure',
 ]; // prettier-ignore
 
 function definitionOf(
-  options: DefinitionOptions<string>,
+  options: GivenOptions,
   schema: StandardSchema | undefined,
 ): JobDefinition<unknown, unknown> {
   const defaults = defaultsOf(options);
@@ -160,6 +229,7 @@ function definitionOf(
     create: (payload: unknown, given?: SubmissionOptions & Identity) => make(payloadText(payload), given, payload),
     createFromJson: (json: string, given?: SubmissionOptions & Identity) => make(checkedJson(json), given),
     parse: (json: string) => parsePayload(json, schema),
+    ...(options.result !== undefined && { result: checkedResultOption(options.result) }),
   });
 }
 
@@ -180,8 +250,7 @@ function defaultsOf(options: DefinitionOptions<string>): SubmissionDefaults {
 }
 
 function checkedSchema(schema: unknown): StandardSchema {
-  const standard = (schema as StandardSchema | undefined)?.['~standard'];
-  if (standard?.version !== 1 || typeof standard.validate !== 'function') {
+  if (!isStandardSchema(schema)) {
     throw new InvalidOptionError(
       'schema',
       'implement Standard Schema (zod, valibot, arktype…); without one write `defineJob<T>()({ … })`',
@@ -189,5 +258,13 @@ function checkedSchema(schema: unknown): StandardSchema {
     );
   }
 
-  return schema as StandardSchema;
+  return schema;
+}
+
+function checkedResultOption(result: unknown): ResultOption {
+  if (result !== true && !isStandardSchema(result)) {
+    throw new InvalidOptionError('result', 'be `true` or a Standard Schema (zod, valibot, arktype…)', result);
+  }
+
+  return result;
 }

@@ -10,6 +10,8 @@ export interface JobDetails extends JobSnapshot {
   readonly payload: string;
   /** The JSON string that an operator substituted and that the job now runs with; null if it wasn't repaired. */
   readonly repairedPayload: string | null;
+  /** The stored result as a JSON string. Absent unless a job whose definition has `result` has succeeded with one. */
+  readonly result?: string;
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
   /** The timeout of one attempt in milliseconds; null if the definition's applies. */

@@ -1,5 +1,5 @@
 import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
-import { isResultRef, resultRefRule } from './result-ref.ts';
+import { isResultRef, resultRefRule } from './result.ts';
 import { checkedName } from './submission-checks.ts';
 import { byteLength, isStorable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/time.ts';

@@ -22,6 +22,11 @@ export function payloadText(value: unknown): string {
   return jsonText(value, maxPayloadBytes, refuseLost) ?? refuseOversize();
 }
 
+/** Like `payloadText`, but also rejects entities, whose JSON depends on which relations happen to be loaded. */
+export function payloadTextWithoutEntities(value: unknown): string {
+  return jsonText(value, maxPayloadBytes, refuseEntity) ?? refuseOversize();
+}
+
 /**
  * Serializes a value. Getters and `toJSON` run once, during this call. Rejects undefined, a function or a
  * symbol at the top level, and NaN or an invalid Date anywhere.
@@ -194,6 +199,23 @@ function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath
   }
 
   refuseChanged(holder, key, value, path);
+}
+
+function refuseEntity(holder: unknown, key: string, value: unknown, path: JsonPath): void {
+  // `value` is what `toJSON` returned.
+  if (isEntity(Object.getOwnPropertyDescriptor(holder, key)?.value as MaybeEntity)) {
+    throw new InvalidSubmissionError('payload', `contain ids instead of entities; ${String(path)} is an entity`);
+  }
+
+  refuseLost(holder, key, value, path);
+}
+
+type MaybeEntity = { __meta?: { className?: string; embeddable?: boolean }; getItems?: unknown; owner?: MaybeEntity } | null;
+
+/** Recognizes entities, references and collections of MikroORM 6 and 7, which `core` may not import. */
+function isEntity(value: MaybeEntity | undefined): boolean {
+  const meta = (typeof value?.getItems === 'function' ? value.owner : value)?.__meta;
+  return meta?.className !== undefined && !meta.embeddable;
 }
 
 /** Tracks the path of the value that `JSON.stringify` is visiting, for error messages: `lines[1].price`. */

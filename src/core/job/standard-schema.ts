@@ -24,6 +24,11 @@ export type SchemaInput<S> = SchemaTypes<S> extends { readonly input: infer I } 
 export type SchemaOutput<S> = SchemaTypes<S> extends { readonly output: infer O } ? O : unknown;
 type SchemaTypes<S> = S extends { readonly '~standard': { readonly types?: infer T } } ? NonNullable<T> : unknown;
 
+export function isStandardSchema(value: unknown): value is StandardSchema {
+  const standard = (value as StandardSchema | undefined)?.['~standard'];
+  return standard?.version === 1 && typeof standard.validate === 'function';
+}
+
 /** Formats the first five issues as `path.to.field: message; …`. */
 export function describeIssues(issues: readonly StandardIssue[]): string {
   return issues.slice(0, 5).map(describe).join('; ');

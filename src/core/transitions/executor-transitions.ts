@@ -3,6 +3,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
 import type { Recovery } from '../contracts/job-store.ts';
+import { resultIn } from '../contracts/store.ts';
 import type { JobState } from '../job/states.ts';
 import { enter, noProgress, type AttemptPatch, type JobPatch, type JobRecord, type Transition } from './transition.ts';
 
@@ -148,6 +149,7 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
   const state = isRequeued ? 'queued' : outcome;
   const attemptState = outcome === 'rescheduled' ? 'failed' : outcome;
   const resultRef = outcome === 'succeeded' ? settlement.resultRef : null;
+  const result = resultIn(settlement);
   const failureReason = 'failureReason' in settlement ? settlement.failureReason : null;
 
   return {
@@ -155,6 +157,7 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
     job: {
       ...enter(state, now),
       resultRef,
+      ...(result !== null && { result }),
       failureReason,
       ...(isRequeued && { nextRunAt: settlement.nextRunAt }),
       // A snooze (the handler threw `SnoozeError` to run later) doesn't use up an attempt.

@@ -49,6 +49,7 @@ export type JobPatch = Partial<
     readonly payloadOverride: string;
     readonly cancelReason: string | null;
     readonly resultRef: string | null;
+    readonly result: string;
     readonly lastError: string | null;
     readonly changedBy: string | null;
     readonly finishedAt: Micros | null;

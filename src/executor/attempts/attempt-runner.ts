@@ -1,7 +1,7 @@
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
-import type { AnyDefinition } from '../../core/job/definition.ts';
+import { hasResult, type AnyDefinition } from '../../core/job/definition.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { HandlerResult, RegisteredHandler } from '../../core/attempts/handler.ts';
+import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { throughMiddleware, type JobMiddleware } from '../../core/attempts/middleware.ts';
 import type { Outcome } from '../../core/attempts/outcome.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
@@ -9,16 +9,15 @@ import { settlementFor } from '../../core/attempts/settlement.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import { Completion } from './completion.ts';
-import type { HandlerList } from './handler-list.ts';
 import { Once, type OnceParts } from './once.ts';
+import { checkResultsAreStored, resultReader, resultThroughMiddleware, warnOfDropped, type ResultParts } from './results.ts';
 import { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 import { runningJob, middlewareJob } from './running-job.ts';
 import type { Ended } from './attempt-events.ts';
 import { verdictFor, type Ending } from './verdict.ts';
 
-export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
-  readonly handlers: HandlerList<Em>;
+export interface AttemptRunnerParts<Em> extends OnceParts<Em>, Omit<ResultParts<Em>, 'environment'> {
   readonly middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly running: RunningAttempts;
   /** Receives the settlement (the result to store for the job), and the handler's outcome from which it was derived. */
@@ -40,7 +39,9 @@ export interface AttemptRunnerParts<Em> extends OnceParts<Em> {
 export class AttemptRunner<Em> {
   readonly #parts: AttemptRunnerParts<Em>;
 
+  /** @throws InvalidOptionError if a handler has a result that the store can't hold */
   constructor(parts: AttemptRunnerParts<Em>) {
+    checkResultsAreStored(parts);
     this.#parts = parts;
   }
 
@@ -136,16 +137,20 @@ export class AttemptRunner<Em> {
     payload: never,
     completion: Completion<Em>,
     lazy: LazyEm<Em>,
-  ): HandlerResult | Promise<HandlerResult> {
+  ): unknown {
     const { middleware, logger } = this.#parts;
     let made: Once<Em> | null = null;
     const once = () => (made ??= new Once(run, lazy, this.#parts));
-    const parts = { run, payload, lazy, completion, once, logger };
+    const resultOf = resultReader(this.#parts, run.attempt, lazy);
+    const parts = { run, payload, lazy, completion, once, resultOf, logger };
     const job = runningJob(parts);
 
-    return middleware.length === 0
-      ? handler.run(job)
-      : throughMiddleware(middleware, middlewareJob(parts), () => handler.run(job));
+    if (middleware.length === 0) {
+      return handler.run(job);
+    }
+
+    const through = hasResult(handler.definition) ? resultThroughMiddleware : throughMiddleware;
+    return through(middleware, middlewareJob(parts), () => handler.run(job));
   }
 
   #conclude(
@@ -175,7 +180,10 @@ export class AttemptRunner<Em> {
   }
 
   #settlementFor(run: RunningAttempt, definition: AnyDefinition, outcome: Outcome): Settlement {
+    warnOfDropped(this.#parts, run.attempt, outcome);
+
     return settlementFor(run.attempt, outcome, {
+      result: hasResult(definition) ? definition.result : undefined,
       policy: run.attempt.retryPolicy ?? definition.retryPolicy,
       progress: run.progress.current,
       now: this.#parts.clock.now(),

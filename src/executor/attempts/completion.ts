@@ -3,6 +3,7 @@ import type { Settlement } from '../../core/contracts/attempt.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
+import { firstLineOf } from '../../core/basics/text.ts';
 import type { Outcome } from '../../core/attempts/outcome.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Clock } from '../../core/basics/clock.ts';
@@ -56,7 +57,7 @@ export class Completion<Em> {
   }
 
   /** @throws as a rejection, the errors documented on `RunningJob.transactional` */
-  transactional<T extends string | void>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
+  transactional<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
     const result = this.#begin(em, work);
     // A handler that doesn't await it must not end the process with an unhandled rejection; its attempt fails visibly.
     result.catch(() => {});
@@ -66,12 +67,12 @@ export class Completion<Em> {
 
   /** Returns how the handler ended, or the transaction's failure, which counts even if the handler swallowed it. */
   endingWith(ending: Ending): Ending {
-    const isSwallowed = ending.kind === 'returned' || this.#failure?.kind === 'returned';
+    const isSwallowed = ending.kind === 'returned' || this.#failure?.kind === 'result_invalid';
 
     return this.#failure !== null && isSwallowed ? this.#failure : ending;
   }
 
-  async #begin<T extends string | void>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
+  async #begin<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
     const { scope, id, attempt } = this.#run.attempt;
     if (this.#run.wasAborted('lost')) {
       throw this.#run.lose();
@@ -87,7 +88,7 @@ export class Completion<Em> {
     return (await this.#committing) as T;
   }
 
-  async #commit<T extends string | void>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
+  async #commit<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
     const transactionAbort = this.#run.beginCompleting();
 
     try {
@@ -113,11 +114,13 @@ export class Completion<Em> {
     this.#run.beginSettling();
     const settlement = this.#decide({ kind: 'returned', value });
     if (settlement.outcome !== 'succeeded') {
-      this.#failure = { kind: 'returned', value };
-      throw new ResultInvalidError(
-        'The callback of `job.transactional()` returned an invalid result reference, so its transaction was ' +
-          'rolled back. Return a string or nothing.',
+      const why = 'error' in settlement ? firstLineOf(settlement.error)?.replace(/^\w+: /, '') : '';
+      const error = new ResultInvalidError(
+        `The callback of \`job.transactional()\` returned an invalid result, so its transaction was rolled back. ${why}`,
       );
+      // Not the value: if it were valid on a second check, the job would succeed without its writes.
+      this.#failure = { kind: 'result_invalid', error };
+      throw error;
     }
 
     this.#settlement = settlement;

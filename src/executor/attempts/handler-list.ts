@@ -17,6 +17,8 @@ export class HandlerList<Em> {
   readonly metadata: ReturnType<typeof definitionsMetadata> & Pick<ExecutorMetadata, 'schedules'>;
   /** The schedules that the handlers declare. */
   readonly schedules: readonly DeclaredSchedule[];
+  /** The definitions for which the warning `result_dropped` was logged. */
+  readonly withDroppedResults = new Set<Definition>();
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
   /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */

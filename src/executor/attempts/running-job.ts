@@ -7,7 +7,7 @@ import type { Completion } from './completion.ts';
 import type { Once } from './once.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
-type WriteMethod = 'progress' | 'transactional' | 'once';
+type HandlerMethod = 'progress' | 'transactional' | 'once' | 'resultOf';
 
 interface JobParts<P, Em> {
   readonly run: RunningAttempt;
@@ -16,6 +16,7 @@ interface JobParts<P, Em> {
   readonly completion: Completion<Em>;
   /** Returns this attempt's implementation of `job.once()`, which is created on the first call. */
   readonly once: () => Once<Em>;
+  readonly resultOf: RunningJob<P, Em>['resultOf'];
   readonly logger: Logger;
 }
 
@@ -44,22 +45,23 @@ const emProperty = {
 
 /** Creates the `job` argument of a handler: a plain, frozen object whose functions can be destructured. */
 export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
-  const { run, lazy, completion, once, logger } = parts;
-  const writeMethods: Pick<RunningJob<P, Em>, WriteMethod> = {
+  const { run, lazy, completion, once, resultOf, logger } = parts;
+  const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
     progress: progressOf(run, logger),
-    transactional: work => completion.transactional(lazy.em, work),
+    transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
     once: (key, options, work) => once().once(key, options, work),
+    resultOf,
   };
 
-  return Object.freeze(withGetters(Object.assign(fieldsOf(parts), writeMethods), parts));
+  return Object.freeze(withGetters(Object.assign(fieldsOf(parts), methods), parts));
 }
 
-/** Creates the `job` argument of middleware, which lacks `progress()`, `transactional()` and `once()`. */
-export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, WriteMethod> {
+/** Creates the `job` argument of middleware, which lacks the methods. */
+export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P, Em>, HandlerMethod> {
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }
 
-function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<RunningJob<P, Em>, WriteMethod | Lazy> {
+function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<RunningJob<P, Em>, HandlerMethod | Lazy> {
   return {
     scope: attempt.scope,
     id: attempt.id,

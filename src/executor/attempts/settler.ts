@@ -7,9 +7,8 @@ import { errorKind, type Problems } from '../../core/events/problems.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 import { settledEvent, type Ended } from './attempt-events.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
+import { groupSize, maxGroup } from './group-size.ts';
 
-/** The maximum number of job outcomes per write. With batches of 100, each job costs 20% more. */
-const maxGroup = 500;
 /** The minimum interval between batches under load, unless a batch is full. */
 const groupEveryMs = 5;
 const firstDelayMs = 100;
@@ -138,7 +137,7 @@ export class Settler {
     // Batch the attempts that end in the same event loop iteration.
     await nextTurn();
     while (this.#due.length > 0) {
-      const group = this.#due.splice(0, maxGroup);
+      const group = this.#due.splice(0, groupSize(this.#due));
       this.#full.clear();
       const isTime = this.#due.length < maxGroup ? this.#full.wait(groupEveryMs, this.#closing.signal) : null;
 

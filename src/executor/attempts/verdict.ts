@@ -2,7 +2,7 @@ import type { AbortWhy } from '../../core/attempts/abort-reason.ts';
 import type { Outcome } from '../../core/attempts/outcome.ts';
 
 /** How a handler ended, before aborts of its signal (cancel, timeout, shutdown, lost job) are taken into account. */
-export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'payload_invalid' }>;
+export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'payload_invalid' | 'result_invalid' }>;
 
 /** How to conclude an attempt. `recover`: the shutdown interrupted it, so the job's `onInterrupt` applies. */
 export type Verdict =

@@ -122,7 +122,7 @@ export function settleAttempt(
   }
 
   const job = state === 'succeeded' ? database.jobs.get(settlement) : undefined;
-  if (job?.keep === 'nothing' && job.attemptCount === 1 && job.resultRef === null) {
+  if (job?.keep === 'nothing' && job.attemptCount === 1 && job.resultRef === null && job.result === undefined) {
     database.deleteJob(job);
   }
   return state;

@@ -48,6 +48,7 @@ export function detailsOf(job: StoredJob): JobDetails {
     ...snapshotOf(job),
     payload: job.payload,
     repairedPayload: job.payloadOverride,
+    ...(job.result !== undefined && { result: job.result }),
     trace: job.trace,
     timeoutMs: job.timeoutMs,
     retryUntil: dateOrNull(job.retryUntil),

@@ -44,6 +44,8 @@ export interface StoredJob extends JobKey {
   readonly cancelRequestedAt: Micros | null;
   readonly cancelReason: string | null;
   readonly resultRef: string | null;
+  /** The JSON result of a succeeded job. */
+  readonly result?: string;
   readonly failureReason: FailureReason | null;
   readonly lastError: string | null;
   /** Set for a failure job (`onFailure`). */

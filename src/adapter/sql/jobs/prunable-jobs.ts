@@ -4,15 +4,19 @@ import { isParent } from '../dependencies/is-parent.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 
 /**
- * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans the index
- * `durable_job_finished` in order and stops at the limit.
+ * Selects finished jobs to delete, except parents of awaiting jobs. Retention also spares a result that a queued or
+ * running child may read. Selection by state scans the index `durable_job_finished` in order and stops at the limit.
  */
 export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: DependenciesBy): Statement {
+  const isRetention = prunable.of === 'state' || prunable.isRetention;
+  const needsParent = isRetention
+    ? sql`c.state = 'awaiting' or (c.state in ('queued', 'running') and j.result is not null)`
+    : sql`c.state = 'awaiting'`;
   // `offset 0` keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
-  const hasNoAwaitingChild = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
+  const isNotNeeded = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
     select 1
     from (${dependenciesBy(t, 'parent_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d
-    where (select c.state from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id) = 'awaiting'
+    where (select ${needsParent} from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id)
     limit 1 offset 0
   ))`;
 
@@ -21,7 +25,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
       return sql`
         select j.scope_hash, j.id, j.state
         from ${t.job} j
-        where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${hasNoAwaitingChild}
+        where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
         order by j.finished_at
         limit ${prunable.limit}
       `;
@@ -33,7 +37,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
         from (${values(prunable.keys)}) as wanted
         cross join ${t.job} j
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
-          and (j.state in (${list(prunable.states)}) and j.finished_at is not null) is true and ${hasNoAwaitingChild}
+          and (j.state in (${list(prunable.states)}) and j.finished_at is not null) is true and ${isNotNeeded}
           ${prunable.condition ?? sql``}
       `;
   }

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import { snapshotColumns } from '../job-columns.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { list, Raw, sql, values, type Statement } from '../statement.ts';
 
 export function readJob(t: Tables, scopeHash: string, id: string): Statement {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
@@ -13,6 +13,11 @@ export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHas
     select j.scope_hash, j.payload, ${snapshotColumns('j')}
     from wanted join ${t.job} j on j.scope_hash = wanted.scope_hash and j.id = wanted.id
   `;
+}
+
+/** Reads jobs of one scope by primary key. The columns are the fields of a `StoredResult`. */
+export function readResults(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
+  return sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id in (${list(ids)})`;
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */

@@ -17,7 +17,7 @@ import { hasState } from '../has-state.ts';
  * Returns one row: the tokens of the settled attempts and of those whose jobs have children, and their `dedupe` keys.
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
-  const { keep, results } = attempts;
+  const { keep, results, json } = attempts;
   const locked = results === null ? lockedByRowId(t, attempts) : lockedByKey(t, results);
   if (keep === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
@@ -38,7 +38,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   const ended = sql`
     update ${t.job} j
     set state = 'succeeded', attempt_token = null, ${keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
-        ${results === null ? sql`` : storeResult} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
+        ${results === null ? sql`` : storeResultRef}${storeJson(json)} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
     from (${locked}) locked
     where j.ctid = locked.row_id
     returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
@@ -57,7 +57,12 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`);
 }
 
-const storeResult = sql`
+/** A lookup by token needs no join, which would change the plan. The subquery parses the parameter once. */
+function storeJson(json: Successes['json']): Statement {
+  return json === null ? sql`` : sql`result = (select ${JSON.stringify(json)}::text::jsonb) ->> locked.token,`;
+}
+
+const storeResultRef = sql`
   result_ref = locked.new_result_ref, progress = greatest(j.progress, locked.new_progress),
   progress_message = coalesce(locked.new_message, j.progress_message),
 `;

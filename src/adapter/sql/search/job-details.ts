@@ -11,7 +11,7 @@ import type { Tables } from '../tables.ts';
 
 export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
   return sql`
-    select ${snapshotColumns()}, payload, payload_override, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep, failure
+    select ${snapshotColumns()}, payload, payload_override, result, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep, failure
     from ${t.job}
     where scope_hash = ${scopeHash} and id = ${id}
   `;
@@ -25,6 +25,7 @@ export function toDetails(row: Row): JobDetails {
     ...toSnapshot(row),
     payload: row.payload as string,
     repairedPayload: row.payload_override as string | null,
+    ...(row.result !== null && { result: row.result as string }),
     trace: traceContextOf({ traceParent: row.trace_parent, traceState: row.trace_state }),
     timeoutMs: numberOrNull(row.timeout_ms),
     retryUntil: retryUntil === null ? null : dateOf(retryUntil),

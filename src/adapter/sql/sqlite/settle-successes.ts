@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Successes, ResultRow } from '../dialect.ts';
+import type { Successes } from '../dialect.ts';
 import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { recordAttempts } from '../attempts/record-attempts.ts';
@@ -21,7 +21,7 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
   const rows = sql`
     select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'succeeded', ${outcome},
            coalesce(j.started_at, j.next_run_at), ${now}
-    ${ownedJobs(t, attempts)}
+    ${ownedJobs(t, attempts, attempts.results === null ? rowIdByToken(attempts) : resultRows({ ...attempts, json: null }))}
   `;
 
   return prepared(recordAttempts(t, rows));
@@ -33,23 +33,23 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
  * Returns the rowids of the settled jobs; the rest are left to the general path (`readJobs`, then `writeJobs`).
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
-  const owned = sql`select j.rowid ${ownedJobs(t, attempts)}`;
+  const owned = () => sql`select j.rowid ${ownedJobs(t, attempts, rowIdByToken(attempts))}`;
   if (attempts.keep === 'nothing') {
     // MikroORM 6 returns no rows for a statement that starts with `delete`.
     return prepared(sql`
-      with owned(row_id) as (${owned})
+      with owned(row_id) as (${owned()})
       delete from ${t.job} where rowid in (select row_id from owned) returning rowid as row_id, dedupe_hash
     `);
   }
 
   const key = { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') };
+  const { results, json } = attempts;
   const target =
-    attempts.results === null
-      ? sql`where rowid in (${owned})`
+    results === null && json === null
+      ? sql`where rowid in (${owned()})`
       : sql`
-          , result_ref = o.new_result_ref, progress = max(progress, o.new_progress),
-          progress_message = coalesce(o.new_message, progress_message)
-          from (select j.rowid as row_id, x.new_result_ref, x.new_progress, x.new_message ${ownedJobs(t, attempts)}) as o
+          ${results === null ? sql`` : storeResultRef} ${json === null ? sql`` : sql`, result = o.new_result`}
+          from (select j.rowid as row_id, x.* ${ownedJobs(t, attempts, resultRows(attempts))}) as o
           where ${new Raw(columnOf(t.job, 'rowid'))} = o.row_id
         `;
 
@@ -62,10 +62,15 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   `);
 }
 
+const storeResultRef = sql`
+  , result_ref = o.new_result_ref, progress = max(progress, o.new_progress),
+  progress_message = coalesce(o.new_message, progress_message)
+`;
+
 /** Checks the fencing token as well as the rowid: VACUUM may renumber rows, and a new job may reuse a deleted rowid. */
-function ownedJobs(t: Tables, attempts: Successes): Statement {
+function ownedJobs(t: Tables, attempts: Successes, rows: Statement): Statement {
   return sql`
-    from ${attempts.results === null ? rowIdByToken(attempts) : resultRows(attempts, attempts.results)} as x
+    from ${rows} as x
     cross join ${t.job} j
     where j.rowid = x.value and j.attempt_token = x.key and ${hasState('j.state', 'running')} and j.cancel_requested_at is null
       ${attempts.keep === 'everything' ? sql`` : sql`and ${hasNoOtherRows('j')}`}
@@ -78,7 +83,11 @@ function rowIdByToken({ rowIds, tokens }: Successes): Statement {
 }
 
 /** The columns of `rowIdByToken`, and the results. */
-function resultRows({ rowIds }: Successes, results: readonly ResultRow[]): Statement {
-  const rows = results.map((result, index) => ({ ...result, key: result.token, value: Number(rowIds[index]) }));
-  return jsonRows(rows, ['key', 'value', 'new_result_ref', 'new_progress', 'new_message']);
+function resultRows({ rowIds, tokens, results, json }: Successes): Statement {
+  const rows = tokens.map((key, index) => {
+    return { key, value: Number(rowIds[index]), new_result: json?.[key], ...results?.[index] };
+  });
+  const columns = results === null ? [] : (['new_result_ref', 'new_progress', 'new_message'] as const);
+
+  return jsonRows(rows, ['key', 'value', ...columns, ...(json === null ? [] : (['new_result'] as const))]);
 }

@@ -1,7 +1,11 @@
 import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { JobDetails, JobFamily } from '../../../core/job/job-details.ts';
+import { slicesOf } from '../../../core/basics/slices.ts';
+import type { StoredResult } from '../../../core/job/result.ts';
+import { scopeHash as hashOf } from '../../../core/job/scope.ts';
 import type { JobSnapshot } from '../../../core/job/snapshot.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { readResults } from '../../sql/jobs/read-jobs.ts';
 import { dependenciesOf } from '../../sql/search/dependencies-of.ts';
 import { readDetails, toDetails } from '../../sql/search/job-details.ts';
 import { jobsWithId } from '../../sql/search/jobs-with-id.ts';
@@ -11,6 +15,7 @@ import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
 
 const scopeBatchSize = 500;
+const idBatchSize = 500;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
 export async function findJobs({ read, tables }: Session, id: string): Promise<JobSnapshot[]> {
@@ -30,6 +35,15 @@ export async function findJobs({ read, tables }: Session, id: string): Promise<J
 export async function readJobDetails({ read, tables }: Session, key: JobKey): Promise<JobDetails | null> {
   const [row] = await read(readDetails(tables, hashedKey(key)));
   return row === undefined ? null : toDetails(row);
+}
+
+export async function readStoredResults({ read, tables }: Session, scope: string, ids: readonly string[]): Promise<StoredResult[]> {
+  const rows: Row[] = [];
+  for (const some of slicesOf(ids, idBatchSize)) {
+    rows.push(...(await read(readResults(tables, hashOf(scope), some))));
+  }
+
+  return rows as unknown as StoredResult[];
 }
 
 export async function readDependencyGraph(

@@ -1,0 +1,112 @@
+import { describeKey, InvalidSubmissionError, JobsError } from '../basics/errors.ts';
+import { ResultInvalidError } from '../basics/handler-errors.ts';
+import type { JobKey } from '../basics/job-key.ts';
+import { checkAgainstSchema, parsePayload, payloadTextWithoutEntities } from './payload.ts';
+import type { StandardSchema } from './standard-schema.ts';
+import type { JobState } from './states.ts';
+import { isStorable } from '../basics/text.ts';
+
+const maxLength = 2048;
+/** The rule for a result reference (the string that a handler returns), as error messages state it. */
+export const resultRefRule = `a well-formed string of at most ${maxLength} characters without NUL`;
+
+export function isResultRef(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= maxLength && isStorable(value);
+}
+
+/** The `result` option of a definition: a schema, or `true` for any JSON. */
+export type ResultOption = StandardSchema | true;
+
+/** A job's result, with the fields that explain a missing one. */
+export interface StoredResult {
+  readonly id: string;
+  readonly name: string;
+  readonly version: string;
+  readonly state: JobState;
+  /** The JSON string; null if the job has no result. */
+  readonly result: string | null;
+}
+
+/** The job has no result to return: it hasn't succeeded, doesn't exist, has another definition, or stored none. */
+export class NoResultError extends JobsError {
+  readonly code = 'NO_RESULT';
+  readonly key: JobKey;
+  /** The job's state; null if there is no such job. */
+  readonly state: JobState | null;
+
+  constructor(key: JobKey, state: JobState | null, why: string, options?: ErrorOptions) {
+    super(`Job ${describeKey(key)} has no result: ${why}.`, options);
+    this.key = key;
+    this.state = state;
+  }
+}
+
+interface ResultDefinition {
+  readonly name: string;
+  readonly version: string;
+  readonly result: ResultOption;
+}
+
+/** Serializes and validates a handler's return value by the rules for payloads. @throws ResultInvalidError */
+export function resultText(value: unknown, option: ResultOption): string {
+  if (value === undefined) {
+    throw new ResultInvalidError(
+      'The definition has `result`, but the handler returned undefined. Return the result, or null for an empty one.',
+    );
+  }
+
+  try {
+    const text = payloadTextWithoutEntities(value);
+    checkAgainstSchema(text, schemaOf(option), value);
+    return text;
+  } catch (error) {
+    throw new ResultInvalidError(`Invalid result: ${brokenRule(error)}.`, { cause: (error as Error).cause });
+  }
+}
+
+/** Returns the result of a job that has succeeded, as the definition's schema outputs it. @throws NoResultError */
+export function parsedResult(definition: ResultDefinition, key: JobKey, job: StoredResult | undefined): unknown {
+  if (job === undefined) {
+    throw new NoResultError(key, null, 'it does not exist');
+  }
+
+  const { name, version, state, result } = job;
+  if (!isOfDefinition(job, definition)) {
+    throw new NoResultError(key, state, `it is a ${name}@${version}, not a ${definition.name}@${definition.version}`);
+  }
+  if (state !== 'succeeded') {
+    throw new NoResultError(key, state, `its state is ${state}`);
+  }
+  if (result === null) {
+    throw new NoResultError(key, state, 'it succeeded without storing one, for example through `markSucceeded()`');
+  }
+
+  try {
+    return parsePayload(result, schemaOf(definition.result));
+  } catch (error) {
+    const why = (error as Error).message.replace('The stored payload', 'the stored one').replace(/\.$/, '');
+    throw new NoResultError(key, state, why, { cause: (error as Error).cause });
+  }
+}
+
+export function isOfDefinition(
+  job: Pick<StoredResult, 'name' | 'version'>,
+  definition: Pick<ResultDefinition, 'name' | 'version'>,
+): boolean {
+  return job.name === definition.name && job.version === definition.version;
+}
+
+function schemaOf(option: ResultOption): StandardSchema | undefined {
+  return option === true ? undefined : option;
+}
+
+/** Restates a broken rule for payloads as one for results. */
+function brokenRule(error: unknown): string {
+  if (!(error instanceof InvalidSubmissionError)) {
+    return 'it could not be validated';
+  }
+
+  return error.field === 'schema'
+    ? 'its schema must be synchronous'
+    : `it must ${error.rule.replace('; the payload is', '; the result is')}`;
+}
