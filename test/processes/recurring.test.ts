@@ -249,11 +249,13 @@ forEachDriver(driver => {
           next: schedule.next(expected),
           occurrences: [expected],
         };
-        await Promise.all([
+        const [{ won }] = await Promise.all([
           hosts[1]!.recurring.fire(firing),
           hosts[2]!.jobs.recurring.upsert('r', minutely),
           hosts[3]!.jobs.recurring.replaceAll({ r: minutely }),
         ]);
+        // The firing skips the row while an upsert has it locked.
+        if (!won) await hosts[1]!.recurring.fire(firing);
 
         expect((await recurring().get('r'))!.nextFireAt).toEqual(dateOf(schedule.next(expected)!));
         clock.advance(minuteMs);
