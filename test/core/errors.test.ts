@@ -162,7 +162,7 @@ describe('a conflict message shows both values, but never a payload', () => {
   ] as const)('%j', (difference, words) => {
     const { message } = new JobIdentityConflictError({ scope: '', id: 'a' }, [difference]);
 
-    expect(message).toBe(`Job "a" already exists with a different request: ${words}.`);
+    expect(message).toBe(`Job "a" already exists with a different request: ${words}. An \`id\` is taken for as long as its job is stored; for a reusable key, use \`dedupe: { key }\`.`);
   });
 }); // prettier-ignore
 

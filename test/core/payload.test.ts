@@ -152,6 +152,16 @@ describe('raw JSON text', () => {
     expect(create).toThrow(expect.objectContaining({ field: 'payload', rule: 'be a valid JSON string' }));
   });
 
+  test.each<[unknown, RegExp]>([
+    ['{"a":1,}', /valid JSON string\. Expected .* at position 7/],
+    ['{"password": hunter2, "note": "a long text"}', /valid JSON string\. Unexpected token 'h'\.$/],
+    ['[hunter2]', /valid JSON string\. Unexpected token 'h'\.$/],
+    ['\ufeff{}', /byte order mark/],
+    [{ a: 1 }, /type object: use `create\(\)`/],
+  ])('the error for %j says what is wrong, without quoting the payload', (json, message) => {
+    expect(() => sendMail.createFromJson(json as string)).toThrow(message);
+  });
+
   test("the parser's error is kept as the cause", () => {
     expect(() => sendMail.createFromJson('[1,]')).toThrow(expect.objectContaining({ cause: expect.any(Error) }));
   });

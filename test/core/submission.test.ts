@@ -245,7 +245,7 @@ describe('limits', () => {
     [{ metadata: ['ann'] }, 'metadata', 'Invalid submission: `metadata` must be a plain object with string values, got an array of length 1.'],
     [{ backoff: {} }, 'backoff', 'Unknown option `backoff`. Use `retry`.'],
     [{ attempts: 3 }, 'attempts', 'Unknown option `attempts`. Use `maxAttempts`.'],
-    [{ jobId: 'a' }, 'jobId', 'Unknown option `jobId`. Use `uniqueKey` to deduplicate active jobs, or `id` for a request that must run once.'],
+    [{ jobId: 'a' }, 'jobId', 'Unknown option `jobId`. Use `dedupe: { key }` to deduplicate active jobs, or `id` for a request that must run once.'],
     [{ removeOnComplete: true }, 'removeOnComplete', "Unknown option `removeOnComplete`. Use `keep`, or the executor's `retention`."],
     [{ removeOnFail: true }, 'removeOnFail', "Unknown option `removeOnFail`. Use the executor's `retention`."],
     [{ retryLimit: 2 }, 'retryLimit', 'Unknown option `retryLimit`. Use `maxAttempts`, which includes the first attempt.'],

@@ -124,7 +124,10 @@ export class JobIdentityConflictError extends JobsError {
   readonly differences: readonly IdentityDifference[];
 
   constructor(key: JobKey, differences: readonly IdentityDifference[]) {
-    super(`Job ${describeKey(key)} already exists with a different request: ${differences.map(describe).join(', ')}.`);
+    super(
+      `Job ${describeKey(key)} already exists with a different request: ${differences.map(describe).join(', ')}. ` +
+        'An `id` is taken for as long as its job is stored; for a reusable key, use `dedupe: { key }`.',
+    );
     this.key = key;
     this.differences = differences;
   }

@@ -1,4 +1,5 @@
 import { InvalidOptionError } from './errors.ts';
+import { adviceForForeign } from './foreign-options.ts';
 
 /**
  * Checks that the options of a call are an object without unknown keys, so that a misspelt option is never ignored.
@@ -31,48 +32,10 @@ export function checkKnownRedacted<T extends object>(options: T, known: readonly
   return options;
 }
 
-/** Options of BullMQ and pg-boss, with our equivalent and a note where its meaning differs. */
-const equivalents = new Map<string, readonly [option: string, note?: string]>([
-  ['attempts', ['maxAttempts']],
-  ['backoff', ['retry']],
-  ['deduplication', ['uniqueKey']],
-  ['delay', ['retry.base']],
-  ['drainDelay', ['pollInterval']],
-  ['jobId', ['uniqueKey', ' to deduplicate active jobs, or `id` for a request that must run once']],
-  ['lockDuration', ['lease']],
-  ['lockRenewTime', ['renewEvery']],
-  ['pattern', ['cron']],
-  ['removeOnComplete', ['retention']],
-  ['removeOnFail', ['retention']],
-  ['stalledInterval', ['maintenanceInterval']],
-  ['tz', ['timeZone']],
-  ['expireInSeconds', ['timeout', ", with a duration such as '30s'"]],
-  ['localConcurrency', ['concurrency']],
-  ['pollingIntervalSeconds', ['pollInterval', ", with a duration such as '2s'"]],
-  ['retryBackoff', ['retry']],
-  ['retryDelay', ['retry', ", as in `{ base: '5s' }`"]],
-  ['retryDelayMax', ['retry', ", as in `{ cap: '10m' }`"]],
-  ['retryLimit', ['maxAttempts', ', which includes the first attempt']],
-  ['singletonKey', ['uniqueKey']],
-  ['startAfter', ['notBefore', ' or `delay`']],
-  ['teamSize', ['concurrency']],
-]);
-
-/** Advice for per-job options of BullMQ and pg-boss that map to an executor option or a separate method here. */
-const jobOptionAdvice = new Map([
-  ['deleteAfterSeconds', "Use the executor's `retention`."],
-  ['removeOnComplete', "Use `keep`, or the executor's `retention`."],
-  ['removeOnFail', "Use the executor's `retention`."],
-  ['repeat', 'Use `jobs.recurring.upsert()`.'],
-]);
-
 function adviceFor(option: string, known: readonly string[], path: string): string {
-  const [equivalent, note = ''] = equivalents.get(option) ?? [];
-  if (known.some(name => path + name === equivalent)) {
-    return `Use \`${equivalent}\`${note}.`;
-  }
-  if (known.includes('keep') && jobOptionAdvice.has(option)) {
-    return jobOptionAdvice.get(option)!;
+  const advice = adviceForForeign(option, known, path);
+  if (advice !== undefined) {
+    return advice;
   }
 
   const similar = known.find(name => isTypoOf(option.toLowerCase(), name.toLowerCase()));

@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
-import { byteLength } from '../basics/text.ts';
+import { byteLength, storable } from '../basics/text.ts';
 import { bufferBytes, JsonSize } from './json-size.ts';
 import { hasNoJson, isPlainData } from './plain-data.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
@@ -102,10 +102,24 @@ export function checkedJson(json: unknown): string {
       return json;
     }
   } catch (error) {
-    throw new InvalidSubmissionError('payload', 'be a valid JSON string', { cause: error });
+    throw invalidJson(syntaxProblem(json as string, error as Error), { cause: error });
   }
 
-  throw new InvalidSubmissionError('payload', 'be a valid JSON string');
+  throw invalidJson(`Got a value of type ${typeof json}: use \`create()\` for a payload that isn't serialized`);
+}
+
+function invalidJson(problem: string, options?: ErrorOptions): InvalidSubmissionError {
+  const rule = 'be a valid JSON string';
+  const message = `Invalid submission: \`payload\` must ${rule}. ${problem}.`;
+
+  return new InvalidSubmissionError('payload', rule, { ...options, message });
+}
+
+/** The parser's message, without the excerpt that it may quote: payloads must stay out of logs. */
+function syntaxProblem(json: string, { message }: Error): string {
+  return json.startsWith('\ufeff')
+    ? 'It starts with a byte order mark (U+FEFF)'
+    : storable(message.replace(/, (\.{3})?".*is not valid JSON$/s, ''));
 }
 
 /**
