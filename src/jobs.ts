@@ -97,7 +97,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
 
     this.#em = em;
     this.#adapter = adapter;
-    this.#accepted = acceptedBy(clock);
+    this.#accepted = acceptedBy(clock, logger);
     const messagingProblems = new MessagingProblems();
     const telemetry = options.telemetry?.(measuredJobsOf(withStores, clock, messagingProblems, () => this.#isRelaying));
     if (telemetry !== undefined) {

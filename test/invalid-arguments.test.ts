@@ -206,6 +206,7 @@ forEachDriver(driver => {
   test.each<[string, WrongUse[2]]>([
     ['Unknown option `lockDuration`. Use `lease`.', ({ jobs }) => jobs.executor({ handlers: [handler], lockDuration: 5 })],
     ['Unknown option `removeOnFail`. Use `retention`.', ({ jobs }) => jobs.executor({ handlers: [handler], removeOnFail: {} })],
+    ['Unknown option `useListenNotify`. Use `notifications`.', ({ orm }) => jobsWith({ orm, useListenNotify: true })],
     ['Unknown option `tz`. Use `timeZone`.', ({ recurring }) => recurring.upsert('a', { ...daily, tz: 'UTC' })],
     ['Invalid option: `metadata.orderId` must be a string, got 77.', ({ admin }) => admin.list({ metadata: { orderId: 77 } })],
     ['got 2 arguments in place of one. Pass `definition.create(payload)`', ({ jobs }) => jobs.submit(sendMail, {})],

@@ -113,7 +113,7 @@ export class MemoryJobs extends WithoutScope {
     const events = new EventStream(logger);
     database.onResolved = resolvedEmitter(events);
 
-    this.#accepted = acceptedBy(clock);
+    this.#accepted = acceptedBy(clock, logger);
     this[testBench] = new MemoryTestBench(database, stores, environment, clock, logger);
     this.store = jobs;
     this.#jobs = jobs;

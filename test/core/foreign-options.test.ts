@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
-import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { HandleJob } from '../../src/nestjs/handle-job.ts';
 
@@ -13,7 +12,7 @@ const calls = {
   retry: (options: object) => sync.create(null, { retry: options }),
   dedupe: (options: object) => sync.create(null, { dedupe: { key: 'a', ...options } }),
   executor: (options: object) => jobs.executor({ handlers: [jobs.handler(sync, () => {})], ...options }),
-  Jobs: (options: object) => new Jobs(options as never),
+  Jobs: (options: object) => new MemoryJobs(options),
   upsert: (options: object) => jobs.recurring.upsert('a', { cron: '0 3 * * *', job: sync.create(null), ...options }),
   HandleJob: (options: object) => HandleJob(sync, options),
 };

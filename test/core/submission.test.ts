@@ -238,7 +238,7 @@ describe('limits', () => {
   });
 
   test.each<[object, string, string]>([
-    [{ id: 'a', delay: '5s' }, 'delay', "`delay` can't be combined with `id`. Use `uniqueKey` to deduplicate, or a fixed `notBefore`."],
+    [{ id: 'a', delay: '5s' }, 'delay', "`delay` can't be combined with `id`. Use `dedupe: { key }` to deduplicate, or a fixed `notBefore`."],
     [{ metadata: { by: 'ann', orderId: 77 } }, 'metadata', 'Invalid submission: `metadata.orderId` must be a string, got 77.'],
     [{ metadata: { by: 'a\0' } }, 'metadata', 'Invalid submission: `metadata.by` must have a well-formed key and value without NUL.'],
     [{ metadata: { by: 'a'.repeat(65_536) } }, 'metadata', 'Invalid submission: `metadata` must be at most 64 KiB as JSON.'],

@@ -6,16 +6,16 @@ export function caseVariants(text: string): ReadonlyArray<readonly string[]> {
   return [...text].map(character => (isAscii(character) ? [character.toLowerCase()] : variantsOf(character)));
 }
 
-/** The variants as a regular expression, in the syntax that JavaScript and PostgreSQL share. */
-export function regExpSource(variants: ReadonlyArray<readonly string[]>): string {
-  return variants
+/** The variants of a text as a regular expression, in the syntax that JavaScript and PostgreSQL share. */
+export function regExpSource(text: string): string {
+  return caseVariants(text)
     .map(each => (each.length > 1 ? `(?:${each.join('|')})` : each[0]!.replace(/[$()*+.?[\\\]^{|}]/, '\\$&')))
     .join('');
 }
 
 /** Returns a predicate for the strings that contain `text`, ignoring case exactly as the SQL stores do. */
 export function textMatcher(text: string): (searched: string) => boolean {
-  const pattern = new RegExp(regExpSource(caseVariants(text)));
+  const pattern = new RegExp(regExpSource(text));
   return searched => pattern.test(searched.replace(/[A-Z]+/g, letters => letters.toLowerCase()));
 }
 
@@ -23,13 +23,13 @@ export function textMatcher(text: string): (searched: string) => boolean {
 const irregular = ['σςΣ', 'ßẞ'];
 
 function variantsOf(character: string): readonly string[] {
-  const forms = irregular.find(letters => letters.includes(character)) ?? [
-    character,
-    character.toLowerCase(),
-    character.toUpperCase(),
-  ];
+  const lower = character.toLowerCase();
+  // The upper case of `µ` or `ı` belongs to another letter.
+  const forms = [character, lower, character.toUpperCase()].filter(form => form.toLowerCase() === lower);
 
-  return [...new Set(forms)].filter(form => [...form].length === 1 && !isAscii(form));
+  return [...new Set(irregular.find(letters => letters.includes(character)) ?? forms)].filter(
+    form => [...form].length === 1 && !isAscii(form),
+  );
 }
 
 function isAscii(character: string): boolean {

@@ -6,6 +6,9 @@ import { InvalidSubmissionError } from '../basics/errors.ts';
  */
 export type Keep = 'everything' | 'job' | 'nothing';
 
+/** Marks a submission whose `id` overrides its definition's `keep: 'nothing'`. */
+export const keepOverridden = Symbol.for('mikro-orm-jobs.submission.keepOverridden');
+
 export function checkedKeep(keep: unknown): Keep {
   if (keep !== 'everything' && keep !== 'job' && keep !== 'nothing') {
     throw new InvalidSubmissionError('keep', `be 'everything', 'job' or 'nothing'`, { got: keep });

@@ -4,7 +4,7 @@ import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
-import { keepOf, type Keep } from './keep.ts';
+import { keepOf, keepOverridden, type Keep } from './keep.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { checkedScope } from './scope.ts';
 import {
@@ -204,6 +204,8 @@ export function createSubmission<Name extends string>(
   }
   if (id === undefined) {
     Object.defineProperty(submission, generatedId, { value: true });
+  } else if (options.keep === undefined && submission.keep !== defaults.keep) {
+    Object.defineProperty(submission, keepOverridden, { value: true });
   }
 
   return Object.freeze(submission) as Submission<Name>;
@@ -249,7 +251,8 @@ export function checkedSubmission(value: unknown): Submission {
 function checkOptions(options: SubmissionOptions & Identity): void {
   asSubmission('options', () => checkKnown(options, knownOptions));
   if (options.id !== undefined && options.delay !== undefined) {
-    const message = "`delay` can't be combined with `id`. Use `uniqueKey` to deduplicate, or a fixed `notBefore`.";
+    const message =
+      "`delay` can't be combined with `id`. Use `dedupe: { key }` to deduplicate, or a fixed `notBefore`.";
     throw new InvalidSubmissionError('delay', 'be omitted when `id` is set', { message });
   }
   if (options.notBefore != null && options.delay !== undefined) {

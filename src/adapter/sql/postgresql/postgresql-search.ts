@@ -1,4 +1,4 @@
-import { caseVariants, regExpSource } from '../../../core/input/text-search.ts';
+import { regExpSource } from '../../../core/input/text-search.ts';
 import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
@@ -25,15 +25,7 @@ export const postgresqlSearch: SearchStatements = {
   countedPerStatement: 100_000,
   maxSmallSetSize: 5000,
   positionOf: new Raw('strpos'),
-  containsText: (column, text) => {
-    const variants = caseVariants(text);
-    const lowered = sql`lower(${column} collate "C")`;
-
-    // A regular expression takes several times as long.
-    return variants.every(each => each.length === 1)
-      ? sql`strpos(${lowered}, ${variants.join('')}) > 0`
-      : sql`${lowered} ~ ${regExpSource(variants)}`;
-  },
+  containsText: (column, text) => sql`lower(${column} collate "C") ~ ${regExpSource(text)}`,
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastIdCharacter());
     const last = row!.last_character as string | null;
