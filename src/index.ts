@@ -56,6 +56,7 @@ export type {
 } from './core/contracts/operator-answers.ts';
 export type { Repair, RepairAnswer, Resurrection } from './core/contracts/repair.ts';
 export { Executor } from './executor/executor.ts';
+export type { RunUntilIdleOptions, RunUntilIdleResult } from './executor/idle-run.ts';
 export type { Relay } from './relay/relay.ts';
 export type { RelayOptions } from './relay/relay-options.ts';
 export type { InboxControl, InboxPage } from './control/messages/inbox-control.ts';

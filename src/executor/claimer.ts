@@ -9,18 +9,19 @@ import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/abandoned-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
 import { CrashIsolation } from './claims/crash-isolation.ts';
+import { QueueSlots } from './claims/queue-slots.ts';
 import type { LeaseKeeper } from './maintenance/lease-keeper.ts';
 import { release } from './maintenance/release.ts';
 
 interface ClaimerParts<Em> {
   readonly store: Pick<JobStore, 'claim' | 'release'>;
   readonly handlers: HandlerList<Em>;
-  readonly options: Pick<ResolvedExecutorOptions, 'queues' | 'concurrency'>;
+  readonly options: Pick<ResolvedExecutorOptions, 'queues' | 'concurrency' | 'queueConcurrency'>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
   /** Called when jobs that were excluded from claims become claimable again. */
-  readonly wake: () => void;
+  readonly wake: (lanes?: DueLanes) => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly events: EventStream;
   readonly clock: Clock;
@@ -31,10 +32,14 @@ interface ClaimerParts<Em> {
 export class Claimer<Em> {
   readonly abandoned: AbandonedHandlers;
   readonly isolation: CrashIsolation;
+  /** Null if the queues share the executor's slots. */
+  readonly queueSlots: QueueSlots | null;
   readonly #parts: ClaimerParts<Em>;
 
   constructor(parts: ClaimerParts<Em>) {
+    const { queueConcurrency } = parts.options;
     this.#parts = parts;
+    this.queueSlots = queueConcurrency === undefined ? null : new QueueSlots(queueConcurrency, parts.wake);
     this.abandoned = new AbandonedHandlers({ ...parts, concurrency: parts.options.concurrency });
     this.isolation = new CrashIsolation({
       ...parts,
@@ -48,14 +53,19 @@ export class Claimer<Em> {
     return handlers.has(definition) && (options.queues?.includes(queue) ?? true);
   }
 
-  /** Resolves with null if the executor doesn't hold its lease. */
+  /** Resolves with null if the executor doesn't hold its lease, or the queues in question are full. */
   async claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
-    return this.#parts.lease.isHeld ? this.isolation.claim(this.#request(limit, lanes)) : null;
+    if (!this.#parts.lease.isHeld) {
+      return null;
+    }
+
+    const request = this.#request(limit, lanes);
+    return this.queueSlots?.claim(request, narrowed => this.isolation.claim(narrowed)) ?? this.isolation.claim(request);
   }
 
-  /** When the next job that this executor can claim is due. */
-  async nextDueAt(): Promise<Micros | null> {
-    return (await this.#parts.store.claim(this.#request(0, 'anywhere'))).nextDueAt;
+  /** When the next job of these queues that this executor can claim is due. */
+  async nextDueAt(queues: readonly string[] | null): Promise<Micros | null> {
+    return (await this.#parts.store.claim({ ...this.#request(0, 'anywhere'), queues })).nextDueAt;
   }
 
   #request(limit: number, lanes: DueLanes): ClaimRequest {

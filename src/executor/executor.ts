@@ -4,6 +4,10 @@ import {
   type ResolvedExecutorOptions,
 } from '../core/attempts/executor-options.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
+import { timerMs } from '../core/basics/duration.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import type { ClaimsByQueue } from '../core/contracts/store.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import { checkedMiddleware, type JobMiddleware } from '../core/attempts/middleware.ts';
 import type { ExecutorHost, RunningHost } from './executor-host.ts';
@@ -11,9 +15,10 @@ import { guardedLogger } from '../core/basics/guarded-logger.ts';
 import { HandlerList } from './attempts/handler-list.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
 import { ConnectionBudget, reservedConnections } from '../core/loops/connection-budget.ts';
-import { settlesWithin } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/sleep.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/measured.ts';
+import { IdleRun, type RunUntilIdleOptions, type RunUntilIdleResult } from './idle-run.ts';
 import { finalWritesMs } from './shutdown.ts';
 import { StartedExecutor } from './started-executor.ts';
 
@@ -32,6 +37,8 @@ export class Executor<Em = any> {
   readonly #isExplicit: boolean;
   readonly #detached: ReturnType<typeof detachedBy>;
   #started: Promise<StartedExecutor<Em>> | null = null;
+  /** Set from `runUntilIdle()` until the executor is told to stop. */
+  #idleRun: IdleRun | null = null;
   #stopped: Promise<void> = Promise.resolve();
   readonly #closeWatch: CloseWatch;
 
@@ -51,7 +58,12 @@ export class Executor<Em = any> {
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];
     this.#detached = detachedBy(telemetry);
     this.#options = resolveExecutorOptions(options, host.store.capabilities);
-    this.#isExplicit = options.concurrency !== undefined;
+    const { queueConcurrency } = this.#options;
+    if (queueConcurrency !== undefined && !(host.store as Partial<ClaimsByQueue>).claimsByQueue) {
+      const rule = 'be an array with a custom store (for a concurrency per queue, create one executor for each queue)';
+      throw new InvalidOptionError('queues', rule, options.queues);
+    }
+    this.#isExplicit = options.concurrency !== undefined || queueConcurrency !== undefined;
     this.#closeWatch = new CloseWatch({
       beforeClose: environment.beforeClose?.bind(environment),
       logger,
@@ -71,13 +83,38 @@ export class Executor<Em = any> {
    */
   start(): Promise<void> {
     if (this.#started === null) {
-      const started = this.#start(this.#stopped);
+      const started = this.#start(this.#stopped, this.#idleRun);
       this.#started = started;
       this.#closeWatch.begin();
       started.catch(() => this.#forget(started));
     }
 
     return this.#started.then(() => {});
+  }
+
+  /**
+   * Runs the jobs that are due, then stops; for scripts and serverless functions. It starts the executor, recovers the
+   * jobs of dead executors, fires due recurring jobs once, and runs jobs until none is running or claimable here. It
+   * doesn't wait for retries, delayed jobs or paused queues. Then it prunes, and stops. `stop()` ends it early.
+   *
+   * @throws InvalidOptionError for an invalid option, or if the executor is already started
+   * @throws the errors of `start()`
+   */
+  async runUntilIdle(options: RunUntilIdleOptions = {}): Promise<RunUntilIdleResult> {
+    const { timeout } = checkKnown(options, ['timeout']);
+    const timeoutMs = timeout === undefined ? null : timerMs(timeout, 'timeout', 1);
+    if (this.#started !== null) {
+      const message = '`runUntilIdle()` starts the executor itself, but it is already started. Call `stop()` first.';
+      throw new InvalidOptionError('runUntilIdle()', 'be called on a stopped executor', undefined, { message });
+    }
+
+    const run = (this.#idleRun = new IdleRun());
+    const timer = timeoutMs === null ? undefined : setTimeout(() => run.timeOut(), timeoutMs);
+    const ended = sleep(null, run.ended);
+    await Promise.race([this.start().then(() => ended), ended]).finally(() => clearTimeout(timer));
+    await (this.#idleRun === run ? this.stop() : this.#stopped);
+
+    return run.result;
   }
 
   /**
@@ -94,6 +131,8 @@ export class Executor<Em = any> {
     if (this.#started !== null) {
       const started = this.#started;
       this.#started = null;
+      this.#idleRun?.end();
+      this.#idleRun = null;
       this.#stopped = this.#detached(() => this.#stop(started)).finally(() => this.#closeWatch.endUnlessStarted());
     }
 
@@ -115,13 +154,13 @@ export class Executor<Em = any> {
     return stopOnSignals(this, signals);
   }
 
-  async #start(stopped: Promise<void>): Promise<StartedExecutor<Em>> {
+  async #start(stopped: Promise<void>, idleRun: IdleRun | null): Promise<StartedExecutor<Em>> {
     const { connections } = await this.#host.environment.check();
     await stopped;
     const concurrency = this.#concurrencyWith(connections);
     const options = { ...this.#options, concurrency };
 
-    const executor = new StartedExecutor(this.#host, this.#handlers, this.#middleware, options);
+    const executor = new StartedExecutor(this.#host, this.#handlers, this.#middleware, options, idleRun);
     const { budget = new ConnectionBudget({ size: async () => connections, isInHandler: () => false }) } = this.#host;
     const isExplicit = this.#isExplicit;
     await this.#detached(() => executor.open(connections === null ? null : { budget, connections, isExplicit }));
@@ -149,6 +188,7 @@ export class Executor<Em = any> {
   #forget(started: Promise<StartedExecutor<Em>>): void {
     if (this.#started === started) {
       this.#started = null;
+      this.#idleRun = null;
       this.#closeWatch.endUnlessStarted();
     }
   }

@@ -13,6 +13,8 @@ export interface NotificationTargets {
   readonly watcher: AttemptWatcher;
   readonly unserved: UnservedWarning;
   readonly serves: (lane: DueLane) => boolean;
+  /** Whether all of a queue's own slots are in use. The executor polls for its jobs when one is freed. */
+  readonly isFull: (queue: string) => boolean;
 }
 
 /** Dispatches a store notification (hint) to the executor component that handles it. */
@@ -36,14 +38,15 @@ export function handleNotification(parts: NotificationTargets, hint: StoreHint):
   }
 }
 
-function handleDue({ poller, unserved, serves }: NotificationTargets, lanes: DueLanes): void {
+function handleDue({ poller, unserved, serves, isFull }: NotificationTargets, lanes: DueLanes): void {
   if (lanes === 'anywhere') {
     return poller.wake(lanes);
   }
 
   const mine = lanes.filter(serves);
-  if (mine.length > 0) {
-    poller.wake(mine);
+  const claimable = mine.filter(({ queue }) => !isFull(queue));
+  if (claimable.length > 0) {
+    poller.wake(claimable);
   }
   if (mine.length < lanes.length) {
     unserved.suspect(lanes.filter(lane => !serves(lane)));

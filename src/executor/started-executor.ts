@@ -1,5 +1,6 @@
 import type { Attempt } from '../core/contracts/attempt.ts';
-import type { DueLane } from '../core/contracts/due-lane.ts';
+import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
+import type { ClaimAnswer } from '../core/contracts/job-store.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import { AttemptRunner } from './attempts/attempt-runner.ts';
@@ -25,14 +26,19 @@ import { maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { Slots, type SharedPool } from './claims/slots.ts';
 import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
+import { sleep } from '../core/loops/sleep.ts';
+import type { IdleRun } from './idle-run.ts';
 import { Shutdown } from './shutdown.ts';
 
 /** One run of an executor, from start to stop: its row in the executor table, its claim loop and its attempts. */
 export class StartedExecutor<Em> {
   readonly #host: RunningHost<Em>;
   readonly #options: ResolvedExecutorOptions;
-  readonly #running = new RunningAttempts(() => {
-    this.#poller.slotFreed();
+  /** Null unless the executor runs until it is idle. */
+  readonly #idleRun: IdleRun | null;
+  readonly #running = new RunningAttempts(({ attempt }) => {
+    this.#claimer.queueSlots?.freed(attempt);
+    this.#attemptEnded();
     this.#slots.freed();
   });
   readonly #slots: Slots;
@@ -60,11 +66,14 @@ export class StartedExecutor<Em> {
     handlers: HandlerList<Em>,
     middleware: ReadonlyArray<JobMiddleware<Em>>,
     options: ResolvedExecutorOptions,
+    idleRun: IdleRun | null,
   ) {
     const { store, events, logger } = host;
     this.#host = host;
     this.#options = options;
-    const metadata = { ...handlers.metadata, queues: options.queues, concurrency: options.concurrency };
+    this.#idleRun = idleRun;
+    const { queues, concurrency, queueConcurrency } = options;
+    const metadata = { ...handlers.metadata, queues, concurrency, ...(queueConcurrency && { queueConcurrency }) };
     const executorId = () => this.#lease.executorId;
     this.#publisher = new ProblemPublisher({ ...host, executorId, metadata, retryMs: options.renewEveryMs });
     this.#problems = this.#publisher.problems;
@@ -76,14 +85,14 @@ export class StartedExecutor<Em> {
       (ended, answer) => {
         this.#statistics.settled(ended, answer);
         this.#claimer.isolation.ended(ended.attempt);
-        this.#poller.slotFreed();
+        idleRun?.settled(ended, answer);
+        this.#attemptEnded();
       },
       this.#problems,
     );
     this.#watcher = new AttemptWatcher(store, this.#running, options, events, this.#problems);
     const shared = { ...host, options, handlers, running: this.#running, problems: this.#problems };
-    this.#slots = new Slots({ ...shared, concurrency: options.concurrency, wake: () => this.#poller.limitRaised() });
-    this.#stalls = new StallWatch({ ...shared, slots: this.#slots, nextDueAt: () => this.#claimer.nextDueAt() });
+    this.#slots = new Slots({ ...shared, concurrency, wake: () => this.#poller.limitRaised() });
     this.#runner = new AttemptRunner({
       ...shared,
       middleware,
@@ -113,20 +122,26 @@ export class StartedExecutor<Em> {
     this.#claimer = new Claimer({
       ...shared,
       lease: this.#lease,
-      isBusy: () => this.#running.size + this.#settler.size > 0,
-      wake: () => this.#poller.wake('anywhere'),
+      isBusy: () => this.#isBusy,
+      wake: (lanes = 'anywhere') => this.#poller.wake(lanes),
+    });
+    this.#stalls = new StallWatch({
+      ...shared,
+      slots: this.#slots,
+      queueSlots: this.#claimer.queueSlots,
+      nextDueAt: queues => this.#claimer.nextDueAt(queues),
     });
     this.#unknown = new UnknownAttempts({
       ...host,
       lease: this.#lease,
       knows: token => this.#knows(token),
       onFound: () => this.#poller.requestReconcile(),
-      limit: 2 * options.concurrency + maxPendingOutcomes(options.concurrency),
+      limit: 2 * concurrency + maxPendingOutcomes(concurrency),
     });
     const own = { lease: this.#lease, unknown: this.#unknown, statistics: this.#statistics };
     this.#background = new BackgroundTasks({ ...shared, ...own }, this.#shutdown.stopping);
     this.#poller = new Poller({
-      claim: (limit, lanes) => this.#slots.claim(limit, () => this.#claimer.claim(limit, lanes)),
+      claim: (limit, lanes) => this.#claim(limit, lanes),
       begin: attempt => this.#begin(attempt),
       release: attempts => {
         attempts.forEach(attempt => this.#claimer.isolation.ended(attempt));
@@ -170,12 +185,13 @@ export class StartedExecutor<Em> {
       watcher: this.#watcher,
       unserved: this.#background.unserved,
       serves: (lane: DueLane) => this.#claimer.serves(lane),
+      isFull: (queue: string) => this.#claimer.queueSlots?.isFull(queue) ?? false,
     };
     this.#unsubscribe = store.subscribe(hint => runDetached(() => handleNotification(targets, hint)));
     if (pool !== null) this.#slots.join(pool);
+    const poll = () => this.#poller.run(this.#shutdown.stopping, this.#shutdown.deadline);
     this.#loops = Promise.all([
-      this.#poller.run(this.#shutdown.stopping, this.#shutdown.deadline),
-      this.#background.run(),
+      this.#idleRun === null ? Promise.all([poll(), this.#background.run()]) : this.#runUntilIdle(this.#idleRun, poll),
       this.#publisher.run(this.#shutdown.stopping),
     ]);
     this.#renewing = this.#lease.run(this.#shutdown.released);
@@ -201,6 +217,27 @@ export class StartedExecutor<Em> {
     this.#slots.leave();
   }
 
+  async #runUntilIdle(run: IdleRun, poll: () => Promise<void>): Promise<void> {
+    await this.#background.catchUp();
+    const polling = poll();
+    await sleep(null, AbortSignal.any([run.idle, this.#shutdown.stopping]));
+    await this.#background.prune();
+    run.end();
+    await polling;
+  }
+
+  #claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
+    const send = () => this.#slots.claim(limit, () => this.#claimer.claim(limit, lanes));
+    return this.#idleRun?.claim(lanes, this.#isBusy || this.#slots.isClaiming, send) ?? send();
+  }
+
+  #attemptEnded(): void {
+    this.#poller.slotFreed();
+    if (this.#idleRun !== null && !this.#isBusy) {
+      this.#poller.wake('anywhere');
+    }
+  }
+
   #begin(attempt: Attempt): void {
     const { events, logger } = this.#host;
     this.#slots.begun();
@@ -209,7 +246,10 @@ export class StartedExecutor<Em> {
     this.#statistics.started(attempt);
     this.#runner.run(attempt).then(
       isSettled => {
-        if (isSettled) this.#statistics.completed(attempt);
+        if (isSettled) {
+          this.#statistics.completed(attempt);
+          this.#idleRun?.completed();
+        }
         if (!this.#settler.has(attempt.token)) this.#claimer.isolation.ended(attempt);
       },
       (error: unknown) => {
@@ -219,6 +259,10 @@ export class StartedExecutor<Em> {
     );
     this.#watcher.watch();
     this.#stalls.watch();
+  }
+
+  get #isBusy(): boolean {
+    return this.#running.size + this.#settler.size > 0;
   }
 
   get #freeSlots(): number {

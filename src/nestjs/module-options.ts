@@ -17,8 +17,8 @@ interface ModuleBroker extends Transport {
 /** The options of `JobsModule`. They include those of `Jobs`, except `orm` and `context`. */
 export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm' | 'context'> {
   /**
-   * The options of an executor (worker), or an array of options for several executors that share all handlers, for
-   * example one per queue. With `false`, this process only enqueues jobs.
+   * The options of an executor (worker), or an array of options for several executors that share all handlers.
+   * With `false`, this process only enqueues jobs.
    * @default true, with a `drainTimeout` of 20 seconds
    */
   readonly executor?: boolean | ModuleExecutorOptions | readonly ModuleExecutorOptions[];

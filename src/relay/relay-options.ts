@@ -21,7 +21,7 @@ export interface RelayOptions {
    */
   readonly timeout?: Duration;
   /** The backoff before a failed message is resent. @default from 5 s, doubling, to 15 min, varied by up to a fifth */
-  readonly retry?: Omit<RetryPolicy, 'lifetime'>;
+  readonly retry?: Omit<RetryPolicy, 'lifetime' | 'timeouts'>;
   /**
    * The number of failures after which a message moves to `review` and waits for an operator, 1 to 10,000.
    * @default 100, about a day
@@ -62,6 +62,7 @@ const known: ReadonlyArray<keyof RelayOptions> = [
 ]; // prettier-ignore
 const knownOfRetry: ReadonlyArray<keyof RetryPolicy> = ['base', 'factor', 'cap', 'jitter'];
 const longestTimeoutMs = 600_000;
+const defaultCapMs = 900_000;
 
 /** @throws InvalidOptionError naming the option, its rule and the value */
 export function resolveRelayOptions(options: RelayOptions): ResolvedRelayOptions {
@@ -79,13 +80,14 @@ export function resolveRelayOptions(options: RelayOptions): ResolvedRelayOptions
     batchSize: checkedInteger('batchSize', options.batchSize ?? 500, 1, 1000),
     timeoutMs,
     leaseMs: 4 * timeoutMs,
-    retry: resolveRetryPolicy({
-      base: '5s',
-      cap: '15m',
-      ...checkKnown(retry, knownOfRetry, 'retry.'),
-    }) as ResolvedRetryPolicy,
+    retry: retryOf(checkKnown(retry, knownOfRetry, 'retry.')),
     maxFailures: checkedInteger('maxFailures', options.maxFailures ?? 100, 1, 10_000),
     retentionMs: durationMs(options.retention ?? '7d', 'retention'),
     pollIntervalMs: timerMs(options.pollInterval ?? '5s', 'pollInterval', 10),
   });
+}
+
+function retryOf({ base = '5s', cap, ...others }: RetryPolicy): ResolvedRetryPolicy {
+  const defaultCap = Math.max(defaultCapMs, durationMs(base, 'retry.base'));
+  return resolveRetryPolicy({ ...others, base, cap: cap === undefined ? defaultCap : cap }) as ResolvedRetryPolicy;
 }

@@ -18,7 +18,7 @@ export interface UnitOfWorkOptions {
    */
   readonly maxFailures?: number;
   /** The backoff between retries of a message. @default exponential: 2 s, factor 2, at most 10 min, jitter 0.2 */
-  readonly retry?: Omit<RetryPolicy, 'lifetime'>;
+  readonly retry?: Omit<RetryPolicy, 'lifetime' | 'timeouts'>;
   /**
    * How long `consume` waits before it returns `busy`, when another delivery holds the message or its retry isn't due
    * yet. This prevents a busy loop with a broker that redelivers immediately.
@@ -58,6 +58,9 @@ export function resolveUnitOfWorkOptions(options: UnitOfWorkOptions = {}): Resol
 function checkedRetry(retry: RetryPolicy | false): ResolvedRetryPolicy {
   if (typeof retry === 'object' && retry !== null && 'lifetime' in retry) {
     throw new InvalidOptionError('retry.lifetime', 'be omitted (messages have no lifetime)', retry.lifetime);
+  }
+  if (typeof retry === 'object' && retry !== null && 'timeouts' in retry) {
+    throw new InvalidOptionError('retry.timeouts', 'be omitted (messages have no timeout)', retry.timeouts);
   }
   const resolved = resolveRetryPolicy(retry);
   if (resolved === false) {

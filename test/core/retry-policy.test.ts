@@ -92,7 +92,7 @@ test.each<[string, unknown, string]>([
   ['a jitter of null', { jitter: null }, 'retry.jitter'],
   ['a cap below the base', { base: '2s', cap: '1s' }, 'retry.cap'],
   ['a cap below the default base', { cap: '1s' }, 'retry.cap'],
-  ['a base above the default cap', { base: '11m' }, 'retry.cap'],
+  ['timeouts that is no boolean', { timeouts: 'yes' as never }, 'retry.timeouts'],
   ['a negative base', { base: -1 }, 'retry.base'],
   ['a base in parsecs', { base: '1 parsec' }, 'retry.base'],
   ['a base of null', { base: null }, 'retry.base'],
@@ -109,4 +109,15 @@ test.each<[string, unknown, string]>([
 
   expect(resolve).toThrow(InvalidOptionError);
   expect(resolve).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option }));
+});
+
+test('the default cap is at least the base', () => {
+  expect(resolveRetryPolicy({ base: '15m' })).toMatchObject({ baseMs: 900_000, capMs: 900_000 });
+  expect(resolveRetryPolicy({ base: '1m' })).toMatchObject({ capMs: 600_000 });
+});
+
+test('a policy that does not retry timeouts is stored as earlier releases store it', () => {
+  expect(JSON.stringify(resolveRetryPolicy({ timeouts: false }))).toBe(
+    '{"baseMs":2000,"factor":2,"capMs":600000,"jitter":0.2,"lifetimeMs":null}',
+  );
 });

@@ -27,6 +27,15 @@ test('an executor is shown with what it serves', async () => {
   expect(text).not.toContain('Unhandled jobs');
 });
 
+test('an executor is shown with the concurrency of each queue', async () => {
+  const text = await textWith({
+    metadata: { queues: ['mail', 'reports'], concurrency: 21, queueConcurrency: { mail: 20, reports: 1 } },
+  });
+
+  expect(text).toContain('0 of 21');
+  expect(text).toContain('from queues mail (20 at a time), reports (1 at a time)');
+});
+
 const mail = [{ name: 'mail.send', version: '1' }];
 const report = (version: string) => [{ name: 'report.build', version }];
 

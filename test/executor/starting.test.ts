@@ -254,6 +254,19 @@ forEachDriver(driver => {
       await world.close();
     });
 
+    test('the pool check adds up the queues of all executors', async () => {
+      const world = await World.open(driver, { pool: { min: 0, max: 6 } });
+      const handlers = [world.jobs.handler(held, async () => {})];
+      const first = world.jobs.executor({ handlers, queues: { mail: 3, reports: 1 } });
+      await first.start();
+      expect(world.log.of('pool_too_small')).toEqual([]);
+      await world.jobs.executor({ handlers, queues: { imports: 4, exports: 1 } }).runUntilIdle();
+
+      expect(world.log.of('pool_too_small')).toMatchObject([{ connections: 6, needed: 11 }]);
+      await first.stop();
+      await world.close();
+    });
+
     test.each([
       { max: 4, concurrency: 2, warned: [] },
       { max: 30, concurrency: 10, warned: [] },

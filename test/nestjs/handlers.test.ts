@@ -75,6 +75,22 @@ test('several executors share the handlers, each for its queues', async () => {
   expect((await jobs.admin.executors()).map(({ queues }) => queues).sort()).toEqual([['default'], ['mail']]);
 });
 
+test('the executor takes a concurrency per queue', async () => {
+  const app = await shop.start([Billing], { executor: { queues: { mail: 3, reports: 1 } } });
+
+  expect(await app.get(Jobs).admin.executors()).toMatchObject([{ queueConcurrency: { mail: 3, reports: 1 } }]);
+});
+
+test('a script runs the handlers until no job is due', async () => {
+  const app = await shop.start([Billing], { start: false });
+  await app.get(Jobs).submit(charge.create({ orderId: 'script' }, { queue: 'script' }));
+
+  const executor = app.get(Jobs).executor({ handlers: handlersOf(app), queues: ['script'] });
+
+  expect(await executor.runUntilIdle()).toMatchObject({ succeeded: 1, timedOut: false });
+  expect(app.get(Billing).charged).toEqual(['script']);
+});
+
 test('a test drains the handlers of a module that was only compiled', async () => {
   const module = await shop.compile({ providers: [Billing] });
   await module.get(Jobs).submit(charge.create({ orderId: '2' }));

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
-import { resolveExecutorOptions } from '../../src/core/attempts/executor-options.ts';
+import { resolveExecutorOptions, type ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
@@ -10,8 +10,16 @@ import { eventually } from './support/wait.ts';
 
 const step = defineJob<object>()({ name: 'step' });
 
+const twentyQueues = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue-${n}`, 1]));
+
 forEachDriver(driver => {
-  test('an idle executor sends at most one statement per three seconds with the default intervals', async () => {
+  test('an idle executor sends at most one statement per three seconds with the default intervals', () => {
+    return expectFewStatements({ concurrency: 4 });
+  });
+
+  test('so does one with a concurrency for each of twenty queues', () => expectFewStatements({ queues: twentyQueues }));
+
+  async function expectFewStatements(slots: ExecutorOptions): Promise<void> {
     const statements: string[] = [];
     const orm = await createOrm(driver, jobEntities, {
       debug: ['query'],
@@ -24,7 +32,7 @@ forEachDriver(driver => {
     const hundredth = (ms: number) => ms / 100;
     const executor = jobs.executor({
       handlers: [jobs.handler(step, () => {})],
-      concurrency: 4,
+      ...slots,
       pollInterval: hundredth(defaults.pollIntervalMs),
       renewEvery: hundredth(defaults.renewEveryMs),
       progressInterval: hundredth(defaults.progressIntervalMs),
@@ -45,5 +53,5 @@ forEachDriver(driver => {
     // The loops began before the window and end after it: each may be in it once more than its share.
     expect(sent.length).toBeLessThanOrEqual(simulatedSeconds / 3 + 4);
     expect(sent.length).toBeGreaterThan(60);
-  });
+  }
 });

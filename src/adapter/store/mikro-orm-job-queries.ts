@@ -202,6 +202,7 @@ function toExecutorSnapshot(row: Row): ExecutorSnapshot {
     definitions: said.definitions ?? null,
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
+    ...(said.queueConcurrency && { queueConcurrency: said.queueConcurrency }),
     running: Number(row.running),
     ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),

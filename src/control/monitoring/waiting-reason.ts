@@ -124,19 +124,24 @@ export function blockingReason(
   return running >= maxRunning ? { reason: 'cap_reached', queue: job.queue, maxRunning, running } : null;
 }
 
-/** Returns the waiting reason of a job that nothing blocks, from the jobs ahead of it and its executors' load. */
+/**
+ * Returns the waiting reason of a job that nothing blocks, from the jobs ahead of it and its executors' load.
+ *
+ * @param runningInQueue needed only if a candidate has a concurrency per queue
+ */
 export function queuePositionReason(
   job: JobSnapshot,
   before: BoundedCount,
   candidates: readonly ExecutorSnapshot[],
+  runningInQueue = 0,
 ): WaitingReason {
   const hindrances = hindrancesFor(job, candidates);
-  const areStalled = candidates.every(({ problems }) => problems?.some(({ code }) => code === 'slots_stalled'));
+  const areStalled = candidates.every(({ problems }) => problems?.some(problem => isStallOf(job, problem)));
   if (before.count > 0 && !areStalled) {
     return { reason: 'others_first', ...before, ...hindrances };
   }
 
-  return areStalled || candidates.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
+  return areStalled || areFull(job, candidates, runningInQueue)
     ? {
         reason: 'executors_busy',
         executors: candidates.length,
@@ -146,9 +151,25 @@ export function queuePositionReason(
     : { reason: 'about_to_start', ...hindrances };
 }
 
+function areFull({ queue }: JobSnapshot, candidates: readonly ExecutorSnapshot[], runningInQueue: number): boolean {
+  const sharing = candidates.filter(({ queueConcurrency }) => queueConcurrency === undefined);
+  const ownSlots = candidates.reduce((sum, { queueConcurrency }) => sum + (queueConcurrency?.[queue] ?? 0), 0);
+
+  return (
+    runningInQueue >= ownSlots &&
+    sharing.every(({ concurrency, running }) => concurrency !== null && running >= concurrency)
+  );
+}
+
+/** If only the slots of certain queues are stalled, the problem's message names them. */
+function isStallOf({ queue }: JobSnapshot, { code, message }: ExecutorProblem): boolean {
+  return code === 'slots_stalled' && (!message.includes('queue "') || message.includes(`queue "${queue}"`));
+}
+
 function hindrancesFor(job: JobSnapshot, candidates: readonly ExecutorSnapshot[]): Hindrances {
   const hinders = ({ code, message }: ExecutorProblem) =>
-    ['slots_stalled', 'cancel_ignored', 'claim_failed'].includes(code) ||
+    ['cancel_ignored', 'claim_failed'].includes(code) ||
+    isStallOf(job, { code, message }) ||
     (code === 'definition_suspended' && message.includes(` ${job.name}@${job.version}`));
   const reported = candidates.flatMap(({ problems = [] }) => problems.filter(hinders));
   const problems = [...new Map(reported.map(problem => [problem.code, problem])).values()];
@@ -163,7 +184,7 @@ function hindrancesFor(job: JobSnapshot, candidates: readonly ExecutorSnapshot[]
 /**
  * Returns a predicate for the lanes (combinations of queue and definition) whose more urgent due jobs are certain to
  * start before this job. All of the job's executors must handle the lane, and it must not be in another queue that is
- * paused or has a concurrency limit.
+ * paused, has a concurrency limit, or has its own slots in one of these executors.
  */
 export function lanesAheadOf(
   job: Pick<JobSnapshot, 'queue'>,
@@ -174,8 +195,12 @@ export function lanesAheadOf(
     ({ name, isPaused, maxRunning }) => name !== job.queue && (isPaused || maxRunning !== null),
   );
 
+  const hasOwnSlots = candidates.some(({ queueConcurrency }) => queueConcurrency !== undefined);
+
   return lane =>
-    candidates.every(candidate => serves(candidate, lane)) && !heldBack.some(({ name }) => name === lane.queue);
+    (!hasOwnSlots || lane.queue === job.queue) &&
+    candidates.every(candidate => serves(candidate, lane)) &&
+    !heldBack.some(({ name }) => name === lane.queue);
 }
 
 /** Returns the executors that handle a job, except those whose lease has expired, even if not yet declared dead. */

@@ -62,6 +62,7 @@ async function reasonFor(
     job,
     await jobs.countBefore(key, lanesAheadOf(job, candidates, allSettings), maxCount),
     candidates,
+    candidates.some(({ queueConcurrency }) => queueConcurrency) ? await runningIn(jobs, job.queue, maxCount) : 0,
   );
 }
 

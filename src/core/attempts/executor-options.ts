@@ -13,8 +13,12 @@ export interface ExecutorOptions {
    * @default 10, or the pool's maximum minus two if that is less
    */
   readonly concurrency?: number;
-  /** The queues from which the executor takes jobs. @default all */
-  readonly queues?: readonly string[];
+  /**
+   * The queues from which the executor takes jobs. The queues of an array share `concurrency`. An object, such as
+   * `{ mail: 20, reports: 1 }`, gives each queue its own concurrency in this executor, and replaces `concurrency`.
+   * @default all
+   */
+  readonly queues?: readonly string[] | QueueConcurrency;
   /**
    * How often it polls for due jobs in the absence of notifications; at least 10 ms. Jobs committed in this process,
    * and delayed jobs that it knows of, don't wait for a poll.
@@ -75,11 +79,16 @@ export interface ExecutorOptions {
   readonly clockSkew?: Duration;
 }
 
+/** How many handlers an executor runs at once for each queue, by queue name. */
+type QueueConcurrency = Readonly<Record<string, number>>;
+
 /** `ExecutorOptions` with defaults applied and durations in milliseconds. */
 export interface ResolvedExecutorOptions {
   readonly concurrency: number;
   /** Null for all queues. */
   readonly queues: readonly string[] | null;
+  /** Present if each queue has its own concurrency. `concurrency` is then the sum. */
+  readonly queueConcurrency?: QueueConcurrency;
   readonly pollIntervalMs: number;
   readonly progressIntervalMs: number;
   readonly renewEveryMs: number;
@@ -104,8 +113,7 @@ export function resolveExecutorOptions(
 ): ResolvedExecutorOptions {
   checkKnown(options, knownExecutorOptions);
   const resolved: ResolvedExecutorOptions = {
-    concurrency: checkedInteger('concurrency', options.concurrency ?? 10, 1, 10_000),
-    queues: options.queues === undefined ? null : checkedQueues(options.queues),
+    ...slotsOf(options),
     pollIntervalMs: intervalMs('pollInterval', options.pollInterval ?? defaultPollInterval[capabilities.wakeUp]),
     progressIntervalMs: intervalMs('progressInterval', options.progressInterval ?? '1s'),
     renewEveryMs: intervalMs('renewEvery', options.renewEvery ?? '15s'),
@@ -130,6 +138,7 @@ export function resolveExecutorOptions(
 }
 
 export const defaultAbortGraceMs = 5000;
+const maxConcurrency = 10_000;
 const defaultPollInterval = { none: '1s', local: '5s', everywhere: '5s' } as const;
 export const knownExecutorOptions: ReadonlyArray<keyof ExecutorOptions> = [
   'concurrency', 'queues', 'pollInterval', 'progressInterval', 'renewEvery', 'maintenanceInterval', 'retention', 'statistics', 'drainTimeout', 'abortGrace', 'name', 'lease', 'clockSkew',
@@ -143,8 +152,35 @@ function checkedBoolean(option: string, value: unknown): boolean {
   return value;
 }
 
+function slotsOf({ concurrency, queues }: ExecutorOptions): Pick<ResolvedExecutorOptions, 'concurrency' | 'queues' | 'queueConcurrency'> {
+  if (!isQueueConcurrency(queues)) {
+    return {
+      concurrency: checkedInteger('concurrency', concurrency ?? 10, 1, maxConcurrency),
+      queues: queues === undefined ? null : checkedQueues(queues),
+    };
+  }
+  if (concurrency !== undefined) {
+    throw new InvalidOptionError('concurrency', 'be omitted if `queues` gives each queue a concurrency', concurrency);
+  }
+
+  const names = checkedQueues(Object.keys(queues));
+  const sum = names.reduce((sum, name) => sum + checkedInteger(`queues.${name}`, queues[name]!, 1, maxConcurrency), 0);
+  if (sum > maxConcurrency) {
+    throw new InvalidOptionError('queues', 'have a total concurrency of at most 10,000', sum);
+  }
+
+  return { concurrency: sum, queues: names, queueConcurrency: Object.freeze({ ...queues }) };
+}
+
+function isQueueConcurrency(queues: ExecutorOptions['queues']): queues is QueueConcurrency {
+  return Object.prototype.toString.call(queues) === '[object Object]';
+}
+
 function checkedQueues(queues: readonly string[]): readonly string[] {
-  if (!Array.isArray(queues) || queues.length === 0) {
+  if (!Array.isArray(queues)) {
+    throw new InvalidOptionError('queues', 'be an array of names, or an object such as `{ mail: 20 }`', queues);
+  }
+  if (queues.length === 0) {
     throw new InvalidOptionError('queues', 'name at least one queue, or be omitted for all queues', queues);
   }
 

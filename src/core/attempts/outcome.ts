@@ -6,8 +6,8 @@ export type Outcome =
   | { readonly kind: 'payload_invalid'; readonly error: unknown }
   /** `job.transactional()` was rolled back because its callback returned an invalid result. */
   | { readonly kind: 'result_invalid'; readonly error: unknown }
-  /** The timeout expired before the handler ended. */
-  | { readonly kind: 'timed_out'; readonly error: unknown }
+  /** The timeout expired before the handler ended. An abandoned handler may still be running. */
+  | { readonly kind: 'timed_out'; readonly error: unknown; readonly isAbandoned?: boolean }
   /** A cancellation was requested, the signal was aborted, and the handler threw. */
   | { readonly kind: 'cancelled'; readonly error: unknown };
 

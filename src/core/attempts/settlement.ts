@@ -35,7 +35,7 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
     case 'result_invalid':
       return failed(attempt, outcome.kind, outcome.error, context);
     case 'timed_out':
-      return failed(attempt, 'timeout', outcome.error, context);
+      return timedOut(attempt, outcome, context);
     case 'cancelled':
       // The job's row has a cancel request, which makes the store write `cancelled` in place of `interrupted`.
       return {
@@ -102,10 +102,21 @@ function threw(attempt: Attempt, error: unknown, context: SettlementContext): Se
         return Math.max(Math.min(asked.at, longest), context.now + microsOfMs(backoffMs));
       });
     case 'transient':
-      return rescheduled(attempt, 'handler_error', error, context, policy => {
-        return context.now + microsOfMs(retryDelayMs(policy, attempt.failureCount + 1, context.random));
-      });
+      return rescheduled(attempt, 'handler_error', error, context);
   }
+}
+
+/** An abandoned handler's job is never retried, because the retry could run beside that handler. */
+function timedOut(
+  attempt: Attempt,
+  { error, isAbandoned }: Extract<Outcome, { kind: 'timed_out' }>,
+  context: SettlementContext,
+): Settlement {
+  const isWanted = context.policy !== false && context.policy.timeouts === true;
+
+  return isWanted && !isAbandoned && classify(error, context.now).kind !== 'permanent'
+    ? rescheduled(attempt, 'timeout', error, context)
+    : failed(attempt, 'timeout', error, context);
 }
 
 function rescheduled(
@@ -113,13 +124,15 @@ function rescheduled(
   failureReason: FailureReason,
   error: unknown,
   context: SettlementContext,
-  nextRunFor: (policy: ResolvedRetryPolicy) => Micros,
+  nextRunFor = (policy: ResolvedRetryPolicy): Micros => {
+    return context.now + microsOfMs(retryDelayMs(policy, attempt.failureCount + 1, context.random));
+  },
 ): Settlement {
   if (context.policy === false) {
     return failed(attempt, failureReason, error, context);
   }
   if (attempt.attempt >= attempt.attemptLimit) {
-    return failed(attempt, failureReason === 'throttled' ? 'throttled' : 'attempts_exhausted', error, context);
+    return failed(attempt, failureReason === 'handler_error' ? 'attempts_exhausted' : failureReason, error, context);
   }
 
   const nextRunAt = nextRunFor(context.policy);

@@ -5,7 +5,7 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
-import type { ClaimAnswer, JobStore } from './job-store.ts';
+import type { ClaimAnswer, ClaimRequest, JobStore } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
@@ -28,6 +28,20 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
 /** Marks the built-in stores, which insert the failure jobs (`onFailure`) that an executor's metadata declares. */
 export interface InsertsFailureJobs {
   readonly insertsFailureJobs: true;
+}
+
+/** What the built-in stores accept in a claim, for executors with a concurrency per queue. */
+export interface QueueClaimRequest extends ClaimRequest {
+  /**
+   * The free slots of each of `queues`. The claim starts jobs of one queue only: the first in this order that has any to
+   * start. If they fill its slots, `nextDueAt` may leave that queue out. Never combined with `lanes`.
+   */
+  readonly slotsByQueue?: ReadonlyMap<string, number>;
+}
+
+/** Marks a store whose `claim` obeys `QueueClaimRequest`. */
+export interface ClaimsByQueue {
+  readonly claimsByQueue: true;
 }
 
 /** What the built-in stores add to the result of a poll that found no job to start. */

@@ -25,6 +25,7 @@ import {
   checkedPriority,
   checkedTimeout,
 } from './submission-checks.ts';
+import { withDefaults, type ShareableOption } from './with-defaults.ts';
 
 declare const types: unique symbol;
 declare const resultTypes: unique symbol;
@@ -176,6 +177,16 @@ export function defineJob(options?: GivenOptions & { readonly schema?: unknown }
 }
 
 type GivenOptions = DefinitionOptions<string> & { readonly result?: unknown };
+
+/**
+ * Returns a `defineJob` with other defaults, such as `{ onInterrupt: 'requeue' }`. A definition's own option replaces
+ * the default as a whole.
+ *
+ * @throws InvalidOptionError for an invalid option, or one that definitions can't share
+ */
+defineJob.withDefaults = (defaults: Pick<DefinitionOptions<string>, ShareableOption>): typeof defineJob => {
+  return withDefaults(defineJob as () => unknown, defaults) as typeof defineJob;
+};
 
 /** @throws InvalidOptionError unless the value was created by `defineJob` */
 export function checkDefinition(definition: AnyDefinition): void {

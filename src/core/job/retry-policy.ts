@@ -8,12 +8,18 @@ export interface RetryPolicy {
   readonly base?: Duration;
   /** The multiplier of the delay for each further failure; at least 1. @default 2 */
   readonly factor?: number;
-  /** The maximum delay. @default '10m' */
+  /** The maximum delay. At least `base`. @default '10m', or `base` if that is longer */
   readonly cap?: Duration;
   /** Randomizes each delay by up to this fraction, 0 to 1. No delay exceeds `cap`. @default 0.2 */
   readonly jitter?: number;
   /** No retry is scheduled later than this after the job was first due. @default no limit except `maxAttempts` */
   readonly lifetime?: Duration;
+  /**
+   * Whether an attempt that exceeds its `timeout` is retried, once its handler has ended. A handler that is still
+   * running after `abortGrace` is abandoned, and its job fails.
+   * @default false
+   */
+  readonly timeouts?: boolean;
 }
 
 /** A `RetryPolicy` as it is stored: with defaults applied and durations in milliseconds. */
@@ -23,9 +29,12 @@ export interface ResolvedRetryPolicy {
   readonly capMs: number;
   readonly jitter: number;
   readonly lifetimeMs: number | null;
+  /** Present if timeouts are retried. */
+  readonly timeouts?: true;
 }
 
-const knownOptions: ReadonlyArray<keyof RetryPolicy> = ['base', 'factor', 'cap', 'jitter', 'lifetime'];
+const knownOptions: ReadonlyArray<keyof RetryPolicy> = ['base', 'factor', 'cap', 'jitter', 'lifetime', 'timeouts'];
+const defaultCapMs = 600_000;
 
 /** `false` means: never retry. */
 export function resolveRetryPolicy(policy: RetryPolicy | false = {}): ResolvedRetryPolicy | false {
@@ -34,13 +43,19 @@ export function resolveRetryPolicy(policy: RetryPolicy | false = {}): ResolvedRe
   }
   checkKnown(policy, knownOptions, 'retry.');
 
-  const { base = '2s', factor = 2, cap = '10m', jitter = 0.2, lifetime } = policy;
+  const { base = '2s', factor = 2, cap, jitter = 0.2, lifetime, timeouts = false } = policy;
+  if (typeof timeouts !== 'boolean') {
+    throw new InvalidOptionError('retry.timeouts', 'be true or false', timeouts);
+  }
+
+  const baseMs = durationMs(base, 'retry.base');
   const resolved: ResolvedRetryPolicy = {
-    baseMs: durationMs(base, 'retry.base'),
+    baseMs,
     factor,
-    capMs: durationMs(cap, 'retry.cap'),
+    capMs: cap === undefined ? Math.max(defaultCapMs, baseMs) : durationMs(cap, 'retry.cap'),
     jitter,
     lifetimeMs: lifetime === undefined ? null : durationMs(lifetime, 'retry.lifetime'),
+    ...(timeouts && { timeouts }),
   };
   check(resolved);
 
@@ -53,13 +68,14 @@ export function storedRetryPolicy(stored: unknown): ResolvedRetryPolicy | false 
     return false;
   }
 
-  const { baseMs, factor, capMs, jitter, lifetimeMs } = stored as ResolvedRetryPolicy;
+  const { baseMs, factor, capMs, jitter, lifetimeMs, timeouts } = stored as ResolvedRetryPolicy;
   const policy = {
     baseMs: durationMs(baseMs, 'retry.base'),
     factor,
     capMs: durationMs(capMs, 'retry.cap'),
     jitter,
     lifetimeMs: lifetimeMs ?? null,
+    ...(timeouts === true && { timeouts }),
   };
   check(policy);
 

@@ -17,6 +17,8 @@ export type ExecutorMetadata = {
   /** Null for all queues. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number;
+  /** The concurrency of each queue, whose sum is `concurrency`. */
+  readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** Each failure job is listed once, however many definitions share it. */
   readonly failureJobs?: readonly StoredFailureJob[];
   /** The ids of the recurring jobs that its handlers declare. */

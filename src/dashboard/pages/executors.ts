@@ -113,13 +113,14 @@ function loadOf({ running, concurrency }: ExecutorSnapshot): Content {
 
 const maxDefinitionsShown = 6;
 
-function handlersCell({ queues, definitions }: ExecutorSnapshot): Content {
+function handlersCell({ queues, queueConcurrency, definitions }: ExecutorSnapshot): Content {
   const names = definitions?.map(({ name, version }) => `${name}@${version}`).sort() ?? [];
+  const labelOf = (queue: string) => (queueConcurrency ? `${queue} (${queueConcurrency[queue]} at a time)` : queue);
   const [first, others] = [names.slice(0, maxDefinitionsShown), names.slice(maxDefinitionsShown)];
 
   return html`${definitions === null ? 'Not reported' : untrustedText(first.join(', '))}
     ${others.length > 0 && html`<details><summary>and ${others.length} more</summary>${untrustedText(others.join(', '))}</details>`}
-    <span class="sub">${queues === null ? 'from all queues' : html`from ${queues.length === 1 ? 'queue' : 'queues'} ${untrustedText(queues.join(', '))}`}</span>`; // prettier-ignore
+    <span class="sub">${queues === null ? 'from all queues' : html`from ${queues.length === 1 ? 'queue' : 'queues'} ${untrustedText(queues.map(labelOf).join(', '))}`}</span>`; // prettier-ignore
 }
 
 const emptyState = empty({

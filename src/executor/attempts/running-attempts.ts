@@ -4,10 +4,10 @@ import type { RunningAttempt } from './running-attempt.ts';
 /** The attempts with a running handler. Keyed by fencing token, as a recovered job may run again as another attempt. */
 export class RunningAttempts implements Iterable<RunningAttempt> {
   readonly #byToken = new Map<string, RunningAttempt>();
-  readonly #onRemoved: () => void;
+  readonly #onRemoved: (run: RunningAttempt) => void;
   #emptyListeners: Array<() => void> = [];
 
-  constructor(onRemoved: () => void) {
+  constructor(onRemoved: (run: RunningAttempt) => void) {
     this.#onRemoved = onRemoved;
   }
 
@@ -33,7 +33,7 @@ export class RunningAttempts implements Iterable<RunningAttempt> {
 
   remove(run: RunningAttempt): void {
     if (this.#byToken.delete(run.token)) {
-      this.#onRemoved();
+      this.#onRemoved(run);
     }
     if (this.size === 0) {
       this.#emptyListeners.splice(0).forEach(resolve => resolve());

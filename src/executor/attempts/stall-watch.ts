@@ -2,7 +2,7 @@ import type { ResolvedExecutorOptions } from '../../core/attempts/executor-optio
 import type { Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { msBetween, type Micros } from '../../core/basics/time.ts';
-import type { Progress } from '../../core/contracts/attempt.ts';
+import type { Attempt, Progress } from '../../core/contracts/attempt.ts';
 import { eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import type { RunningAttempt } from './running-attempt.ts';
@@ -19,11 +19,20 @@ interface StallWatchParts {
   readonly options: ResolvedExecutorOptions;
   /** How many handlers may run now. */
   readonly slots: { readonly limit: number };
-  /** When the next job that this executor serves is due; null: none is queued. */
-  readonly nextDueAt: () => Promise<Micros | null>;
+  /** Null if the queues share the executor's slots. */
+  readonly queueSlots: { filledBy(attempts: readonly Attempt[]): string[] } | null;
+  /** When the next job that this executor serves in these queues is due; null: none is queued. */
+  readonly nextDueAt: (queues: readonly string[] | null) => Promise<Micros | null>;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly clock: Clock;
   readonly logger: Logger;
+}
+
+/** Slots that have all been held for `stalledAfterMs` without progress. */
+interface IdleSlots {
+  readonly runs: readonly RunningAttempt[];
+  /** The queues whose own slots these are; null if they are all of the executor's slots. */
+  readonly queues: readonly string[] | null;
 }
 
 interface Observation {
@@ -107,40 +116,47 @@ export class StallWatch {
   }
 
   #checkSlots(now: Micros): void {
-    if (!this.#areAllSlotsIdle(now)) {
+    const idle = this.#idleSlots(now);
+    if (idle === null) {
       this.#queriedAt = null;
-      return this.#setStalled(false);
+      return this.#setStalled(null);
     }
 
     if (this.#query !== null) {
       this.#queriedAt ??= now;
-      return msBetween(this.#queriedAt, now) >= slowQueryMs ? this.#setStalled(true) : undefined;
+      return msBetween(this.#queriedAt, now) >= slowQueryMs ? this.#setStalled(idle) : undefined;
     }
 
     if (this.#queriedAt === null || Math.abs(now - this.#queriedAt) >= 1000 * this.#parts.options.pollIntervalMs) {
       this.#queriedAt = now;
-      this.#query = this.#queryDueJobs().finally(() => (this.#query = null));
+      this.#query = this.#queryDueJobs(idle).finally(() => (this.#query = null));
     }
   }
 
-  #areAllSlotsIdle(now: Micros): boolean {
-    const { running, slots } = this.#parts;
+  #idleSlots(now: Micros): IdleSlots | null {
+    const { running, slots, queueSlots } = this.#parts;
     const isIdle = (run: RunningAttempt) => msBetween(this.#observe(run, now).activeAt, now) >= stalledAfterMs;
+    const runs = [...running].filter(isIdle);
+    if (running.size >= slots.limit && runs.length === running.size) {
+      return { runs, queues: null };
+    }
 
-    return running.size >= slots.limit && [...running].every(isIdle);
+    const queues = queueSlots?.filledBy(runs.map(run => run.attempt)) ?? [];
+    return queues.length === 0 ? null : { runs: runs.filter(run => queues.includes(run.attempt.queue)), queues };
   }
 
-  async #queryDueJobs(): Promise<void> {
-    const { nextDueAt, clock } = this.#parts;
+  async #queryDueJobs({ queues }: IdleSlots): Promise<void> {
+    const { nextDueAt, options, clock } = this.#parts;
     // A failed query counts as a due job: the handlers may be holding all connections, which is a stall too.
-    const dueAt = await nextDueAt().catch(() => 0);
+    const dueAt = await nextDueAt(queues ?? options.queues).catch(() => 0);
     const now = clock.now();
 
-    this.#setStalled(dueAt !== null && dueAt <= now && this.#areAllSlotsIdle(now));
+    this.#setStalled(dueAt !== null && dueAt <= now ? this.#idleSlots(now) : null);
   }
 
-  #setStalled(isStalled: boolean): void {
-    const { running, options, problems, logger } = this.#parts;
+  #setStalled(stalled: IdleSlots | null): void {
+    const { options, problems, logger } = this.#parts;
+    const isStalled = stalled !== null;
     if (isStalled === this.#isStalled) {
       return;
     }
@@ -151,12 +167,14 @@ export class StallWatch {
       return logger.info({ event: 'slots_stalled_ended' }, 'the executor is no longer stalled');
     }
 
+    const { runs, queues } = stalled;
+    const which = queues === null ? '' : ` of ${queues.map(queue => `queue "${queue}"`).join(' and ')}`;
     const message =
-      `All ${running.size} slots have been held for over a minute without progress, and jobs are due. ` +
+      `All ${runs.length} slots${which} have been held for over a minute without progress, and jobs are due. ` +
       'Give handlers that can hang a `timeout`; call `job.progress()` in long ones, or raise `concurrency`.';
-    const jobs = [...running].slice(0, maxNamed).map(run => eventAttempt(run.attempt));
+    const jobs = runs.slice(0, maxNamed).map(run => eventAttempt(run.attempt));
     // Handlers that all have a `timeout` are within their allowed time, so only log: `health()` isn't degraded.
-    if (![...running].every(run => run.hasTimeout)) {
+    if (!runs.every(run => run.hasTimeout)) {
       problems.report('slots_stalled', message);
     }
     logger.warn({ event: 'slots_stalled', concurrency: options.concurrency, jobs }, message);

@@ -13,7 +13,7 @@ export type Verdict =
  * never an error's name, because a handler may throw an unrelated AbortError.
  */
 export function verdictFor(
-  aborted: { wasAborted(why: AbortWhy): boolean; signal: AbortSignal },
+  aborted: { wasAborted(why: AbortWhy): boolean; signal: AbortSignal; isAbandoned?: boolean },
   ending: Ending,
 ): Verdict {
   const threw = ending.kind === 'threw';
@@ -28,7 +28,8 @@ export function verdictFor(
     return { kind: 'settle', outcome: { kind: 'cancelled', error: ending.error } };
   }
   if (aborted.wasAborted('timed_out')) {
-    return { kind: 'settle', outcome: { kind: 'timed_out', error: threw ? ending.error : aborted.signal.reason } };
+    const error: unknown = threw ? ending.error : aborted.signal.reason;
+    return { kind: 'settle', outcome: { kind: 'timed_out', error, ...(aborted.isAbandoned && { isAbandoned: true }) } };
   }
   if (aborted.wasAborted('stopped') && threw) {
     return { kind: 'recover' };

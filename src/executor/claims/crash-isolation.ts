@@ -121,7 +121,11 @@ export class CrashIsolation {
       }
       return answer;
     }
-    return attempts.length === 0 && request.lanes === undefined ? this.#afterSkipping(answer) : { ...answer, attempts };
+
+    // Released jobs are due, even if the store left their queue out of `nextDueAt` because they filled its slots.
+    const nextDueAt = attempts.length < answer.attempts.length ? this.#parts.clock.now() : answer.nextDueAt;
+    const admitted = { ...answer, attempts, nextDueAt };
+    return attempts.length === 0 && request.lanes === undefined ? this.#afterSkipping(admitted) : admitted;
   }
 
   #maxSuspicion(isBusy: boolean): Suspicion {

@@ -40,6 +40,11 @@ export class Slots {
     return Math.min(this.#parts.concurrency, this.#share?.limit() ?? Infinity);
   }
 
+  /** Whether a claim is in flight, or has returned attempts that haven't begun. */
+  get isClaiming(): boolean {
+    return this.#claiming > 0;
+  }
+
   join({ budget, connections, isExplicit }: SharedPool): void {
     const { concurrency, running, wake, logger } = this.#parts;
     const inUse = () => running.size + this.#claiming;

@@ -7,6 +7,7 @@ import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { MergingStore } from '../../core/contracts/store.ts';
+import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import type { DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
@@ -77,6 +78,20 @@ export class BackgroundTasks {
     await Promise.all([this.maintenance.run(this.#stopping), this.scheduler.run(this.#stopping)]);
   }
 
+  /** Instead of `run()`: runs every task once, except pruning, and fires the due recurring jobs. Never rejects. */
+  async catchUp(): Promise<void> {
+    await this.maintenance.runOnce(name => !isPruning(name), this.#stopping);
+    await this.scheduler.fireOnce(this.#stopping);
+  }
+
+  /**
+   * Instead of `run()`: prunes once. If the executor is stopping, it still prunes one batch of each kind, because runs
+   * that always end by their timeout would otherwise never prune. Never rejects.
+   */
+  prune(): Promise<void> {
+    return this.maintenance.runOnce(isPruning, this.#stopping);
+  }
+
   #steps(): MaintenancePart[] {
     const { store, options, unknown, statistics } = this.#parts;
     const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
@@ -119,4 +134,9 @@ export class BackgroundTasks {
       onNextLapse: at => this.maintenance.runAgainWithin(msBetween(clock.now(), at) + lapseSlackMs),
     });
   }
+}
+
+/** `fire` prunes the schedules that the scheduler's last pass found undeclared. */
+function isPruning(name: ExecutorLoop): boolean {
+  return name === 'fire' || name.startsWith('prune');
 }

@@ -81,6 +81,14 @@ export class Maintenance {
     }
   }
 
+  /** Runs the chosen tasks once. Each may start its first batch even after `stopping` is aborted. Never rejects. */
+  async runOnce(isChosen: (name: ExecutorLoop) => boolean, stopping: AbortSignal): Promise<void> {
+    for (const part of this.#parts.filter(({ name }) => isChosen(name))) {
+      let batches = 0;
+      await runGuarded(part, () => batches++ === 0 || !stopping.aborted);
+    }
+  }
+
   /** Waits for the next turn. Tasks with a backlog use that time, but yield when the turn is due. */
   async #pause(stopping: AbortSignal): Promise<void> {
     const [began, pauseMs] = [uptime.now(), this.#pauseMs];

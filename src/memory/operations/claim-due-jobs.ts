@@ -1,6 +1,6 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../core/contracts/job-store.ts';
-import type { PollAnswer } from '../../core/contracts/store.ts';
+import type { PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
 import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isActive } from './executors.ts';
@@ -13,7 +13,18 @@ import type { StoredJob } from '../tables/stored-job.ts';
  * Starts due jobs for an executor, in the order of `byClaimOrder` and within the queues' concurrency limits. An
  * executor that isn't `active` gets none.
  */
-export function claimDueJobs(database: MemoryDatabase, request: ClaimRequest, now: Micros): PollAnswer {
+export function claimDueJobs(database: MemoryDatabase, request: QueueClaimRequest, now: Micros): PollAnswer {
+  for (const [queue, slots] of request.slotsByQueue ?? []) {
+    const answer = claimFrom(database, { ...request, queues: [queue], limit: Math.min(request.limit, slots) }, now);
+    if (answer.attempts.length > 0) {
+      return answer;
+    }
+  }
+
+  return claimFrom(database, request.slotsByQueue === undefined ? request : { ...request, limit: 0 }, now);
+}
+
+function claimFrom(database: MemoryDatabase, request: ClaimRequest, now: Micros): PollAnswer {
   const capacities = new QueueCapacities(database);
   const matching = database.jobs
     .inState('queued')

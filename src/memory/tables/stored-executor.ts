@@ -34,6 +34,7 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
     definitions: said.definitions ?? null,
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
+    ...(said.queueConcurrency && { queueConcurrency: said.queueConcurrency }),
     running,
     ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),

@@ -3,10 +3,19 @@ import type { Clock } from '../../../core/basics/clock.ts';
 import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
-import type { NotifiedClaimAnswer, PollAnswer } from '../../../core/contracts/store.ts';
+import type { NotifiedClaimAnswer, PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
-import { isCacheable, isFresh, cacheAfter, cacheExpiry, lanesOfNext, maxLanes, type LaneCache } from './lane-cache.ts';
+import {
+  cacheAfter,
+  cacheExpiry,
+  isCacheable,
+  isFresh,
+  isRequestedBy,
+  lanesOfNext,
+  maxLanes,
+  type LaneCache,
+} from './lane-cache.ts';
 import {
   byFirstJob,
   dueInOrder,
@@ -25,6 +34,7 @@ import { prepared } from '../../sql/statement.ts';
 import { heldAttempt } from '../held-attempts.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
+import { claimFromOneQueue } from './from-one-queue.ts';
 import { LimitedQueues } from './limited-queues.ts';
 import { unblockLanes } from './unblock-lanes.ts';
 import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
@@ -111,13 +121,13 @@ export class DueJobs {
     return attempt;
   }
 
-  async #claim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
+  async #claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     if (request.lanes !== undefined && request.lanes.length <= maxLanes) {
       return this.#claimNotified(request, request.lanes, now);
     }
 
-    const cache = this.#laneCaches.get(executorId);
+    const cache = request.slotsByQueue === undefined ? this.#laneCaches.get(executorId) : undefined;
     if (cache === undefined || limit < 1 || !isFresh(cache, now) || !cache.lanes.every(isRequestedBy(request))) {
       return this.#pollAndClaim(request, now);
     }
@@ -164,7 +174,7 @@ export class DueJobs {
   }
 
   async #pollAndClaim(
-    request: ClaimRequest,
+    request: QueueClaimRequest,
     now: Micros,
     depth = request.limit + sparePriorities,
   ): Promise<PollAnswer> {
@@ -188,9 +198,13 @@ export class DueJobs {
     const limitedDueAt = earliest(seen.filter(lane => !hasCapacity(lane)));
     const isHeldBack = limitedDueAt !== null && limitedDueAt <= now;
     const due = dueInOrder(lanes, now, limit);
+    const limits = limitedDueAt === null || isHeldBack ? { isHeldBack } : { isHeldBack, limitedDueAt };
     if (due.length === 0 || limit < 1) {
-      const answer = { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), isHeldBack };
-      return limitedDueAt === null || isHeldBack ? answer : { ...answer, limitedDueAt };
+      return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), ...limits };
+    }
+    if (request.slotsByQueue !== undefined) {
+      const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimInSteps(one, due, now));
+      return answer === null ? this.#pollAndClaim(request, this.#clock.now(), 8 * depth) : { ...answer, ...limits };
     }
 
     const { attempts, last } = await this.#claimInSteps(request, due, now);
@@ -252,15 +266,6 @@ export class DueJobs {
       last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
     };
   }
-}
-
-/** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
-function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
-  const keyOf = ({ name, version }: Pick<Lane, 'name' | 'version'>) => `${name.length}:${name}${version}`;
-  const keys = new Set(definitions.map(keyOf));
-  const served = queues === null ? null : new Set(queues);
-
-  return lane => (served?.has(lane.queue) ?? true) && keys.has(keyOf(lane));
 }
 
 /**

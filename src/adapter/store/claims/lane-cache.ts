@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import { byFirstJob, type FirstJob, type PolledLane } from './polled-lane.ts';
-import type { LanePosition } from '../../sql/dialect.ts';
+import type { Lane, LanePosition } from '../../sql/dialect.ts';
 
 /**
  * Cached lanes (queue + name + version + priority) from which the last claim got as many jobs as it asked for, and the
@@ -46,6 +47,15 @@ export function cacheExpiry(askedAt: Micros, answeredAt: Micros): Micros {
  */
 export function isFresh({ since, until }: LaneCache, now: Micros): boolean {
   return now >= since && now < until;
+}
+
+/** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
+export function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
+  const keyOf = ({ name, version }: Pick<Lane, 'name' | 'version'>) => `${name.length}:${name}${version}`;
+  const keys = new Set(definitions.map(keyOf));
+  const served = queues === null ? null : new Set(queues);
+
+  return lane => (served?.has(lane.queue) ?? true) && keys.has(keyOf(lane));
 }
 
 /**

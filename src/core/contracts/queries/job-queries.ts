@@ -98,6 +98,8 @@ export interface ExecutorSnapshot {
   /** The queues from which it takes jobs; null for all. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number | null;
+  /** The concurrency of each of its queues, whose sum is `concurrency`. Absent if its queues share their slots. */
+  readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** The ids of the recurring jobs that its `@HandleJob` decorators declare. Absent if there are none. */
   readonly schedules?: readonly string[];
   /** How many jobs it is running. */

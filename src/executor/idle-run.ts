@@ -1,0 +1,89 @@
+import type { Duration } from '../core/basics/duration.ts';
+import type { DueLanes } from '../core/contracts/due-lane.ts';
+import type { ClaimAnswer, SettleAnswer } from '../core/contracts/job-store.ts';
+import type { Ended } from './attempts/attempt-events.ts';
+
+/** The options of `Executor.runUntilIdle()`. */
+export interface RunUntilIdleOptions {
+  /**
+   * How long after the call the executor stops claiming jobs. It then shuts down as with `stop()`, which may take
+   * `drainTimeout` + `abortGrace` + 2 s.
+   * @default no limit
+   */
+  readonly timeout?: Duration;
+}
+
+/** The outcomes that `Executor.runUntilIdle()` stored. Snoozed, cancelled and interrupted attempts aren't counted. */
+export interface RunUntilIdleResult {
+  readonly succeeded: number;
+  /** Jobs that failed permanently. */
+  readonly failed: number;
+  /** Attempts that failed and will be retried. */
+  readonly rescheduled: number;
+  /** Whether the call's `timeout` expired before the executor was idle, so that due jobs may be left. */
+  readonly timedOut: boolean;
+}
+
+/** One call of `runUntilIdle()`: it detects when the executor is idle, and counts outcomes. */
+export class IdleRun {
+  readonly #counts = { succeeded: 0, failed: 0, rescheduled: 0 };
+  readonly #idle = new AbortController();
+  readonly #ended = new AbortController();
+  #isTimedOut = false;
+
+  /** Aborted when the executor is idle. It claims nothing after that. */
+  get idle(): AbortSignal {
+    return this.#idle.signal;
+  }
+
+  /** Aborted when the executor should stop, or is stopping. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  get result(): RunUntilIdleResult {
+    return Object.freeze({ ...this.#counts, timedOut: this.#isTimedOut });
+  }
+
+  end(): void {
+    this.#ended.abort();
+  }
+
+  timeOut(): void {
+    this.#isTimedOut = !this.idle.aborted;
+    this.end();
+  }
+
+  /**
+   * Sends a claim. The executor is idle if a poll of all lanes finds nothing, and began after the last outcome was
+   * stored: an earlier one may miss the jobs that this outcome queued, such as dependent jobs.
+   *
+   * @param isBusy whether the executor has attempts that are claimed, running, or whose outcomes aren't stored yet
+   */
+  async claim(lanes: DueLanes, isBusy: boolean, send: () => Promise<ClaimAnswer | null>): Promise<ClaimAnswer | null> {
+    if (this.idle.aborted) {
+      return null;
+    }
+
+    const answer = await send();
+    if (lanes === 'anywhere' && !isBusy && answer?.attempts.length === 0) {
+      this.#idle.abort();
+    }
+
+    return answer;
+  }
+
+  settled({ settlement }: Ended, answer: SettleAnswer): void {
+    const state = answer.answer === 'settled' ? answer.state : null;
+    if (state === 'succeeded' || state === 'failed') {
+      this.#counts[state]++;
+    } else if (state === 'queued' && settlement.outcome === 'rescheduled') {
+      this.#counts.rescheduled++;
+    }
+  }
+
+  /** Call for each attempt that `job.transactional()` has settled. */
+  completed(): void {
+    this.#counts.succeeded++;
+  }
+}
