@@ -3,6 +3,7 @@ import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
+import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
 import { createDashboard } from '../../src/dashboard/index.ts';
@@ -65,6 +66,11 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     for (let round = 0; round < 8; round++) {
       await store.settle((await claim()).map(plain));
       await store.settle((await claim()).map(attempt => succeeded(attempt)));
+    }
+    for (let round = 0; round < 8; round++) {
+      const progress = { value: 100, message: null };
+      const withResult = (attempt: Attempt) => ({ ...plain(attempt), result: '1' });
+      await store.settle((await claim()).map((attempt, n) => ({ ...withResult(attempt), ...(n === 0 && { progress }) })));
     }
     for (const keep of ['job', 'nothing'] as const) {
       await jobs.submit(someSubmissions(3, { keep, queue: keep }));
@@ -149,6 +155,9 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
       scope.attempts('succeeded-2'),
       jobs.admin.find('due-2'),
     ]);
+    for (const count of [1, 100]) {
+      await (jobs.store as Store).results('', Array.from({ length: count }, (_, n) => `succeeded-${n + 1}`));
+    }
     await Promise.all([scope.family('awaiting-2'), scope.whyWaiting('awaiting-2'), scope.whyWaiting('due-402')]);
     for (const id of ['scheduled-1', 'running-3', 'awaiting-4']) await scope.cancel(id, { actor });
     await scope.runNow('scheduled-2', { actor });
