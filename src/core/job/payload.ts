@@ -224,7 +224,11 @@ function refuseEntity(holder: unknown, key: string, value: unknown, path: JsonPa
   refuseLost(holder, key, value, path);
 }
 
-type MaybeEntity = { __meta?: { className?: string; embeddable?: boolean }; getItems?: unknown; owner?: MaybeEntity } | null;
+type MaybeEntity = {
+  __meta?: { className?: string; embeddable?: boolean };
+  getItems?: unknown;
+  owner?: MaybeEntity;
+} | null;
 
 /** Recognizes entities, references and collections of MikroORM 6 and 7, which `core` may not import. */
 function isEntity(value: MaybeEntity | undefined): boolean {
