@@ -74,7 +74,8 @@ function onEveryStore(open: () => Promise<{ jobs: MemoryJobs; em?: undefined }>)
     executors = [];
   });
 
-  const recorder = (definition: JobDefinition<unknown, unknown> = reportFailed) => jobs.handler(definition, job => void handled.push(job));
+  const recorder = (definition: JobDefinition<unknown, unknown> = reportFailed) =>
+    jobs.handler(definition, job => void handled.push(job));
   const failures = () => handled.map(({ failure }) => failure);
   const drain = (definition: typeof report, run: (job: Job) => Promise<void> | void) => {
     return kit.drain({ handlers: [jobs.handler(definition, run), recorder()] });

@@ -25,5 +25,9 @@ export function types(job: JobOf<typeof byId>): void {
   // @ts-expect-error the stored payload is the schema's input, not its output
   defineJob({ name: 'output', schema, onFailure: withDate });
 
+  defineJob({ name: 'result', schema, result: z.number(), onFailure: withText });
+  // @ts-expect-error a result doesn't loosen the check
+  defineJob({ name: 'result', schema, result: z.number(), onFailure: withDate });
+
   expectType<JobFailure | null>()(job.failure);
 }
