@@ -243,6 +243,7 @@ forEachDriver(driver => {
       ...{ cancel_requested_at: null, cancel_reason: null, result_ref: null, failure_reason: null, last_error: null },
       ...{ trace_parent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', trace_state: 'a=1' },
       ...{ recurring_id: null, changed_by: null, revision: 1, finished_at: null, started_at: null, keep: null },
+      ...{ result: null, dedupe_hash: null, dedupe: null, failure: null },
     });
   });
 
