@@ -45,12 +45,13 @@ export const role: Role = {
   },
 
   add: async (cell, ids, flaw) => {
-    const { work, timed } = definitionsOf(cell.library);
+    const { work, timed, withResult } = definitionsOf(cell.library);
     const submissions = ids.map((id, index) => {
       const payload = { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3) };
       const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
       const onInterrupt = index % 2 === 0 && flaw !== 'kills, not repeatable' ? 'requeue' : 'hold';
-      return (flaw === 'hangs' ? timed : work).create({ ...payload, padding }, { id, onInterrupt });
+      const definition = flaw === 'hangs' ? timed : !flaw && index % 3 === 1 ? withResult : work;
+      return definition.create({ ...payload, padding }, { id, onInterrupt });
     });
     await cell.jobs.submit(submissions);
 
@@ -65,7 +66,7 @@ export const role: Role = {
 
   audit: async cell => {
     const jobs = await cell.sql<JobRow>(
-      `select id, state, on_interrupt, attempt_count, attempt_limit from durable_job where name like 'work%'`,
+      `select id, name, state, result, on_interrupt, attempt_count, attempt_limit from durable_job where name like 'work%'`,
     );
     const attempts = await cell.sql<AttemptRow>('select job_id, ordinal, state from durable_job_attempt');
     const effects = await cell.sql<{ item: string; attempt: number }>('select item, attempt from effect');
@@ -86,6 +87,7 @@ export function definitionsOf({ defineJob }: App['library']) {
   return {
     work: defineJob<Payload>()({ name: 'work' }),
     timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s' }),
+    withResult: defineJob<Payload, number>()({ name: 'work.result', result: true }),
   };
 }
 
@@ -101,6 +103,7 @@ async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void
   await delay(seconds * 1000, undefined, { signal: job.signal });
   await job.transactional(async em => {
     await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]);
+    return job.name === 'work.result' ? job.attempt : undefined;
   });
 }
 
@@ -122,7 +125,9 @@ const itemStates: Record<string, ItemState> = {
 
 interface JobRow {
   readonly id: string;
+  readonly name: string;
   readonly state: string;
+  readonly result: string | null;
   readonly on_interrupt: string;
   readonly attempt_count: number;
   readonly attempt_limit: number;
@@ -147,6 +152,7 @@ function violationsOf(job: JobRow, { attempts, effects, starts }: History): stri
   const rules: Record<string, boolean> = {
     [`is ${job.state} with ${effects.length} effects`]: effects.length === (job.state === 'succeeded' ? 1 : 0),
     'has an effect of an attempt that did not succeed': effects.join() === succeeded.join(),
+    'has another result than its effect': (job.result ?? '') === (job.name === 'work.result' ? effects.join() : ''),
     'exceeded maxAttempts': Math.max(starts.length, job.attempt_count) <= job.attempt_limit,
     'ran twice as the same attempt': new Set(starts).size === starts.length,
     'has a start that its history lacks': starts.every(start => attempts.some(({ ordinal }) => ordinal === start)),
