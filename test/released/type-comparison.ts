@@ -40,6 +40,9 @@ export class TypeComparison {
 
   /** One line for each difference that a program would notice. */
   problems(old: Slot, today: Slot, way: Way, where: string): string[] {
+    // What comes back as a function's own type parameter is what the program passed, whatever the constraint.
+    if (way === 'gets' && isOfFunction(old.type) && isOfFunction(today.type)) return [];
+
     const [from, to] = way === 'gets' ? [today, old] : [old, today];
     if (this.#mayBeMissing(from) && !this.#mayBeMissing(to)) {
       return [`${where} ${way === 'gets' ? 'may be undefined' : 'is required'}`];
@@ -226,7 +229,11 @@ export class TypeComparison {
   #mayBeMissing({ type, isOptional }: Slot): boolean {
     const parts = type.isUnion() ? type.types : [type];
 
-    return isOptional === true || parts.some(({ flags }) => flags & (nothing | anything));
+    return isOptional === true || parts.some(part => part.flags & (nothing | anything) || this.#isKnownToBeAnything(part));
+  }
+
+  #isKnownToBeAnything(type: ts.Type): boolean {
+    return (type.flags & ts.TypeFlags.IndexedAccess) !== 0 && (this.#known(type).flags & anything) !== 0;
   }
 
   /** What is known of a type that depends on a type parameter. */
@@ -245,6 +252,10 @@ export class TypeComparison {
 
 function isObject({ flags }: ts.Type): boolean {
   return (flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) !== 0;
+}
+
+function isOfFunction(type: ts.Type): boolean {
+  return type.isTypeParameter() && ts.isFunctionLike(type.symbol?.declarations?.[0]?.parent);
 }
 
 function isInstance(type: ts.Type): boolean {

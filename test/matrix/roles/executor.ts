@@ -83,11 +83,12 @@ export const role: Role = {
   },
 };
 
-export function definitionsOf({ defineJob }: App['library']) {
+export function definitionsOf({ defineJob, NoResultError }: App['library']) {
   return {
     work: defineJob<Payload>()({ name: 'work' }),
     timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s' }),
-    withResult: defineJob<Payload, number>()({ name: 'work.result', result: true }),
+    // The previous release has no results, so its workers leave these jobs to the others.
+    ...(NoResultError && { withResult: defineJob<Payload, number>()({ name: 'work.result', result: true }) }),
   };
 }
 
