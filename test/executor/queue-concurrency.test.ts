@@ -66,7 +66,7 @@ forEachStore(app => {
     await until(() => held.ids.length >= 3);
 
     expect(held.ids).toEqual(['a-0', 'b-0', 'c-0']);
-    expect(claims.some(({ request }) => request.lanes !== undefined)).toBe(app.notifiesLanes);
+    expect(claims.some(({ request }) => request.lanes?.[0]?.queue === 'c')).toBe(app.notifiesLanes);
   });
 
   test('a full queue causes no claims and delays no other queue, and continues when its job ends', async () => {

@@ -6,7 +6,7 @@ import { aborted, latch, turns } from './support/latch.ts';
 
 const work = defineJob<string>()({ name: 'work', onInterrupt: 'requeue' });
 const nothing = { succeeded: 0, failed: 0, rescheduled: 0, timedOut: false };
-const patient = { drainTimeout: '1m', abortGrace: '1m' } as const;
+
 
 forEachStore(app => {
   const stateOf = async (id: string) => (await app.jobs.get(id))?.state;
@@ -95,7 +95,7 @@ forEachStore(app => {
       (expire as () => void)();
       await turns(20);
     });
-    const executor = app.executor([slow], { ...patient, concurrency: 1, retention: { succeeded: '1h' } });
+    const executor = app.executor([slow], { drainTimeout: '1m', concurrency: 1, retention: { succeeded: '1h' } });
 
     expect(await executor.runUntilIdle({ timeout: 7_654_321 })).toEqual({ ...nothing, succeeded: 1, timedOut: true });
     expect(await Promise.all(['old', 'slow', 'left'].map(stateOf))).toEqual([undefined, 'succeeded', 'queued']);
@@ -105,7 +105,7 @@ forEachStore(app => {
     const began = latch();
     await app.jobs.submit(work.create('ok', { id: 'endless' }));
     const endless = app.jobs.handler(work, job => (began.open(), aborted(job.signal)));
-    const executor = app.executor([endless], { abortGrace: '1m' });
+    const executor = app.executor([endless]);
     const running = executor.runUntilIdle();
     await began.opened;
 

@@ -1,6 +1,6 @@
 // Types of `defineJob.withDefaults` and of the executor's options. Compiled by both type checks, never run.
 import { z } from 'zod';
-import { defineJob, type Jobs, type RunUntilIdleResult } from '../../src/index.ts';
+import { defineJob, type JobResult, type Jobs, type RunUntilIdleResult } from '../../src/index.ts';
 import type { SameType } from './same-type.ts';
 
 export const defineAppJob = defineJob.withDefaults({ onInterrupt: 'requeue' }).withDefaults({ queue: 'mail' });
@@ -10,6 +10,9 @@ export function definitions(): void {
   const failed = defineAppJob<{ id: string }>()({ name: 'failed' });
   const checked = defineAppJob({ name: 'checked', schema: z.object({ id: z.string() }), onFailure: failed });
   void (true satisfies SameType<typeof checked.name, 'checked'>);
+
+  const counted = defineAppJob<null, { count: number }>()({ name: 'counted', result: true });
+  void (true satisfies SameType<JobResult<typeof counted>['count'], number>);
 
   // @ts-expect-error the payload type is kept
   checked.create({ id: 5 });

@@ -121,11 +121,7 @@ export class CrashIsolation {
       }
       return answer;
     }
-
-    // Released jobs are due, even if the store left their queue out of `nextDueAt` because they filled its slots.
-    const nextDueAt = attempts.length < answer.attempts.length ? this.#parts.clock.now() : answer.nextDueAt;
-    const admitted = { ...answer, attempts, nextDueAt };
-    return attempts.length === 0 && request.lanes === undefined ? this.#afterSkipping(admitted) : admitted;
+    return attempts.length === 0 && request.lanes === undefined ? this.#afterSkipping(answer) : { ...answer, attempts };
   }
 
   #maxSuspicion(isBusy: boolean): Suspicion {

@@ -39,7 +39,7 @@ function declareWith(declare: (app: App) => void, open: (clock: ManualClock) => 
   let opened: Opened;
   const app = {
     executor(handlers, options) {
-      executors.push(app.jobs.executor({ handlers, pollInterval: '1d', drainTimeout: 0, abortGrace: 0, ...options }));
+      executors.push(app.jobs.executor({ handlers, pollInterval: '1d', drainTimeout: 0, abortGrace: '1m', ...options }));
       return executors.at(-1)!;
     },
   } as App;

@@ -36,13 +36,7 @@ export const role: Role = {
   },
   exemptions: { 'statement_timeout below one batch': 'its batches are no larger than its concurrency' },
 
-  create: app => {
-    const definitions = Object.values(definitionsOf(app.library));
-    const handlers = definitions.map(each => app.jobs.handler(each, job => handle(app, job)));
-    const idle = app.jobs.handler(app.library.defineJob()({ name: 'idle', onInterrupt: 'requeue' }), () => {});
-
-    return app.jobs.executor({ handlers: [...handlers, idle] });
-  },
+  create: app => app.jobs.executor({ handlers: handlersOf(app) }),
 
   add: async (cell, ids, flaw) => {
     const { work, timed, withResult } = definitionsOf(cell.library);
@@ -90,6 +84,13 @@ export function definitionsOf({ defineJob, NoResultError }: App['library']) {
     // The previous release has no results, so its workers leave these jobs to the others.
     ...(NoResultError && { withResult: defineJob<Payload, number>()({ name: 'work.result', result: true }) }),
   };
+}
+
+export function handlersOf(app: App) {
+  const definitions = Object.values(definitionsOf(app.library));
+  const idle = app.jobs.handler(app.library.defineJob()({ name: 'idle', onInterrupt: 'requeue' }), () => {});
+
+  return [...definitions.map(each => app.jobs.handler(each, job => handle(app, job))), idle];
 }
 
 async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
