@@ -34,7 +34,9 @@ forEachStore(app => {
     const [running, most] = [{ a: 0, b: 0, c: 0 }, { a: 0, b: 0, c: 0 }]; // prettier-ignore
     const retried = defineJob<'a' | 'b' | 'c'>()({ name: 'retried', retry: { base: 0 } });
     const each = (count: number) =>
-      (['a', 'b', 'c'] as const).flatMap(queue => Array.from({ length: count }, () => retried.create(queue, { queue })));
+      (['a', 'b', 'c'] as const).flatMap(queue =>
+        Array.from({ length: count }, () => retried.create(queue, { queue })),
+      );
     let done = 0;
     const handler = app.jobs.handler(retried, async ({ payload: queue, attempt }) => {
       most[queue] = Math.max(most[queue], ++running[queue]);

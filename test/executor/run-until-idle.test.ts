@@ -7,7 +7,6 @@ import { aborted, latch, turns } from './support/latch.ts';
 const work = defineJob<string>()({ name: 'work', onInterrupt: 'requeue' });
 const nothing = { succeeded: 0, failed: 0, rescheduled: 0, timedOut: false };
 
-
 forEachStore(app => {
   const stateOf = async (id: string) => (await app.jobs.get(id))?.state;
   const handler = () =>

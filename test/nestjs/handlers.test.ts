@@ -44,24 +44,27 @@ test('jobs run from the start of the application to its end, and use the injecte
   expect(process.listenerCount('SIGTERM')).toBe(0);
 });
 
-test.each([false, true])("a method's return value is the job's result, with `transactional: %s`", async transactional => {
-  const double = defineJob<string | null, { n: number }>()({ name: `double-${transactional}`, result: true });
-  class Doubler {
-    async run(job: JobOf<typeof double>): Promise<{ n: number }> {
-      return { n: job.payload === null ? 1 : 2 * (await job.resultOf(double, job.payload)).n };
+test.each([false, true])(
+  "a method's return value is the job's result, with `transactional: %s`",
+  async transactional => {
+    const double = defineJob<string | null, { n: number }>()({ name: `double-${transactional}`, result: true });
+    class Doubler {
+      async run(job: JobOf<typeof double>): Promise<{ n: number }> {
+        return { n: job.payload === null ? 1 : 2 * (await job.resultOf(double, job.payload)).n };
+      }
     }
-  }
-  decorate(Doubler, 'run', HandleJob(double, { transactional }));
-  const module = await shop.compile({ providers: [Doubler] });
-  const jobs = module.get(Jobs);
-  const parent = double.create(null);
-  const child = double.create(parent.id, { after: [parent] });
-  await jobs.submit([parent, child]);
+    decorate(Doubler, 'run', HandleJob(double, { transactional }));
+    const module = await shop.compile({ providers: [Doubler] });
+    const jobs = module.get(Jobs);
+    const parent = double.create(null);
+    const child = double.create(parent.id, { after: [parent] });
+    await jobs.submit([parent, child]);
 
-  await testJobs(jobs).drain({ handlers: handlersOf(module) });
+    await testJobs(jobs).drain({ handlers: handlersOf(module) });
 
-  expect(await jobs.wait(double, child.id, { timeout: '30s' })).toEqual({ n: 2 });
-});
+    expect(await jobs.wait(double, child.id, { timeout: '30s' })).toEqual({ n: 2 });
+  },
+);
 
 test('several executors share the handlers, each for its queues', async () => {
   const executor = [{ queues: ['mail'], concurrency: 3 }, { queues: ['default'] }];

@@ -11,8 +11,8 @@ export function definitions(): void {
   const checked = defineAppJob({ name: 'checked', schema: z.object({ id: z.string() }), onFailure: failed });
   void (true satisfies SameType<typeof checked.name, 'checked'>);
 
-  const counted = defineAppJob<null, { count: number }>()({ name: 'counted', result: true });
-  void (true satisfies SameType<JobResult<typeof counted>['count'], number>);
+  const _counted = defineAppJob<null, { count: number }>()({ name: 'counted', result: true });
+  void (true satisfies SameType<JobResult<typeof _counted>['count'], number>);
 
   // @ts-expect-error the payload type is kept
   checked.create({ id: 5 });

@@ -152,7 +152,10 @@ function checkedBoolean(option: string, value: unknown): boolean {
   return value;
 }
 
-function slotsOf({ concurrency, queues }: ExecutorOptions): Pick<ResolvedExecutorOptions, 'concurrency' | 'queues' | 'queueConcurrency'> {
+function slotsOf({
+  concurrency,
+  queues,
+}: ExecutorOptions): Pick<ResolvedExecutorOptions, 'concurrency' | 'queues' | 'queueConcurrency'> {
   if (!isQueueConcurrency(queues)) {
     return {
       concurrency: checkedInteger('concurrency', concurrency ?? 10, 1, maxConcurrency),

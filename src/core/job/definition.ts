@@ -60,8 +60,13 @@ export interface JobDefinition<Input, Output, Name extends string = string> {
 }
 
 /** A job type whose handler returns a `Returned`, which is stored as JSON and read as a `Result`. */
-export interface JobDefinitionWithResult<Input, Output, Returned, Result, Name extends string = string>
-  extends JobDefinition<Input, Output, Name> {
+export interface JobDefinitionWithResult<
+  Input,
+  Output,
+  Returned,
+  Result,
+  Name extends string = string,
+> extends JobDefinition<Input, Output, Name> {
   /** The `result` option. */
   readonly result: ResultOption;
   /** Carries the result types; absent at run time. */
@@ -219,10 +224,7 @@ const knownOptions: ReadonlyArray<keyof GivenOptions> = [
   'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure',
 ]; // prettier-ignore
 
-function definitionOf(
-  options: GivenOptions,
-  schema: StandardSchema | undefined,
-): JobDefinition<unknown, unknown> {
+function definitionOf(options: GivenOptions, schema: StandardSchema | undefined): JobDefinition<unknown, unknown> {
   const defaults = defaultsOf(options);
   const make = (text: string, given: SubmissionOptions & Identity = {}, payload?: unknown): Submission => {
     const submission = createSubmission(defaults, text, given, systemClock.now());

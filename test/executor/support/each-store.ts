@@ -39,7 +39,9 @@ function declareWith(declare: (app: App) => void, open: (clock: ManualClock) => 
   let opened: Opened;
   const app = {
     executor(handlers, options) {
-      executors.push(app.jobs.executor({ handlers, pollInterval: '1d', drainTimeout: 0, abortGrace: '1m', ...options }));
+      executors.push(
+        app.jobs.executor({ handlers, pollInterval: '1d', drainTimeout: 0, abortGrace: '1m', ...options }),
+      );
       return executors.at(-1)!;
     },
   } as App;
