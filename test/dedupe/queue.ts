@@ -1,5 +1,6 @@
 import { beforeEach, describe } from '@jest/globals';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
+import type { MergingStore } from '../../src/core/contracts/store.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../src/core/job/dedupe.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
@@ -29,6 +30,7 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
   readonly log: Log;
   readonly kit: TestKit<unknown>;
   readonly events: JobsEvent[] = [];
+  readonly clock = { now: () => this.kit.clock.now.getTime() * 1000 };
   readonly #executor = anExecutor();
 
   private constructor(jobs: J, log: Log) {
@@ -48,6 +50,11 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
 
   static on(orm: TestOrm): Promise<Queue<Jobs>> {
     return Queue.of(logger => new Jobs({ orm, logger, notifications: false }) as Jobs);
+  }
+
+  /** What an executor does in each maintenance turn. */
+  async sweep(): Promise<void> {
+    await (this.jobs.store as Partial<MergingStore>).merge?.();
   }
 
   /** The time `ms` from now. */

@@ -1,7 +1,9 @@
 import { expect } from '@jest/globals';
 import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
+import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
+import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
@@ -9,6 +11,7 @@ import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts'
 import { createDashboard } from '../../src/dashboard/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
+import { commitUnmerged } from '../dedupe/unmerged.ts';
 import { latch } from '../executor/support/latch.ts';
 import type { Log } from '../executor/support/log.ts';
 import { aMessage } from '../relay/world.ts';
@@ -103,6 +106,22 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await store.settle([ended(first!, 'failed')]);
     await store.retire('reports');
     await store.recover(rest, { requeue: 'never', reason: 'shutdown' });
+  },
+
+  async 'dedupe keys'({ orm, jobs }) {
+    const { store } = jobs;
+    const change = (key: string) => sendMail.create({}, { queue: 'pages', dedupe: { key, replace: true } });
+    const keys = ['a', 'b', 'c'];
+
+    await jobs.submit([change('a'), sendMail.create({}, { queue: 'pages', dedupe: { key: 'active' } })]);
+    // PostgreSQL changes to a generic plan after five executions.
+    for (let round = 0; round < 8; round++) await jobs.submit([...keys, ...keys].map(change));
+    const { attempts } = await store.claim(aClaim({ queues: ['pages'] }));
+    const { job } = await jobs.submit(change('a'));
+    await jobs.whyWaiting(job.id);
+    await store.settle(attempts.map(attempt => succeeded(attempt)));
+    await commitUnmerged(orm, systemClock, keys.map(change));
+    await (store as unknown as MergingStore).merge();
   },
 
   async 'a capped queue'({ jobs }) {

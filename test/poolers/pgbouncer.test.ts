@@ -71,6 +71,23 @@ if (drivers.includes('postgresql')) {
       }
     });
 
+    test('simultaneous merges of a dedupe key leave one job, and no lock or setting on a server connection', async () => {
+      const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+      const change = () => step.create({}, { queue: 'merged', dedupe: { key: 'a', replace: true } });
+
+      await Promise.all(Array.from({ length: 8 }, () => jobs.submit(change())));
+      // On an overloaded machine, one of those merges may have timed out.
+      const { job } = await jobs.submit(change());
+
+      expect(await jobs.listByKey(step, 'a')).toMatchObject([{ id: job.id, state: 'queued' }]);
+      const leftovers = `
+        select current_setting('lock_timeout') as timeout, count(*)::int as locks from pg_locks
+        where locktype = 'advisory' and database = (select oid from pg_database where datname = current_database())
+      `;
+      expect(await orm.em.fork().execute(leftovers)).toEqual([{ timeout: '0', locks: 0 }]);
+      await jobs.cancel(job.id);
+    });
+
     test('a connection string that bypasses the pooler makes jobs start immediately', async () => {
       const url = new URL(postgresUrl());
       url.pathname = `/${dbNameOf(direct)}`;

@@ -1,3 +1,4 @@
+import { spawnNode } from '../../support/child.ts';
 import type { Fault } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
 import { check, expectAlarm, expectProgress, expectSign, expectStop, stopLimit } from '../harness/invariants.ts';
@@ -20,6 +21,24 @@ export const faults: Fault[] = [
       await expectAlarm(cell, 0);
       await cell.spawn();
       await expectSign(cell, 'takeover');
+    },
+  },
+  {
+    name: 'SIGKILL between a commit and its merge',
+    exemption: role => (role.name === 'executor' ? null : 'only jobs have a dedupe key'),
+    run: async cell => {
+      // The worst moment is right after a maintenance turn.
+      await cell.spawn();
+      await cell.pass(1);
+      const setup = [cell.database.name, cell.instance.adminAddress, String(cell.now)];
+      const producer = spawnNode('test/matrix/worker/producer.ts', setup);
+      await producer.exited;
+      const unmerged = await cell.sql(`select id from durable_job where state = 'awaiting'`);
+      if (unmerged.length !== 2) throw new Error(`The producer left ${unmerged.length} jobs. ${producer.stderr()}`);
+
+      await cell.until("Progress: the job doesn't start within a minute", 60, () => cell.starts.length > 0, 1);
+      await cell.pass(10);
+      check('Safety', cell.starts.length === 1 ? [] : [`${cell.starts.length} jobs of the key started`]);
     },
   },
   {

@@ -1,0 +1,93 @@
+import { expect, test } from '@jest/globals';
+import { IsolationLevel } from '@mikro-orm/core';
+import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
+import type { MergingStore } from '../../src/core/contracts/store.ts';
+import { defineJob } from '../../src/core/job/definition.ts';
+import { turns } from '../executor/support/latch.ts';
+import { World } from '../executor/support/world.ts';
+import { randomNumbers } from '../support/random.ts';
+import { until } from '../support/until.ts';
+
+const reindex = defineJob<{ key: string }>()({ name: 'page.reindex', maxAttempts: 100, retry: { base: 1, cap: 1 } });
+const keys = Array.from({ length: 25 }, (_, index) => `page-${index}`);
+const rollback = new Error('roll back');
+
+test.each([
+  [IsolationLevel.READ_COMMITTED, 1],
+  [IsolationLevel.REPEATABLE_READ, 2],
+  [IsolationLevel.SERIALIZABLE, 3],
+])('at %s, no committed change is missed and runs of a key never overlap (seed %i)', async (isolationLevel, seed) => {
+  const first = await World.open('postgresql');
+  const worlds = [first, await first.another()];
+  const random = randomNumbers(seed);
+  const execute = (statement: string, values: unknown[] = []) => first.orm.em.fork().execute(statement, values);
+  const changesOf = async (key: string) => (await execute('select 1 from change where key = ?', [key])).length;
+  await execute('create table change (key text not null)');
+
+  const running = new Set<string>();
+  const overlaps: string[] = [];
+  const seen = new Map<string, number>();
+  const executors = worlds.map(({ jobs }) => {
+    const handler = jobs.handler(reindex, async job => {
+      const { key } = job.payload;
+      const fate = random();
+      if (running.has(key)) overlaps.push(key);
+      running.add(key);
+      const changes = await changesOf(key);
+      await turns(Math.floor(random() * 20));
+      running.delete(key);
+
+      if (fate < 0.15) throw new Error('try again');
+      if (fate < 0.25) throw new SnoozeError(1);
+      seen.set(key, changes);
+      if (fate < 0.35) throw new PermanentError('give up');
+      if (fate < 0.6) await job.transactional(async () => {});
+    });
+    return jobs.executor({ handlers: [handler], concurrency: 4, lease: '1h', maintenanceInterval: '1h' });
+  });
+
+  const change = async (key: string) => {
+    const { orm, jobs } = worlds[Math.floor(random() * 2)]!;
+    const dedupe = { key, while: 'waiting', replace: random() < 0.5 } as const;
+    const [keep, isRolledBack] = [random() < 0.5 ? 'nothing' : 'everything', random() < 0.2] as const;
+    await turns(Math.floor(random() * 100));
+
+    const committed = orm.em.fork().transactional(
+      async em => {
+        await em.execute('insert into change (key) values (?)', [key]);
+        await jobs.stage(em, reindex.create({ key }, { dedupe, keep }));
+        if (isRolledBack) throw rollback;
+      },
+      { isolationLevel },
+    );
+    await committed.catch((error: { readonly code?: string }) => {
+      // At this level, any concurrent stage() may fail to serialize, which is one more rollback.
+      const mayFail = isolationLevel === IsolationLevel.SERIALIZABLE && error.code === '40001';
+      if (error !== rollback && !mayFail) throw error;
+    });
+  };
+
+  try {
+    await Promise.all(executors.map(executor => executor.start()));
+    for (const key of keys) {
+      await Promise.all(Array.from({ length: 3 }, () => change(key).then(() => change(key))));
+    }
+    // On an overloaded machine, a merge may time out. Any other job that stays awaiting is stranded.
+    const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_committed_failed').length > 0);
+    await until(async () => {
+      if (hasTimedOut()) await (first.jobs.store as unknown as MergingStore).merge();
+      return (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0;
+    });
+
+    for (const key of keys) {
+      expect([key, seen.get(key) ?? 0]).toEqual([key, await changesOf(key)]);
+    }
+    expect(overlaps).toEqual([]);
+    const logged = worlds.flatMap(({ log }) => log.entries);
+    expect(logged.filter(({ event }) => event === 'attempt_lost')).toEqual([]);
+    expect(logged.filter(({ event, error }) => /^merge/.test(event) && !/lock timeout/.test(String(error)))).toEqual([]);
+  } finally {
+    await Promise.all(executors.map(executor => executor.stop()));
+    await first.close();
+  }
+});
