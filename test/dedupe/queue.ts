@@ -1,6 +1,5 @@
 import { beforeEach, describe } from '@jest/globals';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
-import type { MergingStore } from '../../src/core/contracts/store.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../src/core/job/dedupe.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
@@ -54,7 +53,7 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
 
   /** What an executor does in each maintenance turn. */
   async sweep(): Promise<void> {
-    await (this.jobs.store as Partial<MergingStore>).merge?.();
+    await this.jobs.store.recoverLapsed(10);
   }
 
   /** The time `ms` from now. */

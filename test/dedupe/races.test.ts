@@ -111,7 +111,7 @@ describe('on postgresql', () => {
       await q.sweep();
 
       expect([await q.ofKey(), await q.ofKey('page-2')]).toEqual([['awaiting:1', 'awaiting:2'], ['queued:1']]);
-      expect(q.log.troubles).toEqual(['merge_committed_failed']);
+      expect(q.log.troubles).toEqual(['merge_failed']);
       const timeout = await frozen.run(sql`select current_setting('idle_in_transaction_session_timeout') as timeout`);
       expect(timeout).toEqual([{ timeout: '15s' }]);
 

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
@@ -73,9 +72,9 @@ test.each([
       await Promise.all(Array.from({ length: 3 }, () => change(key).then(() => change(key))));
     }
     // On an overloaded machine, a merge may time out. Any other job that stays awaiting is stranded.
-    const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_committed_failed').length > 0);
+    const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_failed').length > 0);
     await until(async () => {
-      if (hasTimedOut()) await (first.jobs.store as unknown as MergingStore).merge();
+      if (hasTimedOut()) await first.jobs.store.recoverLapsed(10);
       return (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0;
     });
 
@@ -85,7 +84,7 @@ test.each([
     expect(overlaps).toEqual([]);
     const logged = worlds.flatMap(({ log }) => log.entries);
     expect(logged.filter(({ event }) => event === 'attempt_lost')).toEqual([]);
-    expect(logged.filter(({ event, error }) => /^merge/.test(event) && !/lock timeout/.test(String(error)))).toEqual([]);
+    expect(logged.filter(({ event, error }) => event === 'merge_failed' && !/lock timeout/.test(String(error)))).toEqual([]);
   } finally {
     await Promise.all(executors.map(executor => executor.stop()));
     await first.close();

@@ -139,7 +139,7 @@ forEachDriver(driver => {
     expect(await q.ofKey()).toEqual(['running:1', 'awaiting:3']);
   });
 
-  test('the sweep is one query while every awaiting job is behind a started one', async () => {
+  test('crash recovery is one query while every awaiting job is behind a started one', async () => {
     await q.running(1, waiting);
     await q.submit(2, waiting);
     statements.length = 0;

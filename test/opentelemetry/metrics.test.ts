@@ -73,6 +73,18 @@ forEachDriver(driver => {
     expect(after['mikro_orm_jobs.wait.duration']).toEqual([{ attributes: { ...system, 'messaging.destination.name': 'work' }, value: 2 }]);
   }); // prettier-ignore
 
+  test('jobs that are merged into another are counted', async () => {
+    const recording = new Recording();
+
+    await jobs.submit([1, 2, 3].map(() => later.create({}, { dedupe: { key: 'all', while: 'waiting' } })));
+    const recorded = await recording.metrics();
+    await recording.end();
+
+    expect(recorded['mikro_orm_jobs.merged']).toEqual([
+      { attributes: { ...system, 'messaging.destination.name': 'later' }, value: 2 },
+    ]);
+  });
+
   test('jobs run normally without an SDK, and with one that throws', async () => {
     const heard = new EventRecorder(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(work, () => 'done')], lease: false });

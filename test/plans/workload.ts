@@ -3,7 +3,6 @@ import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
@@ -121,7 +120,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await jobs.whyWaiting(job.id);
     await store.settle(attempts.map(attempt => succeeded(attempt)));
     await commitUnmerged(orm, systemClock, keys.map(change));
-    await (store as unknown as MergingStore).merge();
+    await store.recoverLapsed(10);
   },
 
   async 'a capped queue'({ jobs }) {

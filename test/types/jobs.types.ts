@@ -6,6 +6,7 @@ import {
   type CancelAnswer,
   type Clock,
   type Control,
+  type Dedupe,
   type JobCounts,
   type JobDetails,
   type JobFamily,
@@ -59,6 +60,22 @@ export function making(clock: Clock, logger: Logger): void {
   new Jobs({ orm: pgOrm, schema: 'jobs' });
   // @ts-expect-error no duration
   new Jobs({ orm: pgOrm, connectionTimeout: 'soon' });
+}
+
+export async function deduplicating(): Promise<void> {
+  const payload = { id: 1 };
+  sendInvoiceV1.create(payload, { dedupe: { key: 'a' } });
+  sendInvoiceV1.create(payload, { delay: '30s', dedupe: { key: 'a', while: 'waiting', replace: true, maxDelay: '5m' } });
+  // @ts-expect-error no key
+  sendInvoiceV1.create(payload, { dedupe: { replace: true } });
+  // @ts-expect-error an unknown mode
+  sendInvoiceV1.create(payload, { dedupe: { key: 'a', while: 'queued' } });
+
+  const found = await jobs().scope('acme').in(pgOrm.em).listByKey(sendInvoice, 'a');
+  expectType<JobSnapshot[]>()(found);
+  expectType<Dedupe | undefined>()(found[0]!.dedupe);
+  // @ts-expect-error a definition, not its name
+  await jobs().listByKey('invoice.send', 'a');
 }
 
 export async function staging(sqliteEm: SqliteEntityManager): Promise<void> {

@@ -4,8 +4,8 @@ import type { ExecutorRegistration, RecoverLapsedAnswer, RenewAnswer } from '../
 import type { Micros } from '../../core/basics/time.ts';
 import { toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
+import { crashSigns } from '../sql/attempts/crash-signs.ts';
 import {
-  anyLeaseExpired,
   deleteExecutors,
   insertExecutor,
   expireExecutors,
@@ -19,6 +19,12 @@ import { orphanedJobs, runningJobs } from '../sql/attempts/running-jobs.ts';
 
 /** The row limit for reading one executor's running attempts, set far above any real concurrency. */
 const maxHeld = 100_000;
+
+interface Lapse extends Omit<RecoverLapsedAnswer, 'recovered'> {
+  readonly orphans: RunningAttempt[];
+  /** Whether the merge of a `dedupe` key was lost. The same query finds that out, to save an idle executor a statement. */
+  readonly hasUnmergedKeys: boolean;
+}
 
 /** Stores the registered executors and their leases. An executor that doesn't renew its lease counts as dead. */
 export class ExecutorRegistry {
@@ -72,14 +78,13 @@ export class ExecutorRegistry {
    * Marks executors with an expired lease as dead, reporting each to exactly one caller, and finds the attempts that
    * dead or stopped executors left running.
    */
-  async lapse(
-    limit: number,
-    horizon?: Micros,
-  ): Promise<Omit<RecoverLapsedAnswer, 'recovered'> & { readonly orphans: RunningAttempt[] }> {
+  async lapse(limit: number, horizon?: Micros): Promise<Lapse> {
     const { read, tables, write } = this.#session;
     const now = this.#clock.now();
-    if ((await read(anyLeaseExpired(tables, Math.max(horizon ?? now, now)))).length === 0) {
-      return { lapsed: [], orphans: [] };
+    const [signs] = await read(crashSigns(tables, Math.max(horizon ?? now, now)));
+    const hasUnmergedKeys = Boolean(signs!.has_unmerged);
+    if (!signs!.has_lapsed) {
+      return { lapsed: [], orphans: [], hasUnmergedKeys };
     }
 
     const lapsed = await write(expireExecutors(tables, now));
@@ -88,6 +93,7 @@ export class ExecutorRegistry {
     return {
       lapsed: lapsed.map(row => row.id as string),
       orphans: orphans.map(toRunningAttempt),
+      hasUnmergedKeys,
       ...(next && { nextLapseAt: Number(next.lease_until) }),
     };
   }

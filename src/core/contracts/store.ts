@@ -70,7 +70,7 @@ export type JobLister = Pick<Store, 'list' | 'search' | 'searchBriefly'>;
 
 /** A store that merges `dedupe` keys after the commit, so that a crash can come in between. */
 export interface MergingStore {
-  /** Merges the keys whose merge failed or never ran. Sends one cheap query if there are none. */
+  /** Merges the keys whose merge failed or never ran, as `recoverLapsed()` also does. Never rejects. */
   merge(): Promise<void>;
 }
 

@@ -6,7 +6,6 @@ import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts
 import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
-import type { MergingStore } from '../../core/contracts/store.ts';
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
@@ -29,7 +28,7 @@ import { UnservedWarning } from './unserved-warning.ts';
 const lapseSlackMs = 50;
 
 export interface BackgroundTasksParts {
-  readonly store: JobStore & Partial<JobQueries & MergingStore>;
+  readonly store: JobStore & Partial<JobQueries>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
@@ -100,7 +99,6 @@ export class BackgroundTasks {
     return [
       { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed() },
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
-      { name: 'merge', every: 1, run: async () => store.merge?.() },
       { name: 'fire', every: 1, run: () => this.#maintainSchedules() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
       { name: 'prune', every: 1, run: mayContinue => pruner.run(mayContinue) },

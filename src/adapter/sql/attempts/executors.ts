@@ -97,9 +97,8 @@ export function deleteExecutors(t: Tables, before: Micros, limit: number): State
 }
 
 /**
- * Whether a lease has expired or a running job has no active executor. Crash recovery runs only this query while all is
- * healthy. The second test avoids `exists`, in which PostgreSQL drops the `order by` and then scans the whole job
- * table.
+ * Whether a lease has expired or a running job has no active executor. The second test avoids `exists`, in which
+ * PostgreSQL drops the `order by` and then scans the whole job table.
  */
 export function anyLeaseExpired(t: Tables, now: Micros): Statement {
   return sql`

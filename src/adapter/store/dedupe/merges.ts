@@ -1,11 +1,11 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { dateOf } from '../../../core/basics/time.ts';
+import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
 import { resolvedBy } from '../../../core/events/emit-job-events.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { dueLanesOf } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import { isLockTimeout, isRowRejected, isUniqueViolation } from '../../sql/database-errors.ts';
-import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
 import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { TransitionDeps } from '../store-deps.ts';
@@ -40,36 +40,36 @@ export class Merges {
    * @param released the hashes of keys whose holder has finished. Most have no awaiting job, so that is read first.
    */
   async afterCommit(unmerged: readonly string[], released: readonly string[]): Promise<void> {
-    const errors: unknown[] = [];
     try {
       const hashes = [...unmerged];
       for (const slice of slicesOf(released, pageSize)) {
         hashes.push(...(await this.#readHashes(awaitedKeys(this.#deps.session.tables, slice))));
       }
-      errors.push(...(await this.#mergeAll(hashes)));
+      this.#logFirst(await this.#mergeAll(hashes));
     } catch (error) {
-      errors.push(error);
-    }
-
-    if (errors.length > 0) {
-      this.#deps.logger.warn(
-        { event: 'merge_committed_failed', error: errors[0] },
-        'could not merge the jobs of a dedupe key after a commit; the next maintenance run will merge them',
-      );
+      this.#logFirst([error]);
     }
   }
 
-  /** Merges every key that needs it, except those that are locked. */
+  /** Merges every key that needs it, except those that are locked. Never rejects. */
   async sweep(): Promise<void> {
-    const errors: unknown[] = [];
-    let page: string[] = [];
-    do {
-      page = await this.#readHashes(unmergedKeys(this.#deps.session.tables, page.at(-1) ?? '', pageSize));
-      errors.push(...(await this.#mergeAll(page)).filter(error => !isLockTimeout(error)));
-    } while (page.length === pageSize);
+    try {
+      let page: string[] = [];
+      do {
+        page = await this.#readHashes(unmergedKeys(this.#deps.session.tables, page.at(-1) ?? '', pageSize));
+        this.#logFirst((await this.#mergeAll(page)).filter(error => !isLockTimeout(error)));
+      } while (page.length === pageSize);
+    } catch (error) {
+      this.#logFirst([error]);
+    }
+  }
 
+  #logFirst(errors: readonly unknown[]): void {
     if (errors.length > 0) {
-      throw errors[0];
+      this.#deps.logger.warn(
+        { event: 'merge_failed', error: errors[0] },
+        'could not merge the jobs of a dedupe key; the next maintenance run will merge them',
+      );
     }
   }
 
