@@ -254,7 +254,7 @@ describe('limits', () => {
     [{ queues: ['a'] }, 'queues', 'Unknown option `queues`. Did you mean `queue`?'],
     [{ uniquekey: 'a' }, 'uniquekey', 'Unknown option `uniquekey`. Did you mean `uniqueKey`?'],
     [{ retry: { jitetr: 0 } }, 'retry.jitetr', 'Unknown option `retry.jitetr`. Did you mean `retry.jitter`?'],
-    [{ retry: { jobId: 'a' } }, 'retry.jobId', 'Unknown option `retry.jobId`. Valid options: `base`, `factor`, `cap`, `jitter`, `lifetime`.'],
+    [{ retry: { jobId: 'a' } }, 'retry.jobId', 'Unknown option `retry.jobId`. Valid options: `base`, `factor`, `cap`, `jitter`, `lifetime`, `timeouts`.'],
   ])('the message names the fix: %#', (options, field, message) => {
     expect(() => create(options)).toThrow(expect.objectContaining({ code: 'INVALID_SUBMISSION', field, message }));
   }); // prettier-ignore

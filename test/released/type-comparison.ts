@@ -73,10 +73,13 @@ export class TypeComparison {
     const differences = (old: ts.Type, today: ts.Type) => this.#ofMembers(old, today, way, where);
     // A program that no longer gets `null` has nothing to change; one that compares with a text that is gone doesn't compile.
     const isGone = (type: ts.Type) => way === 'gives' || type.isStringLiteral() || isObject(type);
+    // `Duration` may gain spellings: a program can't enumerate its patterns. It is recognized by them, as `| undefined` drops an alias.
+    const isDuration = (type: ts.Type) => this.#text(type).startsWith('`${number}');
+    const added = before.some(isDuration) ? now.filter(type => !isDuration(type)) : now;
 
     return [
       ...before.filter(isGone).flatMap(old => this.#least(now, today => differences(old, today), old, `${where} is no longer`)),
-      ...(mayGrow ? [] : now.flatMap(today => this.#least(before, old => differences(old, today), today, `${where} may also be`))),
+      ...(mayGrow ? [] : added.flatMap(today => this.#least(before, old => differences(old, today), today, `${where} may also be`))),
     ];
   } // prettier-ignore
 
