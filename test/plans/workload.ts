@@ -7,6 +7,7 @@ import { defineJob } from '../../src/core/job/definition.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/declared-schedule.ts';
 import { createDashboard } from '../../src/dashboard/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
@@ -155,7 +156,8 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
       if (count % 5 === 2) await job.transactional(async () => {});
       if (count % 5 === 3) throw new Error('try again');
     });
-    const executor = jobs.executor({ handlers: [handler], maintenanceInterval: '1s' });
+    const declared = declaredSchedule(sendMail, {}, { every: '365d' }, 0);
+    const executor = jobs.executor({ handlers: [withSchedule(handler, declared)], maintenanceInterval: '1s' });
 
     await executor.start();
     // The warning is the last part of a maintenance turn.
@@ -164,6 +166,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     const stopped = executor.stop();
     stopping.open();
     await stopped;
+    await jobs.scope('acme').recurring.replaceAll({});
   },
 
   async 'single jobs'({ jobs }) {

@@ -1,13 +1,18 @@
-import type { ItemState } from '../contracts.ts';
+import { declaredSchedule, withSchedule } from '../../../src/core/recurring/declared-schedule.ts';
+import type { ItemState, Role } from '../contracts.ts';
 import { besideJobs } from '../harness/beside-jobs.ts';
 import type { Cell } from '../harness/cell.ts';
+import { handlersOf } from './executor.ts';
 
 const write = { verb: 'insert', table: 'durable_job' } as const;
 const edits = [`cron = 'now and then'`, `time_zone = 'Nowhere/Land'`, `metadata = '{not json'`];
 const minute = 60_000;
 
-/** An item is a recurring job with one occurrence, three seconds from now. One more, the clock, must keep firing every minute. */
-export const role = besideJobs({
+/**
+ * An item is a recurring job with one occurrence, three seconds from now. Two more must keep firing every minute: the clock, and
+ * an interval that the executor declares.
+ */
+const scheduler = besideJobs({
   name: 'scheduler',
   capacity: 100,
   latency: 90,
@@ -39,7 +44,7 @@ export const role = besideJobs({
     return new Map(
       schedules.map(({ id, next_fire_at, last_fire_at }): [string, ItemState] => {
         const isOnTime = Math.abs(Number(next_fire_at) / 1000 - cell.now) <= minute;
-        return [id, (id === 'clock' ? isOnTime : last_fire_at !== null) ? 'done' : 'pending'];
+        return [id, (id.endsWith('clock') ? isOnTime : last_fire_at !== null) ? 'done' : 'pending'];
       }),
     );
   },
@@ -56,6 +61,17 @@ export const role = besideJobs({
     return violations.map(({ violation }) => violation);
   },
 });
+
+export const role: Role = {
+  ...scheduler,
+  create: app => {
+    const clock = app.library.defineJob()({ name: 'clock', onInterrupt: 'requeue' });
+    const handler = app.jobs.handler(clock, () => {});
+    const declaring = withSchedule(handler, declaredSchedule(clock, {}, { every: '1m' }, 0));
+
+    return app.jobs.executor({ handlers: [...handlersOf(app), declaring] });
+  },
+};
 
 async function edit(cell: Cell, ids: readonly string[], changes: readonly string[]): Promise<void> {
   for (const [index, id] of ids.entries()) {
