@@ -148,6 +148,16 @@ forEachStore(app => {
     expect(ids).toEqual(expect.arrayContaining(['declared:paused', 'declared:recent']));
   });
 
+  test('runUntilIdle writes and fires its declared schedules, and prunes abandoned ones', async () => {
+    const run = () => app.jobs.executor({ handlers: [hourly] as never, concurrency: 1 }).runUntilIdle();
+    await drain(handler('removed', { every: '1h' }));
+    expect(await run()).toMatchObject({ succeeded: 0 });
+    app.clock.advance(31 * dayMs);
+
+    expect(await run()).toMatchObject({ succeeded: 1 });
+    expect(await app.jobs.recurring.list()).toMatchObject([{ id }]);
+  });
+
   test('replaceAll keeps a declared schedule, and neither it nor upsert overwrites one', async () => {
     const { recurring } = app.jobs;
     await drain(hourly);

@@ -14,7 +14,7 @@ import type { AttemptStatistics } from './attempt-statistics.ts';
 import { ClockCheck } from './clock-check.ts';
 import { DeclaredSchedules, pruneUndeclared } from './declared-schedules.ts';
 import type { LeaseKeeper } from './lease-keeper.ts';
-import { Maintenance, type MaintenancePart } from './maintenance.ts';
+import { Maintenance, type MaintenancePart, type TaskProgress } from './maintenance.ts';
 import { Pruner } from './pruner.ts';
 import { recoverLapsed } from './recover-lapsed.ts';
 import { resolveAwaiting, turnsPerSweep } from './resolve-awaiting.ts';
@@ -101,7 +101,7 @@ export class BackgroundTasks {
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
       { name: 'fire', every: 1, run: () => this.#maintainSchedules() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
-      { name: 'prune', every: 1, run: mayContinue => pruner.run(mayContinue) },
+      { name: 'prune', every: 1, run: mayContinue => this.#prune(pruner, mayContinue) },
       { name: 'prune_keys', every: 120, run: mayContinue => auxiliaryPruner.pruneKeys(mayContinue) },
       { name: 'prune_history', every: 240, run: mayContinue => auxiliaryPruner.pruneHistory(mayContinue) },
       { name: 'statistics', every: 1, run: () => statistics.flushIfDue() },
@@ -112,7 +112,13 @@ export class BackgroundTasks {
   async #maintainSchedules(): Promise<void> {
     this.scheduler.redeclare();
     await this.scheduleRepair.run();
+  }
+
+  async #prune(pruner: Pruner, mayContinue: () => boolean): Promise<TaskProgress> {
+    const progress = await pruner.run(mayContinue);
     await pruneUndeclared(this.scheduler.undeclared, { ...this.#parts, clockCheck: this.clockCheck });
+
+    return progress;
   }
 
   /**
