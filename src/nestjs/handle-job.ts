@@ -26,7 +26,9 @@ type ScheduleOptions<Input> = (Omit<RecurringOptions, 'job'> | Omit<RecurringInt
 
 type NoSchedule = Partial<Record<(typeof scheduleOptions)[number] | 'payload', undefined>>;
 
-type HandlerMethod<D extends AnyDefinition> = (job: JobOf<D, never>) => Returned<D, unknown> | Promise<Returned<D, unknown>>;
+type HandlerMethod<D extends AnyDefinition> = (
+  job: JobOf<D, never>,
+) => Returned<D, unknown> | Promise<Returned<D, unknown>>;
 
 /**
  * Registers a method of a provider or controller as the handler of a job definition. Each attempt has its own request

@@ -71,7 +71,10 @@ test('recurring jobs are listed and controlled in any scope', async () => {
 
 test('recurring shows an interval, and a declared schedule that no executor fires', async () => {
   await on.jobs.recurring.upsert('sync', { every: '90m', job: sendMail.create({}) });
-  await on.jobs.recurring.upsert('declared:a', { cron: '@daily', job: sendMail.create({}, { metadata: declaredMetadata }) });
+  await on.jobs.recurring.upsert('declared:a', {
+    cron: '@daily',
+    job: sendMail.create({}, { metadata: declaredMetadata }),
+  });
 
   const { out } = await operator.types('recurring');
   expect(out).toMatch(/sync +every 1h30m +mail\.send/);

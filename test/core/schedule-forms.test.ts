@@ -97,7 +97,10 @@ describe('an interval', () => {
 
       expect(durationMs(formatInterval(seconds) as Duration, 'every')).toBe(seconds * 1000);
       expect(schedule.occurrences(after, 5)).toEqual(multiples);
-      expect(schedule.plan(multiples[0]!, now, { upTo: 3 })).toEqual({ fire: multiples.slice(1, 4), next: multiples[4] });
+      expect(schedule.plan(multiples[0]!, now, { upTo: 3 })).toEqual({
+        fire: multiples.slice(1, 4),
+        next: multiples[4],
+      });
     });
   });
 

@@ -35,7 +35,10 @@ test('a decorator schedule follows a deployment and its rollback', async () => {
   const deploy = (region: string, cron: string) => {
     const decorator = HandleJob(closeBooks, { cron, timeZone: 'Europe/Berlin', overlap: 'queue', payload: { region } });
     clock.advance(1);
-    return shop.start([providerWith(decorator, payloads)], { clock, executor: { lease: false, maintenanceInterval: 50 } });
+    return shop.start([providerWith(decorator, payloads)], {
+      clock,
+      executor: { lease: false, maintenanceInterval: 50 },
+    });
   };
   const { recurring } = (await deploy('EU', '0 3 * * *')).get(Jobs);
   const fireWhenStored = async (cron: string) => {

@@ -73,7 +73,9 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     for (let round = 0; round < 8; round++) {
       const progress = { value: 100, message: null };
       const withResult = (attempt: Attempt) => ({ ...plain(attempt), result: '1' });
-      await store.settle((await claim()).map((attempt, n) => ({ ...withResult(attempt), ...(n === 0 && { progress }) })));
+      await store.settle(
+        (await claim()).map((attempt, n) => ({ ...withResult(attempt), ...(n === 0 && { progress }) })),
+      );
     }
     for (const keep of ['job', 'nothing'] as const) {
       await jobs.submit(someSubmissions(3, { keep, queue: keep }));
@@ -177,7 +179,10 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
       jobs.admin.find('due-2'),
     ]);
     for (const count of [1, 100]) {
-      await (jobs.store as Store).results('', Array.from({ length: count }, (_, n) => `succeeded-${n + 1}`));
+      await (jobs.store as Store).results(
+        '',
+        Array.from({ length: count }, (_, n) => `succeeded-${n + 1}`),
+      );
     }
     await Promise.all([scope.family('awaiting-2'), scope.whyWaiting('awaiting-2'), scope.whyWaiting('due-402')]);
     for (const id of ['scheduled-1', 'running-3', 'awaiting-4']) await scope.cancel(id, { actor });

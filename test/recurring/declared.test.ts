@@ -117,7 +117,13 @@ forEachStore(app => {
   test('a declared schedule is reported as overdue if an active executor declares it', async () => {
     await drain(hourly);
     app.clock.advance(hourMs + 120_000);
-    await app.jobs.store.register({ id: 'hung', name: 'hung', host: 'a', leaseUntil: null, metadata: { schedules: [id] } });
+    await app.jobs.store.register({
+      id: 'hung',
+      name: 'hung',
+      host: 'a',
+      leaseUntil: null,
+      metadata: { schedules: [id] },
+    });
 
     expect((await app.jobs.admin.overview()).problems).toContainEqual(
       expect.objectContaining({ code: 'recurring_overdue', id }),
@@ -179,7 +185,11 @@ forEachStore(app => {
 
     expect(await versionsOf(id)).toHaveLength(1);
     expect(await stored()).not.toHaveProperty('isDeclared');
-    expect([await recurring.pause(id), await recurring.resume(id), await recurring.remove(id)]).toEqual([true, true, true]);
+    expect([await recurring.pause(id), await recurring.resume(id), await recurring.remove(id)]).toEqual([
+      true,
+      true,
+      true,
+    ]);
   });
 
   test("a decorator leaves an application's schedule with its id alone, until that is removed", async () => {

@@ -19,12 +19,10 @@ export interface Application {
 /** Defines the tests for the memory store and for each database. */
 export function forEachStore(define: (app: Application) => void): void {
   describe('memory', () => {
-    define(
-      useApplication(() => {
-        const [clock, log] = [new ManualClock(), new Log()];
-        return { clock, log, jobs: new MemoryJobs({ clock, logger: log }) as unknown as Jobs };
-      }),
-    );
+    define(useApplication(() => {
+      const [clock, log] = [new ManualClock(), new Log()];
+      return { clock, log, jobs: new MemoryJobs({ clock, logger: log }) as unknown as Jobs };
+    }));
   });
 
   forEachDriver(driver => {
@@ -40,7 +38,12 @@ function useApplication(open: () => Omit<Application, 'start'>): Application {
   app.start = async (...handlers) => {
     app.clock.advance(1);
     // Without a lease, because tests advance the clock by days.
-    const executor = app.jobs.executor({ handlers: handlers as never, lease: false, concurrency: 1, maintenanceInterval: 50 });
+    const executor = app.jobs.executor({
+      handlers: handlers as never,
+      lease: false,
+      concurrency: 1,
+      maintenanceInterval: 50,
+    });
     executors.push(executor);
     await executor.start();
 

@@ -47,13 +47,15 @@ forEachDriver(driver => {
   });
 
   test('a transaction writes the schedules of its scope, and offers no other methods', async () => {
-    await host().orm.em.fork().transactional(async em => {
-      const { recurring } = host().jobs.scope('acme').in(em);
-      await recurring.upsert('digest', { every: '1h', job: digest.create(null, { scope: 'acme' }) });
+    await host()
+      .orm.em.fork()
+      .transactional(async em => {
+        const { recurring } = host().jobs.scope('acme').in(em);
+        await recurring.upsert('digest', { every: '1h', job: digest.create(null, { scope: 'acme' }) });
 
-      await expect(recurring.upsert('other', daily)).rejects.toMatchObject({ option: 'job.scope' });
-      expect(Object.keys(recurring)).toEqual(['upsert', 'remove']);
-    });
+        await expect(recurring.upsert('other', daily)).rejects.toMatchObject({ option: 'job.scope' });
+        expect(Object.keys(recurring)).toEqual(['upsert', 'remove']);
+      });
 
     expect([await ids(), await ids('acme')]).toEqual([[], ['digest']]);
   });

@@ -147,7 +147,7 @@ export async function control(): Promise<void> {
   await acme.resurrect('a', { repaired: { invoiceId: '1' } });
 }
 
-export async function recurring(em: EntityManager): Promise<void> {
+export async function recurring(em: PgEntityManager): Promise<void> {
   await jobs().recurring.upsert('close-eu', {
     cron: '0 3 * * *',
     timeZone: 'Europe/Berlin',

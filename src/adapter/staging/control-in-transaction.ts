@@ -43,7 +43,8 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
     return callInTransaction(callers, given, () => inTransaction(operation, work));
   };
   const control = jobControlOf(scope, withStores);
-  const { upsert, remove } = recurringControlOf(control.scope, withStores, parts.clock);
+  const all = recurringControlOf(control.scope, withStores, parts.clock);
+  const recurring = Object.freeze({ upsert: all.upsert.bind(all), remove: all.remove.bind(all) });
 
-  return Object.freeze({ ...control, recurring: Object.freeze({ upsert, remove }) });
+  return Object.freeze({ ...control, recurring });
 }

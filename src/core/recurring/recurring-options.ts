@@ -91,7 +91,12 @@ function checkedTemplate(scope: string, job: Submission): Submission {
   if (template.scope !== scope) {
     throw new InvalidOptionError('job.scope', `be '${scope}', the scope of the recurring job`, template.scope);
   }
-  if (template.uniqueKey !== null || template.dedupe !== undefined || template.notBefore !== null || template.after.length > 0) {
+  if (
+    template.uniqueKey !== null ||
+    template.dedupe !== undefined ||
+    template.notBefore !== null ||
+    template.after.length > 0
+  ) {
     throw new InvalidOptionError(
       'job',
       'have no `uniqueKey`, `dedupe`, `notBefore`, `delay` or `after`, because each occurrence creates a separate job',
