@@ -140,7 +140,6 @@ export class BackgroundTasks {
   }
 }
 
-/** `fire` prunes the schedules that the scheduler's last pass found undeclared. */
 function isPruning(name: ExecutorLoop): boolean {
-  return name === 'fire' || name.startsWith('prune');
+  return name.startsWith('prune');
 }
