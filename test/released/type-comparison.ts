@@ -232,7 +232,9 @@ export class TypeComparison {
   #mayBeMissing({ type, isOptional }: Slot): boolean {
     const parts = type.isUnion() ? type.types : [type];
 
-    return isOptional === true || parts.some(part => part.flags & (nothing | anything) || this.#isKnownToBeAnything(part));
+    return (
+      isOptional === true || parts.some(part => part.flags & (nothing | anything) || this.#isKnownToBeAnything(part))
+    );
   }
 
   #isKnownToBeAnything(type: ts.Type): boolean {
