@@ -8,16 +8,23 @@ export const chargeCard = defineJob({
   queue: 'billing',
   maxAttempts: 3,
   retry: { base: '50ms', factor: 1 },
+  result: z.object({ chargeId: z.string(), token: z.string() }),
   schema: z.object({ orderId: z.string(), amount: z.number().positive(), card: z.object({ number: z.string() }) }),
 });
 export const sendReceipt = defineJob<{ orderId: string }>()({ name: 'receipt.send', queue: 'mail' });
 export const remindCustomer = defineJob<{ orderId: string }>()({ name: 'reminder.send', queue: 'mail' });
 export const buildReport = defineJob<{ month: string }>()({ name: 'report.build', queue: 'reports' });
 export const exportOrders = defineJob<{ year: number }>()({ name: 'orders.export', queue: 'exports' });
-export const syncStock = defineJob<{ warehouse: string }>()({ name: 'stock.sync', queue: 'stock' });
+export const recountStock = defineJob<{ warehouse: string }>()({ name: 'stock.recount', queue: 'stock' });
+export const syncStock = defineJob<{ warehouse: string }>()({
+  name: 'stock.sync',
+  queue: 'stock',
+  onFailure: recountStock,
+});
+export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', retry: { base: '1h' } });
 export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.print', queue: 'printing' });
 
-export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, syncStock, printInvoice]; // prettier-ignore
+export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice]; // prettier-ignore
 
 /** `printInvoice` deliberately has no handler. */
 export function handlersOf(jobs: Jobs) {
@@ -27,6 +34,8 @@ export function handlersOf(jobs: Jobs) {
     jobs.handler(remindCustomer, () => wait(3)),
     jobs.handler(buildReport, () => wait(2000)),
     jobs.handler(syncStock, () => wait(1000)),
+    jobs.handler(recountStock, () => wait(3)),
+    jobs.handler(bookPickup, () => Promise.reject(new Error('The carrier answered 503 Service Unavailable'))),
     jobs.handler(exportOrders, async job => {
       for (let percent = 1; percent <= 100; percent++) {
         job.progress(percent, `${(percent * 120).toLocaleString('en')} of 12,000 orders`);
@@ -37,7 +46,7 @@ export function handlersOf(jobs: Jobs) {
 }
 
 /** Some charges fail: one kind permanently, the other with a delayed retry. They succeed when they run again. */
-async function charge(order: number, attempt: number): Promise<void> {
+async function charge(order: number, attempt: number) {
   await wait(5 + (order % 8));
   if (order % 11 === 0 && attempt === 1) {
     throw new PermanentError('The card was declined: insufficient funds');
@@ -45,4 +54,6 @@ async function charge(order: number, attempt: number): Promise<void> {
   if (order % 50 > 44 && attempt <= 3) {
     throw new Error('connect ECONNREFUSED 10.0.0.7:443');
   }
+
+  return { chargeId: `ch_${order}`, token: `tok_${order * 7919}` };
 }

@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { jobMigrations } from '../../migrations/index.ts';
 import { jobEntities, Jobs, PermanentError, type Transport } from '../../src/index.ts';
 import { ShopClock } from './clock.ts';
-import { buildReport, chargeCard, exportOrders, handlersOf, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
+import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
 
 /** The number of orders in each five-minute period of the last three hours. */
 const earlierOrders = [2, 2, 3, 3, 4, 5, 5, 6, 5, 4, 4, 3, 3, 4, 5, 6, 7, 7, 6, 5, 5, 4, 4, 5, 6, 6, 5, 4, 4, 3, 3, 4, 5, 6, 5, 4]; // prettier-ignore
@@ -80,7 +80,7 @@ async function idle(jobs: Jobs): Promise<void> {
   }
 }
 
-/** Adds jobs that wait for a delay, a paused queue, a concurrency limit, another job or a missing handler. */
+/** Adds jobs that wait for a delay, a retry, a paused queue, a concurrency limit, another job or a missing handler. */
 async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   await jobs.queues.pause('reports', { actor: 'ben@example.org' });
   await jobs.queues.limit('exports', 1, { actor: 'ann@example.org' });
@@ -92,11 +92,13 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
     exportOrders.create({ year: 2025 }, { id: 'export-2025' }),
     buildReport.create({ month: '2026' }, { id: 'report-2026', after: [thisYear] }),
     ...['10', '11', '12'].map(month => buildReport.create({ month: `2026-${month}` }, { id: `report-2026-${month}` })),
+    bookPickup.create({ orderId: '8' }, { id: 'order-8:pickup', metadata: { orderId: '8' } }),
     printInvoice.create({ orderId: '7' }, { id: 'order-7:invoice', metadata: { orderId: '7' } }),
     remindCustomer.create(
       { orderId: '77' },
       { id: 'order-77:reminder', metadata: { orderId: '77' }, notBefore: inThreeDays },
     ),
+    syncStock.create({ warehouse: 'east' }, { delay: '1h', dedupe: { key: 'east', replace: true, maxDelay: '2h' } }),
   ]);
 
   await jobs.recurring.upsert('monthly-report', {
@@ -105,7 +107,7 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
     job: buildReport.create({ month: 'last' }, { id: 'monthly-report' }),
   });
   await jobs.recurring.upsert('stock-south', {
-    cron: '*/5 * * * *',
+    every: '5m',
     job: syncStock.create({ warehouse: 'south' }, { id: 'stock-south' }),
   });
 }

@@ -25,8 +25,8 @@ export interface DashboardOptions {
    */
   readonly links?: (job: JobDetails) => readonly DashboardLink[];
   /**
-   * Which payload values are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token`
-   * or `card`, `'all'` hides whole payloads, and `'none'` hides nothing. A function is called for each value, with a
+   * Which values of payloads and results are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token`
+   * or `card`, `'all'` hides them whole, and `'none'` hides nothing. A function is called for each value, with a
    * path such as `/card/number`.
    *
    * @default 'secrets'
@@ -57,7 +57,7 @@ export interface DashboardLink {
 }
 
 /**
- * Returns `true` to redact a payload value.
+ * Returns `true` to redact a value of a payload or a result.
  *
  * @param path a JSON pointer, such as `/lines/0/price`
  */

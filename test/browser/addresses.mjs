@@ -7,6 +7,7 @@ export const addresses = {
   retrying: 'page=jobs&view=retrying',
   search: 'page=jobs&text=77',
   'job-failed': 'page=job&scope=&id=order-77:charge',
+  'job-succeeded': 'page=job&scope=&id=order-76:charge',
   'job-cancelled': 'page=job&scope=&id=order-77:receipt',
   'job-waiting': 'page=job&scope=&id=report-2026-11',
   'job-running': 'page=job&scope=&id=export-2026',

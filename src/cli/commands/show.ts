@@ -1,4 +1,5 @@
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
+import { redactedResult } from '../../dashboard/redaction/redacted-result.ts';
 import { redacted, withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily, JobSnapshot, WhyWaiting } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
@@ -16,7 +17,7 @@ const redact = 'secrets';
 export const show: Command = {
   name: 'show',
   args: 'ID',
-  summary: 'Shows why a job is waiting or has failed, with its attempts, payload, dependencies and audit log.',
+  summary: 'Shows why a job is waiting or has failed, with its attempts, payload, result, dependencies and audit log.',
   options: { scope: filterOptions.scope! },
   examples: ['show order-77:charge'],
   isReadOnly: true,
@@ -61,6 +62,8 @@ function graphWithoutErrors({ jobs, ...others }: JobFamily): DependencyGraph {
 /** Redacts secrets as the dashboard does, including where an error quotes them. */
 function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<JobReport, 'job' | 'attempts'> {
   const { text: payload, hidden } = redacted(job.repairedPayload ?? job.payload, redact, job);
+  const result = redactedResult(job, { text: payload, hidden }, redact);
+  const { failure, dedupe } = job;
   const mask = (text: string | null | undefined) => {
     return text ? withoutSecrets(text, { redact }, hidden.values()) : null;
   };
@@ -72,6 +75,9 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Job
       // If an operator replaced (repaired) the payload, both fields hold the redacted replacement: the original could
       // reveal values that were redacted from it.
       repairedPayload: job.repairedPayload === null ? null : payload,
+      ...(result !== null && { result }),
+      ...(failure !== undefined && { failure: { ...failure, message: mask(failure.message) } }),
+      ...(dedupe !== undefined && { dedupe: { ...dedupe, key: mask(dedupe.key) ?? '' } }),
     },
     attempts: attempts.map(attempt => ({
       ...attempt,
@@ -98,6 +104,7 @@ function printReport(invocation: Invocation, { job, why, attempts, family, audit
     `  ${nameOf(job)} in queue ${job.queue}`,
   );
   stdout.line(withCommandNames(why.text));
+  printFailure(invocation, job);
   if (job.lastError !== null) {
     heading('ERROR');
     stdout.text(job.lastError, '  ');
@@ -117,6 +124,10 @@ function printReport(invocation: Invocation, { job, why, attempts, family, audit
   }
   heading(job.isRepaired ? 'PAYLOAD (repaired)' : 'PAYLOAD');
   stdout.text(indentedWithin(job.payload, maxIndentedLength), '  ');
+  if (job.result !== undefined) {
+    heading('RESULT');
+    stdout.text(indentedWithin(job.result, maxIndentedLength), '  ');
+  }
   printMetadata(invocation, job);
   printDependencies(invocation, family);
   if (audit.length > 0) {
@@ -127,10 +138,25 @@ function printReport(invocation: Invocation, { job, why, attempts, family, audit
   }
 }
 
-function printMetadata({ stdout }: Invocation, { metadata, uniqueKey, recurringId, resultRef }: JobDetails): void {
+/** For a failure job (`onFailure`): the job that failed, and why. */
+function printFailure({ stdout }: Invocation, { failure }: JobDetails): void {
+  if (failure === undefined) {
+    return;
+  }
+
+  stdout.line(styled('dim', 'CREATED BY A FAILURE'));
+  stdout.line(`  ${failure.id}  `, stateOf(failure.state), `  ${failure.name}  ${failure.reason}`);
+  if (failure.message !== null) {
+    stdout.text(failure.message, '  ');
+  }
+}
+
+function printMetadata({ stdout }: Invocation, job: JobDetails): void {
+  const { metadata, uniqueKey, dedupe, recurringId, resultRef } = job;
   const labels = Object.entries({
     ...metadata,
     ...(uniqueKey !== null && { 'unique key': uniqueKey }),
+    ...(dedupe !== undefined && { 'dedupe key': `${dedupe.key} (while ${dedupe.while})` }),
     ...(recurringId !== null && { 'recurring job': recurringId }),
     ...(resultRef !== null && { result: resultRef }),
   });

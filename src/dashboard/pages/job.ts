@@ -6,7 +6,7 @@ import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { actionButton } from '../components/form.ts';
 import { jobButtons } from '../components/job/job-buttons.ts';
-import { attemptsCard, auditCard, errorCard, dependenciesCard, payloadCard } from '../components/job/job-cards.ts';
+import { attemptsCard, auditCard, errorCard, dependenciesCard, failureCard, payloadCard, resultCard } from '../components/job/job-cards.ts';
 import { jobProperties } from '../components/job/job-properties.ts';
 import { progressOf } from '../components/job/job-summary.ts';
 import { age } from '../components/time.ts';
@@ -14,6 +14,7 @@ import { unavailableActions } from '../components/job/unavailable-actions.ts';
 import { stateExplanation } from '../components/job/state-explanation.ts';
 import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { NotFoundError } from '../http/http-errors.ts';
+import { redactedResult } from '../redaction/redacted-result.ts';
 import { createRedactor, redacted } from '../redaction/secrets.ts';
 import type { Context, Page } from './page.ts';
 
@@ -25,6 +26,7 @@ export const jobPage: Page = {
     const { job, why, executor, attempts, family, audit } = await read(context);
     const { scope, id, state } = job;
     const payload = redacted(job.repairedPayload ?? job.payload, options.redact, job);
+    const result = redactedResult(job, payload, options.redact);
     const redactText = createRedactor(options, payload.hidden.values());
     const renderRedacted = (text: string) => untrustedText(redactText(text));
 
@@ -42,6 +44,8 @@ export const jobPage: Page = {
             <p>${stateExplanation(why, job, family, context)}</p>
             ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
+          ${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}
+          <div data-live="result">${result !== null && resultCard(result)}</div>
           <div data-live="error">
             ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, renderRedacted)}
           </div>

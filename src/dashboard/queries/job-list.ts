@@ -43,7 +43,7 @@ export const jobViews = {
     label: 'Awaiting',
     states: ['awaiting'],
     order: 'created',
-    about: 'Jobs that are waiting for their parent jobs.',
+    about: 'Jobs that are waiting for their parent jobs, or for a job with the same dedupe key.',
   },
   succeeded: { label: 'Succeeded', states: ['succeeded'], order: 'ended' },
   failed: { label: 'Failed', states: ['failed'], order: 'ended' },

@@ -1,8 +1,9 @@
-import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily } from '../../../index.ts';
+import type { AttemptSnapshot, AuditEntry, JobDetails, JobFailure, JobFamily } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { jobGraph } from './job-graph.ts';
 import { jobName } from './job-name.ts';
 import { compacted, indented } from '../../redaction/json-text.ts';
+import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import { redacted, type Redacted } from '../../redaction/secrets.ts';
 import { auditPhrases } from '../audit-labels.ts';
@@ -81,13 +82,35 @@ export function payloadCard(job: JobDetails, { text }: Redacted, { redact }: Che
   </section>`;
 }
 
+/** @param text the redacted JSON */
+export function resultCard(text: string): Html {
+  return html`<section class="card" data-copy>
+    <h2>Result</h2>
+    ${jsonOf(text)}
+  </section>`;
+}
+
+/** For a failure job (`onFailure`): the job that failed, and why. */
+export function failureCard(scope: string, failure: JobFailure, renderRedacted: RenderRedacted): Html {
+  const { id, name, state, reason, message } = failure;
+
+  return html`<section class="card">
+    <h2>Created by a failure</h2>
+    <p>
+      The ${untrustedText(name)} job <a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
+      ${state === 'failed' ? 'failed' : 'was interrupted'}. ${reasonText(reason)}.
+    </p>
+    ${message !== null && html`<p class="error">${renderRedacted(message)}</p>`}
+  </section>`;
+}
+
 const maxShownLength = 200_000;
 
 function jsonOf(text: string): Html {
   const formatted = text === compacted(text) ? indented(text, maxShownLength) : text;
   const note = html`<p class="quiet">
     Only the first ${numberText(maxShownLength)} characters are shown. <code>mikro-orm-jobs show --json</code> prints
-    the whole payload.
+    all of it.
   </p>`;
 
   return html`${formatted.length > maxShownLength && note}<pre class="json" tabindex="0" data-text>

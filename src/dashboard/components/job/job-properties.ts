@@ -1,4 +1,4 @@
-import type { ExecutorSnapshot, JobDetails } from '../../../index.ts';
+import type { Dedupe, ExecutorSnapshot, JobDetails } from '../../../index.ts';
 import { html, untrustedText, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
@@ -17,7 +17,7 @@ export function jobProperties(
   options: CheckedOptions,
   renderRedacted: RenderRedacted,
 ): Html {
-  const { scope, name, version, queue, recurringId } = job;
+  const { scope, name, version, queue, recurringId, dedupe } = job;
   const labels = Object.entries(job.metadata);
   const links = options.links(job).filter(({ href }) => /^(https?:|[^:]*$|[/?#.])/i.test(href.trim()));
 
@@ -35,6 +35,7 @@ export function jobProperties(
       ['Metadata', labels.length > 0 && labels.map(([key, value]) => html`<span class="label-pair">${renderRedacted(`${key}=${value}`)}</span> `)],
       ['Recurring job', recurringId && html`<a href="${linkTo({ page: 'jobs', recurring: recurringId })}">${untrustedText(recurringId)}</a>`],
       ['Unique key', job.uniqueKey && renderRedacted(job.uniqueKey)],
+      ['Dedupe key', dedupe && html`${renderRedacted(dedupe.key)} <span class="quiet">${dedupeText(dedupe)}</span>`],
       ['Result', job.resultRef && renderRedacted(job.resultRef)],
       ['Executor', executor === undefined ? job.executorId && untrustedText(job.executorId) : html`${untrustedText(executor.name)} <span class="quiet">on ${untrustedText(executor.host)}</span>`],
       ['Timeout', job.timeoutMs !== null && duration(job.timeoutMs)],
@@ -44,4 +45,12 @@ export function jobProperties(
       ['Changed by', job.changedBy && untrustedText(job.changedBy)],
       ['Trace', job.trace && html`<code>${job.trace.traceParent.split('-')[1]}</code>`],
     ])}`; // prettier-ignore
+}
+
+function dedupeText({ while: period, replace, maxDelayMs }: Dedupe): string {
+  if (!replace) {
+    return `while ${period}`;
+  }
+
+  return maxDelayMs === null ? 'debounced' : `debounced for at most ${duration(maxDelayMs)}`;
 }
