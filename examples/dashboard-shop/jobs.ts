@@ -21,7 +21,7 @@ export const syncStock = defineJob<{ warehouse: string }>()({
   queue: 'stock',
   onFailure: recountStock,
 });
-export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', retry: { base: '1h' } });
+export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', retry: { base: '10m' } });
 export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.print', queue: 'printing' });
 
 export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice]; // prettier-ignore

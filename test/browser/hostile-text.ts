@@ -16,6 +16,9 @@ const internal =
 const documents: Readonly<Record<string, unknown>> = {
   payload: { [hostile]: hostile },
   payload_override: { text: hostile },
+  'durable_job.result': { [hostile]: hostile },
+  dedupe: { key: hostile, while: 'waiting', replace: false, maxDelayMs: null },
+  failure: { id: shorter, name: shorter, state: 'failed', reason: 'timeout', message: hostile },
   details: { reason: hostile, [shorter]: hostile },
   'durable_job.metadata': { [shorter]: hostile, orderId: hostile },
   'durable_executor.metadata': { definitions: [{ name: hostile, version: shorter }], queues: [hostile], concurrency: 2 },
@@ -33,6 +36,7 @@ export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em
       statement,
       values,
     );
+  await run(`update durable_job set result = '1', dedupe = '1', failure = '1' where name = 'attack'`);
   const tables = await run<Array<{ name: string }>>(`select name from sqlite_master where name like 'durable_%' and type = 'table'`); // prettier-ignore
   for (const { name: table } of tables) {
     const columns = await run<Column[]>(`select name, type from pragma_table_info('${table}')`);

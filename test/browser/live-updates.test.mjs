@@ -37,6 +37,7 @@ live('a list counts what is new, and keeps its rows and ticks', async ({ page, o
   assert.match(await textOf(page, 'news'), /1 new job/);
   assert.deepEqual(await page.locator('td .id').allTextContents(), ['first']);
   assert.ok(await box.isChecked());
+  assert.equal(await textOf(page, 'count waiting'), '2');
 });
 
 live('what has the focus is left alone until it loses it', async ({ page, jobs }) => {

@@ -118,8 +118,8 @@ forEachDriver(driver => {
 
     const text = textOf((await visitor.get({ page: 'jobs' })).text);
 
-    expect(text).toMatch(/mail\.send quick · default succeeded 1 \/ \d+ 2\.5 s 1 min ago/);
-    expect(text).toMatch(/mail\.send slow · default running 1 \/ \d+ 1 min 2 s 1 min ago/);
-    expect(text).toMatch(/mail\.send marked · default succeeded 1 \/ \d+ 1 min ago/);
+    expect(text).toMatch(/mail\.send default · quick succeeded 1 \/ \d+ 2\.5 s 1 min ago/);
+    expect(text).toMatch(/mail\.send default · slow running 1 \/ \d+ 1 min 2 s 1 min ago/);
+    expect(text).toMatch(/mail\.send default · marked succeeded 1 \/ \d+ 1 min ago/);
   });
 });

@@ -34,7 +34,7 @@ export const jobPage: Page = {
       title: id,
       isId: true,
       within: 'jobs',
-      above: breadcrumbs(scope),
+      above: breadcrumbs(job),
       refresh: state === 'running' ? 2 : 5,
       tools: html`<div class="row" data-live="buttons">${jobButtons(context, job, family)}</div>`,
       body: html`<div class="sides">
@@ -44,7 +44,7 @@ export const jobPage: Page = {
             <p>${stateExplanation(why, job, family, context)}</p>
             ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
-          ${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}
+          <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
           <div data-live="result">${result !== null && resultCard(result)}</div>
           <div data-live="error">
             ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, renderRedacted)}
@@ -90,9 +90,9 @@ async function executorOf(
   return (await authorized.allScopes().admin.executors()).find(({ id }) => id === executorId);
 }
 
-function breadcrumbs(scope: string): Content {
+function breadcrumbs({ scope, name }: JobDetails): Content {
   const inScope = scope !== '' && html` › <a href="${linkTo({ page: 'jobs', scope })}">${untrustedText(scope)}</a>`;
-  return html`<a href="${linkTo({ page: 'jobs' })}">Jobs</a>${inScope}`;
+  return html`<a href="${linkTo({ page: 'jobs' })}">Jobs</a>${inScope} › ${untrustedText(name)}`;
 }
 
 function timestampText({ state, finishedAt, createdAt }: JobDetails, now: Date): Content {

@@ -3,7 +3,7 @@ import { html, untrustedText, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 
 /**
- * The first cell of a job's row: its name, and below it its id, scope and queue.
+ * The first cell of a job's row: its name, and below it its scope, queue and id.
  *
  * @param within the scope (such as a tenant) that the list is filtered by, which the row doesn't repeat
  */
@@ -12,7 +12,7 @@ export function jobName({ scope, id, name, version, queue }: JobSnapshot, within
       >${untrustedText(version === '1' ? name : `${name}@${version}`)}</a
     >
     <span class="sub"
-      ><span class="id">${untrustedText(id)}</span> ·
-      ${scope !== '' && scope !== within && html`${untrustedText(scope)} · `}${untrustedText(queue)}</span
+      >${scope !== '' && scope !== within && html`${untrustedText(scope)} · `}${untrustedText(queue)} ·
+      <span class="id">${untrustedText(id)}</span></span
     >`;
 }

@@ -17,7 +17,7 @@ export function stateTabs(query: URLSearchParams, current: JobViewName, counts: 
     >`;
   });
 
-  return html`<nav class="tabs" aria-label="States">${tabs}</nav>`;
+  return html`<nav class="tabs counted" aria-label="States">${tabs}</nav>`;
 }
 
 /** The overview's counts, each a link to its tab. */
