@@ -98,7 +98,10 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
       { orderId: '77' },
       { id: 'order-77:reminder', metadata: { orderId: '77' }, notBefore: inThreeDays },
     ),
-    syncStock.create({ warehouse: 'east' }, { notBefore: inThreeDays, dedupe: { key: 'east', replace: true, maxDelay: '2h' } }),
+    syncStock.create(
+      { warehouse: 'east' },
+      { notBefore: inThreeDays, dedupe: { key: 'east', replace: true, maxDelay: '2h' } },
+    ),
   ]);
 
   await jobs.recurring.upsert('monthly-report', {

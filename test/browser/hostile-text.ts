@@ -17,7 +17,7 @@ const documents: Readonly<Record<string, unknown>> = {
   payload: { [hostile]: hostile },
   payload_override: { text: hostile },
   'durable_job.result': { [hostile]: hostile },
-  dedupe: { key: hostile, while: 'waiting', replace: false, maxDelayMs: null },
+  dedupe: { key: shorter, while: 'waiting', replace: false, maxDelayMs: null },
   failure: { id: shorter, name: shorter, state: 'failed', reason: 'timeout', message: hostile },
   details: { reason: hostile, [shorter]: hostile },
   'durable_job.metadata': { [shorter]: hostile, orderId: hostile },

@@ -225,7 +225,7 @@ function setHidden(page, isHidden) {
 }
 
 function textOf(page, part) {
-  return page.locator(`[data-live=${part}]`).textContent();
+  return page.locator(`[data-live="${part}"]`).textContent();
 }
 
 function pollingText(page) {

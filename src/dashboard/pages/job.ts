@@ -6,7 +6,15 @@ import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { actionButton } from '../components/form.ts';
 import { jobButtons } from '../components/job/job-buttons.ts';
-import { attemptsCard, auditCard, errorCard, dependenciesCard, failureCard, payloadCard, resultCard } from '../components/job/job-cards.ts';
+import {
+  attemptsCard,
+  auditCard,
+  errorCard,
+  dependenciesCard,
+  failureCard,
+  payloadCard,
+  resultCard,
+} from '../components/job/job-cards.ts';
 import { jobProperties } from '../components/job/job-properties.ts';
 import { progressOf } from '../components/job/job-summary.ts';
 import { age } from '../components/time.ts';

@@ -20,7 +20,9 @@ export function jobSummary(job: JobSnapshot, { now, options }: Pick<Context, 'no
             >${error}`
         : error;
     case 'awaiting':
-      return html`<span class="sub">${job.dedupe?.while === 'waiting' ? 'Waiting for a job with the same dedupe key' : 'Waiting for parent jobs'}</span>`;
+      return html`<span class="sub"
+        >${job.dedupe?.while === 'waiting' ? 'Waiting for a job with the same dedupe key' : 'Waiting for parent jobs'}</span
+      >`;
     case 'cancelled':
       return html`<span class="sub"
         >${job.cancelReason === null ? reasonText(job.failureReason) : untrustedText(withoutSecrets(job.cancelReason, options))}</span
