@@ -267,7 +267,7 @@ export { entryOf, noteOf, type AuditNote } from './core/stores/audit-note.ts';
 export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/stores/attempt-status.ts';
 export { CreationClock } from './core/basics/clock.ts';
 export { occurrencesOf } from './core/recurring/occurrences-of.ts';
-export { refuseCircle } from './core/stores/refuse-circle.ts';
+export { refuseCircle } from './core/stores/custom-store-checks.ts';
 export { refuseForeignRepair } from './core/stores/refuse-foreign-repair.ts';
 export { differencesBetween, type RequestFields } from './core/stores/same-request.ts';
 export type { Micros } from './core/basics/time.ts';

@@ -5,7 +5,7 @@ import type { Store } from '../../src/core/contracts/store.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import { tapped, type Taps } from '../executor/support/tap.ts';
 import { aRunningJob, succeeded, aDueJob, keyOf, rescheduled } from '../adapter/store/given.ts';
-import { aSubmission, useJobs } from '../support/builders.ts';
+import { aSubmission, sendMail, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
@@ -78,6 +78,13 @@ forEachDriver(driver => {
     const key = await aDueJob(on);
 
     expect(await waitInterfering(key, () => cancelAndPurge(key))).toMatchObject(stillWaited);
+  });
+
+  test("a job with keep: 'nothing' has not succeeded if it is replaced", async () => {
+    const change = () => sendMail.create({}, { keep: 'nothing', dedupe: { key: 'a', replace: true } });
+    const { job } = await on.jobs.submit(change());
+
+    expect(await waitInterfering(job, () => on.jobs.submit(change()))).toMatchObject(stillWaited);
   });
 
   test("a job with keep: 'nothing' has not succeeded if it is purged after a cancel request", async () => {

@@ -6,6 +6,7 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { AnyResultDefinition } from '../../core/job/definition.ts';
+import { isMergeable } from '../../core/job/dedupe.ts';
 import type { Keep } from '../../core/job/keep.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
 import { snapshotOf } from './typed-job.ts';
@@ -53,7 +54,7 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
     if (job !== null && isFinished(job.state)) {
       return job;
     }
-    if (job === null && seen !== null && keep === 'nothing' && canSucceedOnFirstAttempt(seen)) {
+    if (job === null && seen !== null && keep === 'nothing' && canSucceedOnFirstAttempt(seen) && !mayBeMerged(seen)) {
       return Object.freeze({ ...seen, state: 'succeeded' });
     }
     seen = job;
@@ -100,4 +101,9 @@ function pauses(key: JobKey, timeout: Duration): (state: JobState | null) => Pro
 /** Only a successful first attempt deletes a job with `keep: 'nothing'`. Any other job that is gone was purged. */
 function canSucceedOnFirstAttempt({ state, attemptCount, cancelRequestedAt }: JobSnapshot): boolean {
   return cancelRequestedAt === null && attemptCount === (state === 'running' ? 1 : 0);
+}
+
+/** A merge deletes a job that hasn't started, although its work is still to be done. */
+function mayBeMerged(job: JobSnapshot): boolean {
+  return isMergeable(job) && job.state !== 'running';
 }
