@@ -5,7 +5,7 @@ export function addColumns(schema?: string): string[] {
 
   return [
     `alter table ${prefix}"durable_job" add column "result" text null, add column "dedupe_hash" varchar(64) null, add column "dedupe" text null, add column "failure" text null`,
-    `create index "durable_job_dedupe" on ${prefix}"durable_job" (dedupe_hash) where dedupe_hash is not null and state = 'awaiting'`,
+    `create index "durable_job_dedupe" on ${prefix}"durable_job" (dedupe_hash) where dedupe_hash is not null and unique_hash is null and finished_at is null`,
   ];
 }
 

@@ -1,3 +1,4 @@
+import { hasState } from '../has-state.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -8,10 +9,14 @@ export function isMergeableRow(alias: string): Raw {
 }
 
 /**
- * The jobs `j` that wait for a merge or for their key: a range of `durable_job_dedupe`. A job with `while: 'active'`
- * can be in that index too, while it awaits its parents.
+ * The jobs `j` that wait for a merge or for their key: a range of `durable_job_dedupe`. That index also has the retried
+ * jobs, which run without their key. Its predicate doesn't name the state, or PostgreSQL could use
+ * `durable_job_awaiting` for the same queries, and would scan all of it if its statistics show no awaiting job.
  */
-const isAwaitingKey = sql`j.dedupe_hash is not null and j.state = 'awaiting' and ${isMergeableRow('j')}`;
+const isAwaitingKey = sql`
+  j.dedupe_hash is not null and j.unique_hash is null and j.finished_at is null
+  and ${hasState('j.state', 'awaiting')} and ${isMergeableRow('j')}
+`;
 
 /** The columns of a job `j` that a merge reads. */
 export const mergedColumns = new Raw(
@@ -19,10 +24,7 @@ export const mergedColumns = new Raw(
    j.created_at, j.next_run_at, j.retry_until, j.dedupe_hash, j.dedupe`,
 );
 
-/**
- * The `from` clause and the rest of a query for the awaiting jobs `j` of these keys. The order keeps PostgreSQL from
- * scanning `durable_job_awaiting` if its statistics show no awaiting job.
- */
+/** The `from` clause and the rest of a query for the awaiting jobs `j` of these keys. */
 export function awaitingOfKeys(t: Tables, hashes: readonly string[]): Statement {
   return sql`from ${t.job} j where j.dedupe_hash in (${list(hashes)}) and ${isAwaitingKey} order by j.dedupe_hash`;
 }
