@@ -96,7 +96,7 @@ export class HeldAttempts {
         group.results?.push(resultRow(settlement));
         const result = resultIn(settlement);
         if (result !== null) {
-          (group.json ??= {})[token] = result;
+          (group.json ??= new Map()).set(token, result);
         }
       }
     }
@@ -109,7 +109,7 @@ interface GrowingSuccesses extends Successes {
   readonly rowIds: string[];
   readonly tokens: string[];
   readonly results: ResultRow[] | null;
-  json: Record<string, string> | null;
+  json: Map<string, string> | null;
 }
 
 /** A job with an earlier failed or interrupted attempt keeps all its rows. */

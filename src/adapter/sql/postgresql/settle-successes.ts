@@ -59,7 +59,12 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
 
 /** A lookup by token needs no join, which would change the plan. The subquery parses the parameter once. */
 function storeJson(json: Successes['json']): Statement {
-  return json === null ? sql`` : sql`result = (select ${JSON.stringify(json)}::text::jsonb) ->> locked.token,`;
+  if (json === null) {
+    return sql``;
+  }
+
+  const members = Array.from(json, ([token, result]) => `"${token}":${JSON.stringify(result)}`);
+  return sql`result = (select ${`{${members.join()}}`}::text::jsonb) ->> locked.token,`;
 }
 
 const storeResultRef = sql`

@@ -85,7 +85,7 @@ function rowIdByToken({ rowIds, tokens }: Successes): Statement {
 /** The columns of `rowIdByToken`, and the results. */
 function resultRows({ rowIds, tokens, results, json }: Successes): Statement {
   const rows = tokens.map((key, index) => {
-    return { key, value: Number(rowIds[index]), new_result: json?.[key], ...results?.[index] };
+    return { key, value: Number(rowIds[index]), new_result: json?.get(key), ...results?.[index] };
   });
   const columns = results === null ? [] : (['new_result_ref', 'new_progress', 'new_message'] as const);
 
