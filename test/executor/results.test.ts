@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { ref } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { z } from 'zod';
 import type { JobMiddleware } from '../../src/core/attempts/middleware.ts';
@@ -71,7 +72,7 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     const executorId = `executor-${++ids}`;
     await jobs.store.register(anExecutor({ id: executorId }));
     const definitions = [{ name: 'echo', version: '1' }];
-    return (await jobs.store.claim(aClaim({ executorId, definitions, queues: [queue], limit: 100 }))).attempts;
+    return (await jobs.store.claim(aClaim({ executorId, definitions, queues: [queue], limit: 200 }))).attempts;
   }
 
   test("a result is stored with the job's success, and read as the output of its schema", async () => {
@@ -308,6 +309,17 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     expect(read).toMatchObject([1, [], { code: 'NO_RESULT', key: { id: 'parent-3' }, state: null }, [2, 1, 2]]);
   });
 
+  test('a handler reads more results than one statement fetches', async () => {
+    const parents = Array.from({ length: 101 }, (_, n) => echo.create(n, { queue: 'many' }));
+    await jobs.submit(parents);
+    const attempts = await claim('many');
+    await jobs.store.settle(attempts.map(each => ({ ...succeeded(each, { resultRef: null }), result: each.payload })));
+
+    const id = await run(job => job.resultOf(echo, parents.map(({ id }) => id)));
+
+    expect(await jobs.wait(echo, id, patiently)).toEqual(parents.map((_, n) => n));
+  });
+
   test('retention spares a result until its children have finished, but a purge does not', async () => {
     const scope = jobs.scope('retention');
     const options = { scope: 'retention', queue: 'retention' };
@@ -369,8 +381,11 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     return;
   }
 
-  test('an entity is not a valid result', async () => {
-    const id = await run(job => ({ notes: [job.em.create(Note, { id: 'n', text: '' }, { persist: false })] }));
+  test.each([
+    ['an entity', (note: Note) => note],
+    ['a reference', (note: Note) => ref(note)],
+  ])('%s is not a valid result', async (_, wrap) => {
+    const id = await run(job => ({ notes: [wrap(job.em.create(Note, { id: 'n', text: '' }, { persist: false }))] }));
 
     expect((await jobs.get(id))!.lastErrorMessage).toContain('contain ids instead of entities; `notes[0]` is an entity');
   });

@@ -58,6 +58,22 @@ forEachDriver(driver => {
     expect(await on.store.prune(everything)).toMatchObject({ jobs: 5 });
   });
 
+  test('a result that a child may read is also spared when jobs are deleted around a foreign key', async () => {
+    const em = on.orm.em.fork();
+    const [referred, parent, other] = [await aJobIn(on, 'succeeded'), await aJobIn(on, 'succeeded'), await aJobIn(on, 'succeeded')];
+    await setColumns(on.orm, parent, { result: '1' });
+    await on.store.submit([aSubmission({ after: [parent, other] })]);
+    await em.execute(`
+      create table invoice (
+        scope_hash varchar(64), job_id varchar(128), foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
+    undo.push('drop table invoice');
+    await em.execute('insert into invoice values (?, ?)', [scopeHash(referred.scope), referred.id]);
+
+    await expect(on.store.prune(everything)).rejects.toThrow(/foreign key/i);
+
+    expect(await areThere([referred, parent, other])).toEqual([true, true, false]);
+  });
+
   test('a finished dependency graph is deleted together', async () => {
     const parent = await aDueJob(on);
     const child = aSubmission({ after: [parent] });

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import { snapshotColumns } from '../job-columns.ts';
-import { list, Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
 
 export function readJob(t: Tables, scopeHash: string, id: string): Statement {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
@@ -15,9 +15,14 @@ export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHas
   `;
 }
 
-/** Reads jobs of one scope by primary key. The columns are the fields of a `StoredResult`. */
+/**
+ * Reads jobs of one scope; the columns are the fields of a `StoredResult`. Each id has its own lookup: for a list,
+ * PostgreSQL scans the whole scope if its statistics show an empty table.
+ */
 export function readResults(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
-  return sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id in (${list(ids)})`;
+  return ids
+    .map(id => sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`)
+    .reduce((lookups, next) => sql`${lookups} union all ${next}`);
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */

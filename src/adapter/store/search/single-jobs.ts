@@ -15,7 +15,7 @@ import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
 
 const scopeBatchSize = 500;
-const idBatchSize = 500;
+const idBatchSize = 100;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
 export async function findJobs({ read, tables }: Session, id: string): Promise<JobSnapshot[]> {
