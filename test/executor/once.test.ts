@@ -66,14 +66,14 @@ forEachDriver(driver => {
   test('job.once() does not repeat completed work, in a retry or in another job of the scope', async () => {
     const got: unknown[] = [];
     await start(async job => {
-      if (job.id === 'b' && (await world.job('a')).state !== 'succeeded') throw new Error('first a');
+      if (job.id === 'b' && job.attempt === 1) throw new Error('first a');
       got.push(await job.once('key', ttl, call(job)));
       if (job.id === 'a' && job.attempt === 1) throw new Error('after the work');
     });
 
     await again('a', 1);
     await untilEnded('a');
-    await world.jobs.scope('').runNow('b');
+    await again('b', 1);
     await untilEnded('b');
 
     expect(calls).toEqual(['a1']);

@@ -43,6 +43,7 @@ forEachDriver(driver => {
     await world.executor([throws]).start();
     await until(async () => (await world.job('other')).failureCount === 1);
     await until(async () => (await world.jobs.admin.counts({ states: ['failed'] })).total === ids.length);
+    await until(() => ids.every(id => world.log.of('attempt_settled').some(entry => entry.id === id)));
 
     expect(ran).toEqual(['other']);
     for (const [index, [column]] of mistakes.entries()) {
@@ -50,7 +51,6 @@ forEachDriver(driver => {
         failureReason: 'payload_invalid',
         lastError: expect.stringContaining(`The stored ${column} could not be read.`),
       });
-      expect(world.log.of('attempt_settled')).toContainEqual(expect.objectContaining({ id: ids[index] }));
       await edit('durable_job', column, null, ids[index]!);
     }
 

@@ -170,6 +170,8 @@ forEachDriver(driver => {
       await jobs.recurring.remove('always');
     });
     await run([jobs.handler(charge, () => {}), jobs.handler(receipt, () => {}), tick], 3);
+    // On a slow machine, `tick` fires more than once.
+    await until(() => recording.named('process receipt.send').length > 0 && recording.named('process tick').length > 0);
 
     const submitted = recording.one('submit').spanContext().spanId;
     expect(placeOf(recording.one('process receipt.send'))).toEqual({ parent: undefined, links: [submitted] });

@@ -122,6 +122,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       await eventually(async () => (await listening()).length === 1);
       await other.submit(step.create({ n: 1 }, { id: 'heard' }));
       await eventually(() => ran.length === 2);
+      await log.until('listen_recovered');
       expect(log.entries.map(({ event }) => event).filter(event => event.startsWith('listen_'))).toEqual([
         'listen_lost',
         'listen_recovered',
@@ -331,13 +332,17 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     });
 
     test('is sent at most once per four milliseconds for a thousand submits', async () => {
+      // Its own ORM, so that a notification that still waits for a connection can't arrive in the next test.
+      const busy = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm) });
+      const jobs = new Jobs({ orm: busy });
       const began = performance.now();
       for (let batch = 0; batch < 100; batch++) {
-        await Promise.all(Array.from({ length: 10 }, (_, n) => other.submit(step.create({ n }))));
+        await Promise.all(Array.from({ length: 10 }, (_, n) => jobs.submit(step.create({ n }))));
       }
       const tookMs = performance.now() - began;
       await eventually(() => told.length > 0);
       await heard();
+      await closeOrm(busy);
 
       expect(told.length).toBeLessThanOrEqual(Math.ceil(tookMs / 4) + 1);
       expect(told.length).toBeLessThan(1000);
@@ -432,14 +437,13 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     return executor as never;
   }
 
-  /** The LISTEN connections, except the test's own. */
+  /** The connections whose LISTEN has completed, except the test's own. */
   async function listening(): Promise<Array<{ pid: number; query: string }>> {
     const own = listener === undefined ? 0 : (listener as unknown as { processID: number }).processID;
-    return (await orm.em
-      .fork()
-      .execute(
-        `select pid, query from pg_stat_activity where datname = current_database() and query like 'listen %' and pid <> ${own}`,
-      )) as Array<{ pid: number; query: string }>;
+    return (await orm.em.fork().execute(
+      `select pid, query from pg_stat_activity
+         where datname = current_database() and query like 'listen %' and state = 'idle' and pid <> ${own}`,
+    )) as Array<{ pid: number; query: string }>;
   }
 
   /** Notifications arrive in commit order, so all earlier ones have been received after this one. */

@@ -39,6 +39,7 @@ forEachDriver(driver => {
     await world.add(ids(120));
     await world.relay({ transport: { publish }, timeout: 200 }).start();
     await until(async () => (await pending()) === 0);
+    await world.log.until('relay_batch_reduced');
 
     expect(sizes.slice(0, 3)).toEqual([120, 1, 15]);
     expect(world.receiver.ids).toHaveLength(120);

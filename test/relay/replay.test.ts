@@ -55,7 +55,8 @@ forEachDriver(driver => {
     await world.add(ids(2));
     await world.add([{ id: 'other', content: 'of another application' }]);
     await world.relay().start();
-    await until(() => world.receiver.ids.length === 3);
+    // Only a message whose outcome is stored can be resent.
+    await until(async () => (await world.jobs.outbox.counts()).pending === 0);
     for (const id of ['m-1', 'other']) await deliver(id, 'billing', false);
 
     expect(await world.jobs.inbox.replay('other', 'billing')).toBe('waits_for_delivery');

@@ -218,7 +218,9 @@ forEachDriver(driver => {
         for (let isWaiting = false; !isWaiting;) {
           const [row] = await world.orm.em
             .fork()
-            .execute<{ n: string }[]>(`select count(*) as n from pg_stat_activity where wait_event_type = 'Lock'`);
+            .execute<{ n: string }[]>(
+              `select count(*) as n from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`,
+            );
           isWaiting = Number(row!.n) > 0;
         }
       }
