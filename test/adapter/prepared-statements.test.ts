@@ -36,7 +36,12 @@ forEachDriver(driver => {
 
   async function jobsWith(options: Partial<JobsOptions<never>> = {}, ormOptions: OrmOptions = {}): Promise<Jobs> {
     orm = await createOrm(driver, jobEntities, { ...oneConnection, ...ormOptions });
-    return new Jobs({ orm, notifications: false, ...options } as never);
+    return jobsOn(orm, options);
+  }
+
+  /** Its clock stands still, because a statement that follows a pause of 50 ms may be sent unprepared. */
+  function jobsOn(on: TestOrm, options: Partial<JobsOptions<never>>): Jobs {
+    return new Jobs({ orm: on, clock: new ManualClock(), notifications: false, ...options } as never);
   }
 
   /** Sends every frequently used statement twice. */
@@ -173,7 +178,7 @@ forEachDriver(driver => {
         dbName: dbNameOf(orm),
       } as OpenOptions);
 
-      await useAll(new Jobs({ orm: through, notifications: false, ...options } as never), through);
+      await useAll(jobsOn(through, options), through);
       const names = await namesOf(through);
       await closeOrm(through);
       pooler.close();

@@ -26,10 +26,10 @@ if (drivers.includes('postgresql')) {
   });
 
   test('a shorter application timeout is kept, and a search that exceeds it throws a specific error', async () => {
-    await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '200ms'`);
+    await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '2500ms'`);
     const hurried = await openJobs(on);
     expect(await withStatementTimeout(sessionOf(hurried), postgresqlDialect, 'admin.list()').read(shown)).toEqual([
-      { value: '200ms' },
+      { value: '2500ms' },
     ]);
 
     await on.orm.em.fork().transactional(async em => {

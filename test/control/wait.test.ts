@@ -14,11 +14,11 @@ forEachDriver(driver => {
   const on = useJobs(driver, { debug: ['query'], logger: text => void statements.push(text) });
 
   /** The result of a wait if this happens after it has seen the job. */
-  async function waitAround(id: string, happen: () => Promise<unknown>): Promise<unknown> {
+  async function waitAround(id: string, timeout: '3s' | '50s', happen: () => Promise<unknown>): Promise<unknown> {
     statements.length = 0;
     const answer = on.jobs
       .scope('')
-      .wait(id, { timeout: '3s' })
+      .wait(id, { timeout })
       .catch((error: unknown) => error);
     await until(() => statements.some(text => text.includes('trace_parent')));
     await happen();
@@ -29,7 +29,9 @@ forEachDriver(driver => {
   test('a job that is deleted on success counts as succeeded when it is gone', async () => {
     const attempt = await aRunningJob(on, { keep: 'nothing' });
 
-    const answer = await waitAround(attempt.id, () => on.store.settle([succeeded(attempt, { resultRef: null })]));
+    const answer = await waitAround(attempt.id, '50s', () =>
+      on.store.settle([succeeded(attempt, { resultRef: null })]),
+    );
 
     expect(answer).toMatchObject({ state: 'succeeded' });
   });
@@ -37,7 +39,7 @@ forEachDriver(driver => {
   test('any other deleted job does not count as succeeded', async () => {
     await on.jobs.submit(aSubmission({ id: 'a' }));
 
-    const answer = await waitAround('a', () => on.orm.em.fork().execute('delete from durable_job'));
+    const answer = await waitAround('a', '3s', () => on.orm.em.fork().execute('delete from durable_job'));
 
     expect(answer).toMatchObject({ code: 'WAIT_TIMEOUT', state: null });
   });

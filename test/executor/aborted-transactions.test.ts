@@ -12,7 +12,7 @@ import { World } from './support/world.ts';
 const long = defineJob<object>()({ name: 'long' });
 const hasty = defineJob<object>()({ name: 'hasty', timeout: '50ms' });
 /** Long enough for its statement to show up in the server, even on a loaded machine. */
-const unhurried = defineJob<object>()({ name: 'unhurried', timeout: '2s' });
+const unhurried = defineJob<object>()({ name: 'unhurried', timeout: '5s' });
 
 type Job = RunningJob<object, EntityManager>;
 

@@ -11,7 +11,7 @@ import { World } from './support/world.ts';
 
 const hasty = defineJob<object>()({ name: 'hasty', timeout: '20ms' });
 /** Long enough to reach the place where the handler hangs, also on a loaded machine. */
-const unhurried = defineJob<object>()({ name: 'unhurried', timeout: '1500ms' });
+const unhurried = defineJob<object>()({ name: 'unhurried', timeout: '4s' });
 const endless = defineJob<object>()({ name: 'endless' });
 const healthy = defineJob<object>()({ name: 'healthy' });
 

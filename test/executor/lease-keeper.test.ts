@@ -132,9 +132,12 @@ forEachDriver(driver => {
 
     test('that was lost is registered again under a new id when the database is back', async () => {
       const fault = new Fault();
-      const { keeper, lost, held, log } = await aKeeper(fault);
+      const clock = new ManualClock();
+      const { keeper, lost, held, log } = await aKeeper(fault, [], { clock });
       const before = keeper.executorId;
+
       fault.on = 'throw';
+      clock.advance(heldMs);
       await eventually(() => lost.length > 0);
 
       fault.on = null;
@@ -149,9 +152,13 @@ forEachDriver(driver => {
 
     test('is not restored by a renewal that returns after its expiry', async () => {
       const fault = new Fault();
-      const { keeper, lost, held } = await aKeeper(fault);
+      const clock = new ManualClock();
+      const { keeper, lost, held } = await aKeeper(fault, [], { clock });
       const before = keeper.executorId;
+
       fault.on = 'late';
+      await eventually(() => fault.hits >= 1);
+      clock.advance(heldMs);
       await eventually(() => lost.length > 0);
 
       fault.release();
@@ -162,7 +169,7 @@ forEachDriver(driver => {
     });
 
     test('that another executor declared dead is lost at the next renewal', async () => {
-      const { keeper, lost, held } = await aKeeper();
+      const { keeper, lost, held } = await aKeeper(new Fault(), [], { lease: '10m' });
       const before = keeper.executorId;
       await hosts[1]!.orm.em.fork().execute(`update durable_executor set state = 'lapsed' where id = '${before}'`);
 
@@ -189,7 +196,7 @@ forEachDriver(driver => {
       const { jobs } = hosts[0]!;
       const fault = new Fault();
       const running: string[] = ['stale'];
-      const { keeper, heeded } = await aKeeper(fault, running);
+      const { keeper, heeded } = await aKeeper(fault, running, { lease: '10m' });
       const [going, cancelled] = (await jobs.submit(someSubmissions(2))).map(({ job }) => job);
       const started = await Promise.all([going!, cancelled!].map(job => jobs.store.tryStart(job, keeper.executorId)));
       await jobs.store.cancel(cancelled!, {});
@@ -247,7 +254,7 @@ forEachDriver(driver => {
   async function aKeeper(
     fault = new Fault(),
     running: string[] = [],
-    { clock = systemClock, ...options }: { lease?: false; clock?: Clock } = {},
+    { clock = systemClock, ...options }: { lease?: false | '10m'; clock?: Clock } = {},
   ) {
     const { jobs, log } = hosts[0]!;
     const renewals: number[] = [];
