@@ -106,7 +106,8 @@ describeWith('redis-server', programs !== null)('with BullMQ', () => {
     let calls = 0;
     const counted = { addBulk: (...given: Parameters<typeof queue.addBulk>) => (calls++, queue.addBulk(...given)) };
     await world.add(ids(1, 'before'));
-    const relay = world.relay({ transport: bullmq({ queue: counted }), timeout: 100 });
+    // The first message must not time out.
+    const relay = world.relay({ transport: bullmq({ queue: counted }), timeout: '5s' });
     await relay.start();
     await allSent();
 

@@ -221,7 +221,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
 
     failing.clear();
     await handledCount(32);
-    expect(problems()).toEqual([]);
+    await eventually(() => problems().length === 0);
     expect(log.of('consumer_full')).not.toEqual([]);
   });
 

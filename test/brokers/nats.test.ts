@@ -176,7 +176,9 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     });
     connection.publish('order.placed', 'hello');
     for (const id of ['bad', 'slow']) say(id);
-    await until(() => log.of('message_rejected').length === 2 && tries.includes('slow'));
+    await until(() => log.of('message_rejected').length === 2);
+    // Its retry is scheduled by then, so the clock moves past it.
+    await log.until('message_not_handled');
 
     world.clock.advance(60_000);
     await until(async () => (await billing()).ack_floor.stream_seq === 3);
@@ -184,11 +186,14 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
   });
 
   test('the server delays a message until its next retry', async () => {
-    world.clock.advance(Date.now() - world.clock.now() / 1000);
+    const catchUp = () => world.clock.advance(Date.now() - world.clock.now() / 1000);
     const tries: number[] = [];
+    catchUp();
     await consume(() => {
-      tries.push(performance.now());
-      if (tries.length === 1) throw new Error('not yet');
+      if (tries.push(performance.now()) > 1) return;
+      // The retry is scheduled by the manual clock, and awaited by the real one.
+      catchUp();
+      throw new Error('not yet');
     });
     say('slow');
     const failed = 'select 1 from durable_inbox_message where failure_count = 1';
@@ -200,6 +205,8 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
   });
 
   test('running and queued callbacks can take longer than ack_wait', async () => {
+    const ackWaitMs = 5000;
+    await manager.consumers.update('events', 'billing', { ack_wait: nanos(ackWaitMs) });
     const handled: string[] = [];
     let end = () => {};
     await consume(
@@ -214,7 +221,7 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     // It would receive the messages that the server redelivers as lost.
     await consume(id => void handled.push(id));
     const began = performance.now();
-    await until(() => performance.now() - began > 2500);
+    await until(() => performance.now() - began > 2.5 * ackWaitMs);
     const { num_redelivered: redelivered } = await billing();
     end();
     await until(async () => (await billing()).ack_floor.stream_seq === 2);
@@ -251,7 +258,8 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     const stopped = consumers[0]!.stop();
     end();
     await stopped;
-    expect((await billing()).ack_floor.stream_seq).toBe(1);
+    // The server applies an acknowledgement in the background.
+    await until(async () => (await billing()).ack_floor.stream_seq === 1);
 
     const handled: string[] = [];
     await consume(id => void handled.push(id));

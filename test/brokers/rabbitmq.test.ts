@@ -189,6 +189,8 @@ describeWith('rabbitmq-server', programs !== null)('with RabbitMQ', () => {
     const dead = [await delivered('dead'), await delivered('dead')].map(({ content }) => content.toString());
     expect(dead).toEqual(expect.arrayContaining(['hello', JSON.stringify(aMessage({ id: 'bad' }))]));
     expect(log.of('message_rejected')).toHaveLength(2);
+    // Its retry is scheduled by then, so the clock moves past it.
+    await log.until('message_not_handled');
     world.clock.advance(60_000);
     await until(() => tries.filter(id => id === 'slow').length === 2);
   });
