@@ -29,8 +29,7 @@ forEachDriver(driver => {
       [
         world.jobs.handler(held, async ({ signal }) => {
           began.open();
-          await once(signal, 'abort');
-          firedAt = performance.now();
+          signal.addEventListener('abort', () => (firedAt = performance.now()));
           await new Promise(() => {});
         }),
       ],

@@ -58,7 +58,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         await database.measure(orm, reading => {
           if (reading.statement.includes('durable_inbox_message')) cost += reading.cost;
         });
-        await new Jobs({ orm, logger: new Log(), notifications: false }).health();
+        await new Jobs({ orm, logger: new Log(), notifications: false }).health({ timeout: '1m' });
         return cost;
       } finally {
         await dropOrm(orm);

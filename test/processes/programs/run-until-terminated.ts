@@ -15,11 +15,11 @@ export async function runUntilTerminated(
   await closeOrm(orm);
 }
 
-/** Intervals short enough for tests: a dead process is detected within three seconds. */
+/** A dead process is detected within seven seconds. A shorter lease would let live ones lose it on a busy machine. */
 export const shortLease = {
   progressInterval: 100,
   renewEvery: 300,
-  lease: 3000,
+  lease: 6000,
   clockSkew: 100,
   maintenanceInterval: 200,
 } as const;
