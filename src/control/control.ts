@@ -13,7 +13,12 @@ import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './
 import type { Duration } from '../core/basics/duration.ts';
 import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import { jobControlOf, type JobControl, type SingleJobs } from './jobs/job-control.ts';
-import { checkedResultDefinition, isDefinition, type AnyResultDefinition, type JobResult } from '../core/job/definition.ts';
+import {
+  checkedResultDefinition,
+  isDefinition,
+  type AnyResultDefinition,
+  type JobResult,
+} from '../core/job/definition.ts';
 import type { JobFamily } from '../core/job/job-details.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedId } from '../core/job/submission-checks.ts';
@@ -44,7 +49,11 @@ export interface JobsById extends SingleJobs {
    * @throws NoResultError if the job didn't succeed, doesn't exist, has another definition or has no stored result
    * @throws WaitTimeoutError if the job hasn't finished within `timeout`
    */
-  wait<D extends AnyResultDefinition>(definition: D, id: string, options: { readonly timeout: Duration }): Promise<JobResult<D>>;
+  wait<D extends AnyResultDefinition>(
+    definition: D,
+    id: string,
+    options: { readonly timeout: Duration },
+  ): Promise<JobResult<D>>;
   /**
    * Waits until the job has finished. It polls, so use it in scripts and tests, not in requests.
    *

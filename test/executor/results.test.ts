@@ -49,7 +49,8 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
   const statements: string[] = [];
 
   beforeAll(async () => {
-    world = kind === 'memory' ? null : await World.open(kind, { debug: ['query'], logger: s => void statements.push(s) });
+    world =
+      kind === 'memory' ? null : await World.open(kind, { debug: ['query'], logger: s => void statements.push(s) });
     log = world?.log ?? new Log();
     jobs = world?.jobs ?? (new MemoryJobs({ logger: log }) as never);
   });
@@ -96,13 +97,25 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
   });
 
   test('each job of a batch gets its own result, whatever its JSON, progress or `keep`', async () => {
-    const values = [null, 0, false, '', 'a\0\ud800 "?" $1 \\u0000 😀', [1, [2]], { a: { b: null } }, 'x'.repeat(999_998)];
+    const values = [
+      null,
+      0,
+      false,
+      '',
+      'a\0\ud800 "?" $1 \\u0000 😀',
+      [1, [2]],
+      { a: { b: null } },
+      'x'.repeat(999_998),
+    ];
     const submissions = (['everything', 'job', 'nothing'] as const).flatMap(keep => {
       return values.map(value => echo.create(value, { keep, queue: 'batch' }));
     });
     await jobs.submit([...submissions, echo.create('none', { id: 'none', queue: 'batch' })]);
     const settlements = (await claim('batch')).map((attempt, index): Settlement | ResultSettlement => {
-      const success = succeeded(attempt, { resultRef: null, ...(index % 2 === 1 && { progress: { value: 9, message: null } }) });
+      const success = succeeded(attempt, {
+        resultRef: null,
+        ...(index % 2 === 1 && { progress: { value: 9, message: null } }),
+      });
       return attempt.id === 'none' ? success : { ...(success as ResultSettlement), result: attempt.payload };
     });
 
@@ -136,7 +149,10 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     const [stale] = await claim('stale');
     await jobs.store.recover([stale!], { requeue: 'always', reason: 'shutdown' });
     const [current] = await claim('stale');
-    const withResult = (attempt: typeof stale, result: string) => ({ ...succeeded(attempt!, { resultRef: null }), result });
+    const withResult = (attempt: typeof stale, result: string) => ({
+      ...succeeded(attempt!, { resultRef: null }),
+      result,
+    });
 
     await jobs.store.settle([withResult(stale, '"stale"')]);
     expect(await jobs.get(echo, id)).toMatchObject({ state: 'running', result: undefined });
@@ -250,7 +266,9 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     const id = await run(() => 1);
     const stricter = defineJob<unknown>()({ name: 'echo', result: z.string() });
 
-    await expect(jobs.wait(stricter, id, patiently)).rejects.toThrow(/no result: the stored one does not fit the schema/);
+    await expect(jobs.wait(stricter, id, patiently)).rejects.toThrow(
+      /no result: the stored one does not fit the schema/,
+    );
     await expect(jobs.get(stricter, id)).rejects.toThrow(NoResultError);
   });
 
@@ -315,7 +333,12 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     const attempts = await claim('many');
     await jobs.store.settle(attempts.map(each => ({ ...succeeded(each, { resultRef: null }), result: each.payload })));
 
-    const id = await run(job => job.resultOf(echo, parents.map(({ id }) => id)));
+    const id = await run(job =>
+      job.resultOf(
+        echo,
+        parents.map(({ id }) => id),
+      ),
+    );
 
     expect(await jobs.wait(echo, id, patiently)).toEqual(parents.map((_, n) => n));
   });
@@ -326,7 +349,10 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     const parents = ['kept', 'purged'].map(id => echo.create(1, { scope: 'retention', id }));
     const without = plain.create(1, { scope: 'retention', id: 'without' });
     await jobs.submit([...parents, without]);
-    await drain(echoing(), jobs.handler(plain, () => {}));
+    await drain(
+      echoing(),
+      jobs.handler(plain, () => {}),
+    );
     await jobs.submit(echo.create(1, { ...options, id: 'child', after: [...parents, without] }));
     const prune = async () => {
       const finishedBefore = { succeeded: Number.MAX_SAFE_INTEGER, failed: null, cancelled: null, interrupted: null };
@@ -356,7 +382,12 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     expect(drained).toEqual({ succeeded: 4, failed: 0 });
     const stored = await Promise.all(submissions.map(({ id }) => jobs.get(id, { payload: true })));
     expect(stored.map(job => job!.result ?? job!.resultRef)).toEqual([null, null, null, 'reference']);
-    expect(log.of('result_dropped').map(({ name }) => name).sort()).toEqual(['other', 'plain']);
+    expect(
+      log
+        .of('result_dropped')
+        .map(({ name }) => name)
+        .sort(),
+    ).toEqual(['other', 'plain']);
   });
 
   test('middleware neither sees nor replaces a result, and a job whose handler it skips has none', async () => {
@@ -387,7 +418,9 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
   ])('%s is not a valid result', async (_, wrap) => {
     const id = await run(job => ({ notes: [wrap(job.em.create(Note, { id: 'n', text: '' }, { persist: false }))] }));
 
-    expect((await jobs.get(id))!.lastErrorMessage).toContain('contain ids instead of entities; `notes[0]` is an entity');
+    expect((await jobs.get(id))!.lastErrorMessage).toContain(
+      'contain ids instead of entities; `notes[0]` is an entity',
+    );
   });
 
   test("results are stored and read in a test's transaction, and roll back with it", async () => {
@@ -436,7 +469,8 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
 });
 
 test('a batch has at most 500 outcomes and 4 million characters of results', () => {
-  const due = (count: number, result?: string) => Array.from({ length: count }, () => ({ settlement: { result } }) as never);
+  const due = (count: number, result?: string) =>
+    Array.from({ length: count }, () => ({ settlement: { result } }) as never);
 
   expect([due(3), due(501, '1'), due(9, 'x'.repeat(1_000_000))].map(groupSize)).toEqual([3, 500, 4]);
 });

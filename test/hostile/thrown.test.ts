@@ -153,7 +153,11 @@ forEachStore(kind => {
         const job = await host.jobs.scope(scope).get(`job-${index}`);
         expect([title, job]).toEqual([
           title,
-          expect.objectContaining({ resultRef: null, attemptCount: 1, ...(typeof make() === 'string' ? failed : { state: 'succeeded' }) }),
+          expect.objectContaining({
+            resultRef: null,
+            attemptCount: 1,
+            ...(typeof make() === 'string' ? failed : { state: 'succeeded' }),
+          }),
         ]);
       }
     },

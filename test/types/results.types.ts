@@ -121,7 +121,6 @@ class Pricing {
     return '';
   }
 
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the usual signature of a Nest processor
   async loose(_job: JobOf<typeof sendInvoice>): Promise<any> {
     return {};
   }

@@ -20,7 +20,9 @@ import type { Tables } from '../sql/tables.ts';
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore;
 
 /** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
-export class MikroOrmHandlerEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em>, ResultEnvironment<Em> {
+export class MikroOrmHandlerEnvironment<Em extends EntityManager>
+  implements ExecutorEnvironment<Em>, ResultEnvironment<Em>
+{
   readonly #em: Em;
   readonly #session: OwnSession;
   readonly #dialect: SqlDialect;

@@ -181,7 +181,11 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
           return getTypedJob(jobs, first, keyOf(second as string));
         }
         // `ids.map(scope.get)` passes an index.
-        return getJob(jobs, keyOf(first), second === undefined || typeof second === 'number' ? {} : (second as GetOptions));
+        return getJob(
+          jobs,
+          keyOf(first),
+          second === undefined || typeof second === 'number' ? {} : (second as GetOptions),
+        );
       });
     }) as SingleJobs['get'],
     listByKey: (definition: AnyDefinition, key: string) => {

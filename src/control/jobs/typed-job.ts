@@ -28,7 +28,12 @@ export async function getTypedJob(store: Store, definition: AnyDefinition, key: 
       ? parsedResult(definition, key, { ...details, result: details.result })
       : undefined;
 
-  return Object.freeze({ ...snapshotOf(details), payload: definition.parse(payloadText) as unknown, payloadText, result });
+  return Object.freeze({
+    ...snapshotOf(details),
+    payload: definition.parse(payloadText) as unknown,
+    payloadText,
+    result,
+  });
 }
 
 export function snapshotOf(details: JobDetails): JobSnapshot {

@@ -105,7 +105,9 @@ export type JobHandler<D extends AnyDefinition, Em> = HandlerReturning<D, Em, Re
  * What `jobs.handler()` accepts: without `result`, any return type. The index keeps the type unresolved until `D` is
  * inferred; otherwise TypeScript would widen the literals in a returned object.
  */
-export type AcceptedHandler<D extends AnyDefinition, Em> = [HandlerReturning<D, Em, Returned<D, unknown>>][D extends unknown ? 0 : never];
+export type AcceptedHandler<D extends AnyDefinition, Em> = [
+  HandlerReturning<D, Em, Returned<D, unknown>>,
+][D extends unknown ? 0 : never];
 
 export type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>>;
 

@@ -10,7 +10,13 @@ import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import { Completion } from './completion.ts';
 import { Once, type OnceParts } from './once.ts';
-import { checkResultsAreStored, resultReader, resultThroughMiddleware, warnOfDropped, type ResultParts } from './results.ts';
+import {
+  checkResultsAreStored,
+  resultReader,
+  resultThroughMiddleware,
+  warnOfDropped,
+  type ResultParts,
+} from './results.ts';
 import { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 import { runningJob, middlewareJob } from './running-job.ts';

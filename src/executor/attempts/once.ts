@@ -6,7 +6,13 @@ import { KeyInProgressError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { FromJson } from '../../core/basics/from-json.ts';
-import { resolveOnce, storedValue, valueText, waitForKeyMs, type OnceOptions } from '../../core/attempts/once-options.ts';
+import {
+  resolveOnce,
+  storedValue,
+  valueText,
+  waitForKeyMs,
+  type OnceOptions,
+} from '../../core/attempts/once-options.ts';
 import { microsOfMs } from '../../core/basics/time.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';

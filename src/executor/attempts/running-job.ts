@@ -61,7 +61,10 @@ export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P,
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }
 
-function fieldsOf<P, Em>({ run: { attempt }, payload }: JobParts<P, Em>): Omit<RunningJob<P, Em>, HandlerMethod | Lazy> {
+function fieldsOf<P, Em>({
+  run: { attempt },
+  payload,
+}: JobParts<P, Em>): Omit<RunningJob<P, Em>, HandlerMethod | Lazy> {
   return {
     scope: attempt.scope,
     id: attempt.id,

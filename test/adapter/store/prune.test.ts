@@ -60,7 +60,11 @@ forEachDriver(driver => {
 
   test('a result that a child may read is also spared when jobs are deleted around a foreign key', async () => {
     const em = on.orm.em.fork();
-    const [referred, parent, other] = [await aJobIn(on, 'succeeded'), await aJobIn(on, 'succeeded'), await aJobIn(on, 'succeeded')];
+    const [referred, parent, other] = [
+      await aJobIn(on, 'succeeded'),
+      await aJobIn(on, 'succeeded'),
+      await aJobIn(on, 'succeeded'),
+    ];
     await setColumns(on.orm, parent, { result: '1' });
     await on.store.submit([aSubmission({ after: [parent, other] })]);
     await em.execute(`

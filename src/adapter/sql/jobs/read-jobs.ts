@@ -21,7 +21,9 @@ export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHas
  */
 export function readResults(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
   return ids
-    .map(id => sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`)
+    .map(
+      id => sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`,
+    )
     .reduce((lookups, next) => sql`${lookups} union all ${next}`);
 }
 

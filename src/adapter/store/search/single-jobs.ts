@@ -37,7 +37,11 @@ export async function readJobDetails({ read, tables }: Session, key: JobKey): Pr
   return row === undefined ? null : toDetails(row);
 }
 
-export async function readStoredResults({ read, tables }: Session, scope: string, ids: readonly string[]): Promise<StoredResult[]> {
+export async function readStoredResults(
+  { read, tables }: Session,
+  scope: string,
+  ids: readonly string[],
+): Promise<StoredResult[]> {
   const rows: Row[] = [];
   for (const some of slicesOf(ids, idBatchSize)) {
     rows.push(...(await read(readResults(tables, hashOf(scope), some))));
