@@ -124,7 +124,7 @@ forEachDriver(driver => {
     expect(result).toMatchObject({ succeeded: 0, failed: 3, snoozed: 1, cancelled: 2 });
     expect(result.errors.map(({ id, error }) => [id, String(error)])).toEqual([
       ['declined', expect.stringContaining('declined')],
-      ['answers', expect.stringContaining('must return nothing or')],
+      ['answers', expect.stringContaining('returned a string of 5000 characters')],
       ['wrong', expect.stringContaining('does not fit the schema')],
     ]);
     expect(result.nextDueAt).toEqual(new Date(kit.clock.now.getTime() + 3_600_000));
