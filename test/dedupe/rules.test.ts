@@ -316,6 +316,17 @@ forEachStore(queue => {
       expect(await q.ofKey()).toEqual(['queued:3']);
     });
 
+    test.each([active, waiting])("a holder with keep: 'nothing' leaves no row, and frees its key: %j", async dedupe => {
+      const q = queue();
+      const attempt = await q.running(1, dedupe, { keep: 'nothing' });
+      await q.submit(2, waiting);
+
+      await q.settle(succeeded(attempt, { resultRef: null }));
+
+      expect([await q.jobs.get(attempt.id), await q.jobs.attempts(attempt.id)]).toEqual([null, []]);
+      expect(await q.ofKey()).toEqual(['queued:2']);
+    });
+
     test('a holder that awaits its parent absorbs nothing, and frees the key if the parent is cancelled', async () => {
       const q = queue();
       const { job: parent } = await q.jobs.submit(saveHistory.create({ rev: 0 }));
