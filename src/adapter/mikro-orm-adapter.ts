@@ -167,7 +167,9 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** `jobs.submit()`: enqueues jobs and commits them, independently of the application's transactions. */
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
-    return submissions.length === 0 ? [] : this.#sharedKeys.check(submissions, await this.#submitter.submit(submissions));
+    return submissions.length === 0
+      ? []
+      : this.#sharedKeys.check(submissions, await this.#submitter.submit(submissions));
   }
 
   /** `jobs.scope(…).in(em)`: job operations such as `cancel()` that run in the open transaction of `em`. */

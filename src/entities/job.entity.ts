@@ -228,7 +228,10 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     // Deduplication: one active job per unique key.
     createUniqueIndex('durable_job_unique', '(unique_hash) where unique_hash is not null'),
     // Deduplication among waiting jobs: the unfinished jobs that have a `dedupe` key but don't hold it.
-    createIndex('durable_job_dedupe', `(dedupe_hash) where dedupe_hash is not null and unique_hash is null and finished_at is null`),
+    createIndex(
+      'durable_job_dedupe',
+      `(dedupe_hash) where dedupe_hash is not null and unique_hash is null and finished_at is null`,
+    ),
     // Pruning and dead letters: finished jobs by state and time.
     createIndex('durable_job_finished', '(state, finished_at) where finished_at is not null'),
     // Listing, newest first. Including the primary key would make this the largest index, so queries sort the ties.

@@ -51,7 +51,13 @@ describe('on postgresql', () => {
       atomically: work => own.atomically(run => work(pausing(run))),
       inTransaction: em => own.inTransaction(em),
     };
-    const merges = new Merges({ session, dialect, clock: q.clock, hints: new NotificationChannel(q.log), logger: q.log });
+    const merges = new Merges({
+      session,
+      dialect,
+      clock: q.clock,
+      hints: new NotificationChannel(q.log),
+      logger: q.log,
+    });
     const merged = merges.afterCommit([dedupeHashOf(submission)!], []);
 
     return { run: await paused.opened, resume: () => (resumed.open(), merged) };
@@ -77,10 +83,12 @@ describe('on postgresql', () => {
     const id = await q.submit(1, replacing);
     const merge = await pausedMerge(change(2, replacing), steps.delete);
 
-    await on.orm.em.fork().execute(
-      `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1 where id = ?`,
-      [id],
-    );
+    await on.orm.em
+      .fork()
+      .execute(
+        `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1 where id = ?`,
+        [id],
+      );
     await merge.resume();
 
     expect(await q.ofKey()).toEqual(['queued:2']);

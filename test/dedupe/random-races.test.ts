@@ -84,7 +84,9 @@ test.each([
     expect(overlaps).toEqual([]);
     const logged = worlds.flatMap(({ log }) => log.entries);
     expect(logged.filter(({ event }) => event === 'attempt_lost')).toEqual([]);
-    expect(logged.filter(({ event, error }) => event === 'merge_failed' && !/lock timeout/.test(String(error)))).toEqual([]);
+    expect(
+      logged.filter(({ event, error }) => event === 'merge_failed' && !/lock timeout/.test(String(error))),
+    ).toEqual([]);
   } finally {
     await Promise.all(executors.map(executor => executor.stop()));
     await first.close();

@@ -206,7 +206,10 @@ forEachStore(queue => {
 
       await q.settle(succeeded(attempt));
 
-      expect(await q.jobs.get(id, { payload: true })).toMatchObject({ nextRunAt: q.in(0), retryUntil: q.in(3_600_000) });
+      expect(await q.jobs.get(id, { payload: true })).toMatchObject({
+        nextRunAt: q.in(0),
+        retryUntil: q.in(3_600_000),
+      });
     });
 
     test('a finished job is retried without its key', async () => {

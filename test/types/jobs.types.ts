@@ -65,7 +65,10 @@ export function making(clock: Clock, logger: Logger): void {
 export async function deduplicating(): Promise<void> {
   const payload = { id: 1 };
   sendInvoiceV1.create(payload, { dedupe: { key: 'a' } });
-  sendInvoiceV1.create(payload, { delay: '30s', dedupe: { key: 'a', while: 'waiting', replace: true, maxDelay: '5m' } });
+  sendInvoiceV1.create(payload, {
+    delay: '30s',
+    dedupe: { key: 'a', while: 'waiting', replace: true, maxDelay: '5m' },
+  });
   // @ts-expect-error no key
   sendInvoiceV1.create(payload, { dedupe: { replace: true } });
   // @ts-expect-error an unknown mode

@@ -18,7 +18,9 @@ export interface MergedJob extends JobKey {
 export interface Merge<Job> {
   readonly survivor: Job;
   /** The survivor's new fields; absent if it stays as it is. If it is queued, it takes the key. */
-  readonly patch?: Pick<MergedJob, 'createdAt' | 'nextRunAt' | 'retryUntil'> & { readonly state: 'queued' | 'awaiting' };
+  readonly patch?: Pick<MergedJob, 'createdAt' | 'nextRunAt' | 'retryUntil'> & {
+    readonly state: 'queued' | 'awaiting';
+  };
   /** The awaiting jobs to delete. */
   readonly duplicates: readonly Job[];
   /** The holder, if it is deleted too. The merge is void if that job has changed since it was read. */

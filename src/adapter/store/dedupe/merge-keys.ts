@@ -50,7 +50,9 @@ export async function mergeKeys(
   for (let round = 1; pending.size > 0 && round <= maxRounds; round++) {
     const rows = await run(holdersOfKeys(tables, [...pending.keys()]));
     const holders = new Map(rows.map(row => [row.unique_hash, toMergedRow(row)]));
-    const decided = [...pending].map(([hash, awaiting]) => [hash, mergeOf(awaiting, holders.get(hash), now())] as const);
+    const decided = [...pending].map(
+      ([hash, awaiting]) => [hash, mergeOf(awaiting, holders.get(hash), now())] as const,
+    );
     const replaced = decided.flatMap(([, { replacedHolder }]) => replacedHolder ?? []);
     const changed = new Set(await deleteUnchanged(transaction, replaced));
 
@@ -69,14 +71,20 @@ export async function mergeKeys(
 /** @throws UpdateRefusedError if a trigger or a row policy discards the write of a locked job */
 async function apply(transaction: Transaction, merges: ReadonlyArray<Merge<MergedRow>>): Promise<void> {
   const duplicates = merges.flatMap(merge => merge.duplicates);
-  const [refused] = [...(await deleteUnchanged(transaction, duplicates)), ...(await patchSurvivors(transaction, merges))];
+  const [refused] = [
+    ...(await deleteUnchanged(transaction, duplicates)),
+    ...(await patchSurvivors(transaction, merges)),
+  ];
   if (refused !== undefined) {
     throw new UpdateRefusedError({ scope: refused.scope, id: refused.id });
   }
 }
 
 /** @returns the jobs that weren't deleted */
-async function deleteUnchanged({ run, tables, dialect }: Transaction, jobs: readonly MergedRow[]): Promise<MergedRow[]> {
+async function deleteUnchanged(
+  { run, tables, dialect }: Transaction,
+  jobs: readonly MergedRow[],
+): Promise<MergedRow[]> {
   const left: MergedRow[] = [];
   for (const slice of slicesOf(jobs, maxDeleted)) {
     const seen = slice.map(({ row, id, revision }) => ({ scope_hash: row.scope_hash, id, revision }));
