@@ -1,6 +1,7 @@
 import { defaultCells } from './cells/defaults.mjs';
 import { deploymentCells } from './cells/deployments.mjs';
 import { enqueueingCells } from './cells/enqueueing.mjs';
+import { featureCells } from './cells/features.mjs';
 import { tunedCells } from './cells/tuned.mjs';
 import { workloadCells } from './cells/workloads.mjs';
 
@@ -11,12 +12,14 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `kinds`, `queues`, `priorities`, `bytes`, `hasOwnIds`: the jobs, see host/job-factory.mjs
  * - `rttMs`, `isPooled`, `connections`, `mikroOrm`: the network delay, PgBouncer, the pool size, the major version
  * - `stages`, `hasApplication`: a peer also loads MikroORM, in the producer or in every process
+ * - `feature`: an optional feature that our jobs use, see systems/ours.mjs
  * - `isProducerOnly`: no worker process is started
  */
 export const cells = Object.entries({
   ...defaultCells,
   ...enqueueingCells,
   ...tunedCells,
+  ...featureCells,
   ...workloadCells,
   ...deploymentCells,
 }).map(([name, cell]) => ({ name, ...cell }));

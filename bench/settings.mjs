@@ -8,6 +8,7 @@ export const settings = {
     tuned: { concurrency: 2000 },
     'tuned for writes': { concurrency: 400 },
     transactional: { concurrency: 24 },
+    'concurrency per queue': { queues: { queue0: 10, mail: 5, reports: 1 } },
   },
   'graphile-worker': {
     default: { concurrentJobs: 10 },

@@ -33,6 +33,7 @@ export const mainTargets = [
 export const conditionTargets = [
   target('Default drain: WAL bytes', 'drain', 'WAL bytes', count, 3300),
   target('Default drain: server CPU', 'drain', 'server CPU, µs', cost, 1.2),
+  target('Jobs with a small result: rate', 'features', 'jobs/s', rate, 0.85, undefined, { ours: 'ours, with a result', baseline: 'ours' }),
   target('Burst: buffers', 'burst', 'buffers', count, 45),
   target('200 definitions, backlog: buffers', 'definitions', 'buffers', count, 130),
   target('200 definitions, backlog: WAL bytes', 'definitions', 'WAL bytes', count, 2500),

@@ -30,14 +30,18 @@ function judgeOne(target, rows) {
   return { ...judged, isMet: meets(target.must), isGoalMet: meets(target.goal) };
 }
 
-/** Chooses by the median. The best of each repeat would add up the luck of several peers. */
-function bestPeer({ cell, figure, ours, isPeer, prefers }, rows) {
+/** Chooses by the median. The best of each repeat would add up the luck of several peers. A target's `baseline` replaces the peers. */
+function bestPeer({ cell, figure, ours, isPeer, baseline, prefers }, rows) {
   const { variants } = cells.find(({ name }) => name === cell);
   const { database } = variants.find(({ name }) => name === ours);
   const rank = ({ series }) => median([...series.values()]) * (prefers === 'higher' ? -1 : 1);
 
   return variants
-    .filter(variant => variant.system !== 'ours' && variant.database === database && isPeer(variant))
+    .filter(variant =>
+      baseline
+        ? variant.name === baseline
+        : variant.system !== 'ours' && variant.database === database && isPeer(variant),
+    )
     .map(({ name }) => ({ name, series: seriesOf(rows, cell, name, figure) }))
     .filter(({ series }) => series.size > 0)
     .toSorted((a, b) => rank(a) - rank(b))[0];

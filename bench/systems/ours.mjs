@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { defineJob, jobEntities, Jobs } from '../dist/index.mjs';
 import { range } from '../measure/numbers.mjs';
 
@@ -6,6 +7,8 @@ const logger = {
   warn() {},
   error: (fields, message) => console.error('ours:', message, fields.error ?? ''),
 };
+
+const definitionOptions = { result: { result: true }, onFailure: { onFailure: defineJob()({ name: 'failed' }) } };
 
 /** The tables come from the shipped migrations, which set storage options that the schema generator doesn't know. */
 export async function ormOptions({ role }) {
@@ -20,12 +23,14 @@ export async function ormOptions({ role }) {
   };
 }
 
-export async function open({ orm, kinds, queues, keep, options, listenUrl }) {
+export async function open({ orm, kinds, queues, keep, feature, options, listenUrl }) {
   const jobs = new Jobs({ orm, logger, ...(listenUrl && { notifications: { connectionString: listenUrl } }) });
   const definitions = range(kinds).map(kind =>
-    defineJob()({ name: `kind${kind}`, queue: `queue${kind % queues}`, keep }),
+    defineJob()({ name: `kind${kind}`, queue: `queue${kind % queues}`, keep, ...definitionOptions[feature] }),
   );
-  const create = ({ kind, data, ...jobOptions }) => definitions[kind].create(data, jobOptions);
+  const isDeduplicated = feature === 'active' || feature === 'waiting';
+  const create = ({ kind, data, ...jobOptions }) =>
+    definitions[kind].create(data, isDeduplicated ? { dedupe: { key: randomUUID(), while: feature } } : jobOptions);
   const count = async from => Number((await orm.em.execute(`select count(*) as n from ${from}`))[0].n);
   let executor;
 
@@ -36,7 +41,8 @@ export async function open({ orm, kinds, queues, keep, options, listenUrl }) {
     stage: (em, job) => jobs.stage(em, create(job)),
 
     async work(run, served) {
-      const handle = job => run(job.payload, sql => job.transactional(async em => void (await em.execute(sql))));
+      const work = job => run(job.payload, sql => job.transactional(async em => void (await em.execute(sql))));
+      const handle = feature === 'result' ? job => work(job).then(() => ({ n: job.payload.n, status: 'sent' })) : work;
       executor = jobs.executor({ handlers: served.map(kind => jobs.handler(definitions[kind], handle)), ...options });
       await executor.start();
     },

@@ -1,0 +1,28 @@
+import { rateAndCpu } from './steps.mjs';
+import { ours, variant } from './variants.mjs';
+
+const using = (feature, note) => variant('ours', 'default', { feature, note });
+
+export const featureCells = {
+  features: {
+    title: 'Optional features',
+    description:
+      'One caller adds single jobs to a backlog of 10,000, and one executor then runs it. The result is an object with two fields, every job has its own `dedupe` key, and no job fails.',
+    variants: [
+      ours,
+      using('result', 'with a result'),
+      using('onFailure', 'with onFailure'),
+      using('active', 'dedupe while active'),
+      using('waiting', 'dedupe while waiting'),
+      variant('ours', 'concurrency per queue'),
+    ],
+    async run(rig) {
+      await rig.add(10_000);
+      await rig.sql('analyze');
+      const submitted = await rig.produce('produce', { method: 'submit', count: 1000, limitMs: 1000 });
+      const drained = await rig.drain(10_000);
+
+      return { 'submits/s': submitted.rate, ...rateAndCpu(drained), statements: drained.statements };
+    },
+  },
+};
