@@ -32,11 +32,15 @@ export interface RecurringControl {
    * @throws InvalidOptionError for an invalid option, or the id of a schedule that `@HandleJob` declares
    */
   upsert(id: string, options: RecurringOptions | RecurringIntervalOptions): Promise<void>;
+  /** The cron form alone, so that code that wraps or mocks this method may rely on `cron`. */
+  upsert(id: string, options: RecurringOptions): Promise<void>;
   /**
    * Upserts these recurring jobs and removes all others of the scope, except those that `@HandleJob` declares. Returns
    * the removed ids.
    */
   replaceAll(jobs: Readonly<Record<string, RecurringOptions | RecurringIntervalOptions>>): Promise<string[]>;
+  /** The cron form alone, as for `upsert`. */
+  replaceAll(jobs: Readonly<Record<string, RecurringOptions>>): Promise<string[]>;
   /** Returns the recurring job, or null if there is none. */
   get(id: string, options?: OccurrencesOption): Promise<RecurringSnapshot | null>;
   /** Lists the recurring jobs, earliest next occurrence first. */
