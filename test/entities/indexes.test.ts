@@ -41,7 +41,7 @@ const indexes = [
     name: 'durable_job_dedupe',
     columns: 'dedupe_hash',
     predicate: `dedupe_hash is not null and unique_hash is null and finished_at is null`,
-    serves: [`select id from durable_job where dedupe_hash = 'hash-1' and state = 'awaiting'`],
+    serves: [`select id from durable_job where dedupe_hash = 'hash-1' and unique_hash is null and finished_at is null`],
   },
   {
     name: 'durable_job_recurring',
