@@ -18,8 +18,8 @@ const pairs = releases.flatMap(release =>
 );
 const breaks = { released: here('breaks/released.ts'), today: here('breaks/today.ts') };
 const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
-  madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin'],
-  mayGrow: ['EventName', 'JobsEvent', 'Ability'],
+  madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin', 'Control'],
+  mayGrow: ['EventName', 'JobsEvent', 'Ability', 'WaitingReason', 'WhyWaiting'],
 });
 
 describe.each(releases)('after %s', release => {

@@ -9,7 +9,10 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { microsOf, type Micros } from '../../core/basics/time.ts';
 
-/** Why a job isn't running, with details. If several reasons apply, the first in this order is reported. */
+/**
+ * Why a job isn't running, with details. If several reasons apply, the first in this order is reported. Later versions
+ * may add reasons for jobs that use a new feature.
+ */
 export type WaitingReason =
   | { readonly reason: 'not_found' }
   /** It is running or has finished. */

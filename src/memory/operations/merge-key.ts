@@ -23,5 +23,5 @@ export function mergeKeyOf(
   if (patch !== undefined) {
     database.jobs.update(survivor, { ...patch, heldKey: patch.state === 'queued' ? hash : null });
   }
-  resolvedBy(merge).forEach(resolved => database.noteResolved(resolved));
+  database.noteMerged(resolvedBy(merge));
 }

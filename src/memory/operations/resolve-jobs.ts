@@ -18,7 +18,7 @@ export function resolveJobs(
   candidates: readonly JobKey[],
   limit: number,
   now: Micros,
-  note: Note = (job, state) => database.noteResolved({ ...job, state }),
+  note: Note = (job, state) => database.noteResolved(job, state),
 ): ResolveAnswer {
   let moved = 0;
   let queued = 0;

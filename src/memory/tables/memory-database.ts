@@ -9,6 +9,7 @@ import { JobTable } from './job-table.ts';
 import { Journal } from './journal.ts';
 import { attemptKeyOf } from './keys.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
+import type { StoredJob } from './stored-job.ts';
 import type { StoredKey } from './stored-key.ts';
 import type { StoredExecutor } from './stored-executor.ts';
 import type { StoredRecurringJob } from './stored-recurring-job.ts';
@@ -88,8 +89,13 @@ export class MemoryDatabase {
   }
 
   /** Records a job for `onResolved`. Call it inside `atomically()`. */
-  noteResolved(job: ResolvedJob): void {
-    this.#resolved.push(job);
+  noteResolved({ scope, id, name, version, queue }: StoredJob, state: 'queued' | 'cancelled'): void {
+    this.#resolved.push({ scope, id, name, version, queue, state });
+  }
+
+  /** Records the jobs that a merge deleted or queued for `onResolved`. Call it inside `atomically()`. */
+  noteMerged(jobs: readonly ResolvedJob[]): void {
+    jobs.forEach(job => this.#resolved.push(job));
   }
 
   /** Deletes one attempt directly, bypassing the stores, like a manual SQL `delete`. */
