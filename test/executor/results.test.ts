@@ -105,6 +105,7 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
       'a\0\ud800 "?" $1 \\u0000 😀',
       [1, [2]],
       { a: { b: null } },
+      JSON.parse('{"__proto__":{"a":1e308}}') as unknown,
       'x'.repeat(999_998),
     ];
     const submissions = (['everything', 'job', 'nothing'] as const).flatMap(keep => {
@@ -178,6 +179,7 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     ['undefined', undefined, 'returned undefined'],
     ['NaN', NaN, 'the result is NaN'],
     ['a BigInt', 1n, 'JSON-serializable'],
+    ['a promise in an object', { a: Promise.resolve() }, '`a` is [object Promise]'],
     ['a Map', { a: new Map() }, '`a` is [object Map]'],
     ['more than 1,000,000 bytes', 'ä'.repeat(500_000), '1,000,000 bytes'],
   ])('%s is not a valid result', async (_, value, message) => {

@@ -84,10 +84,19 @@ function rowIdByToken({ rowIds, tokens }: Successes): Statement {
 
 /** The columns of `rowIdByToken`, and the results. */
 function resultRows({ rowIds, tokens, results, json }: Successes): Statement {
+  if (results === null) {
+    // A key holds both rowid and token, so that nothing has to be extracted from a value.
+    const members = tokens.map((token, i) => `"${rowIds[i]} ${token}":${JSON.stringify(json?.get(token) ?? null)}`);
+    return sql`(
+      select substr(e.key, instr(e.key, ' ') + 1) as key, cast(e.key as integer) as value, e.value as new_result
+      from json_each(${`{${members.join()}}`}) e
+    )`;
+  }
+
   const rows = tokens.map((key, index) => {
-    return { key, value: Number(rowIds[index]), new_result: json?.get(key), ...results?.[index] };
+    return { key, value: Number(rowIds[index]), new_result: json?.get(key), ...results[index] };
   });
-  const columns = results === null ? [] : (['new_result_ref', 'new_progress', 'new_message'] as const);
+  const columns = ['new_result_ref', 'new_progress', 'new_message'] as const;
 
   return jsonRows(rows, ['key', 'value', ...columns, ...(json === null ? [] : (['new_result'] as const))]);
 }
