@@ -1,5 +1,6 @@
 import {
   ConstraintViolationException,
+  DriverException,
   InvalidFieldNameException,
   LockWaitTimeoutException,
   TableNotFoundException,
@@ -89,6 +90,29 @@ export function isPreparedStatementRejected(error: unknown): boolean {
   return (
     code === '26000' || code === '42P05' || (code === '0A000' && /cached plan/.test(String((error as Error).message)))
   );
+}
+
+/**
+ * Removes payloads and results from a driver's error, in place, so that it can be logged. MikroORM 6 puts the statement
+ * with its values before the message, and PostgreSQL quotes the refused row or value in `detail` and `where`.
+ */
+export function withoutData<E>(error: E): E {
+  if (!(error instanceof DriverException)) {
+    return error;
+  }
+
+  const fields = error as { detail?: unknown; hint?: unknown; where?: unknown };
+  const text = error.message
+    .replace(`\n - detail: ${String(fields.detail)}`, '')
+    .replace(`\n - hint: ${String(fields.hint)}`, '');
+  const statementEnd = /^\s*(with|select|insert|update|delete)\s/.test(text) ? text.lastIndexOf(' - ') : -1;
+  const frames = (error.stack ?? '').replace(error.message, '').match(/^ {4}at .*$/gm) ?? [];
+
+  error.message = statementEnd === -1 ? text : text.slice(statementEnd + 3);
+  error.stack = [`${error.name}: ${error.message}`, ...frames].join('\n');
+  delete fields.detail;
+  delete fields.where;
+  return error;
 }
 
 /** The PostgreSQL SQLSTATE or SQLite result code name of an error from any driver; '' for other errors. */

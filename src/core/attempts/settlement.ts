@@ -47,6 +47,17 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
   }
 }
 
+/** The settlement that replaces a success whose result the store has refused for good; null for any other error. */
+export function failureForRefusedResult(settlement: Settlement, error: unknown): Settlement | null {
+  if (settlement.outcome !== 'succeeded' || !(error instanceof ResultInvalidError)) {
+    return null;
+  }
+
+  const { scope, id, attempt, token, progress } = settlement;
+  const failureReason = 'result_invalid';
+  return { scope, id, attempt, token, progress, outcome: 'failed', failureReason, error: errorText(error) };
+}
+
 function returned(attempt: Attempt, value: unknown, context: SettlementContext): Settlement {
   if (context.result !== undefined && value !== noResult) {
     return withResult(attempt, value, context.result, context);

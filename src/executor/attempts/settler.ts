@@ -1,3 +1,4 @@
+import { failureForRefusedResult } from '../../core/attempts/settlement.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
@@ -162,7 +163,11 @@ export class Settler {
 
   async #refused(group: readonly Entry[], error: unknown): Promise<void> {
     if (group.length === 1) {
-      return this.#postpone(group[0]!, error);
+      const entry = group[0]!;
+      const failure = failureForRefusedResult(entry.settlement, error);
+      return failure === null
+        ? this.#postpone(entry, error)
+        : this.#send(Object.assign(entry, { settlement: failure }));
     }
 
     // One outcome may fail permanently, so write them individually.

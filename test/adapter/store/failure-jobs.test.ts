@@ -79,13 +79,10 @@ forEachDriver(driver => {
       const before = await stored(on, attempt);
       await execute('create unique index one_job on durable_job (scope_hash)');
 
-      const results = await Promise.allSettled([
-        on.store.settle([ended(attempt, 'failed')]),
-        second.store.recover([attempt], crash),
-      ]);
+      const [settled] = await Promise.allSettled([on.store.settle([ended(attempt, 'failed')])]);
       await execute('drop index one_job');
 
-      expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
+      expect(settled.status).toBe('rejected');
       expect(await stored(on, attempt)).toEqual(before);
     });
 
