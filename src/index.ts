@@ -84,6 +84,7 @@ export {
   ConnectionTimeoutError,
   EntitiesNotRegisteredError,
   EntityManagerMismatchError,
+  ExecutorStalledError,
   InsertRefusedError,
   InvalidOptionError,
   InvalidSubmissionError,

@@ -80,16 +80,15 @@ export class Executor<Em = any> {
    *
    * @throws AmbientTransactionError inside a transaction
    * @throws SchemaMissingError if the tables are missing
+   * @throws InvalidOptionError during `runUntilIdle()`, which would stop the executor again
    */
   start(): Promise<void> {
-    if (this.#started === null) {
-      const started = this.#start(this.#stopped, this.#idleRun);
-      this.#started = started;
-      this.#closeWatch.begin();
-      started.catch(() => this.#forget(started));
+    if (this.#idleRun !== null) {
+      const message = "`start()` can't be called during `runUntilIdle()`, which stops the executor. Await that first.";
+      return Promise.reject(new InvalidOptionError('start()', 'follow `runUntilIdle()`', undefined, { message }));
     }
 
-    return this.#started.then(() => {});
+    return this.#startOnce();
   }
 
   /**
@@ -98,6 +97,7 @@ export class Executor<Em = any> {
    * doesn't wait for retries, delayed jobs or paused queues. Then it prunes, and stops. `stop()` ends it early.
    *
    * @throws InvalidOptionError for an invalid option, or if the executor is already started
+   * @throws ExecutorStalledError if it has waited for the database for a minute, with no handler running
    * @throws the errors of `start()`
    */
   async runUntilIdle(options: RunUntilIdleOptions = {}): Promise<RunUntilIdleResult> {
@@ -111,10 +111,14 @@ export class Executor<Em = any> {
     const run = (this.#idleRun = new IdleRun());
     const timer = timeoutMs === null ? undefined : setTimeout(() => run.timeOut(), timeoutMs);
     const ended = sleep(null, run.ended);
-    await Promise.race([this.start().then(() => ended), ended]).finally(() => clearTimeout(timer));
+    run.progressed(0);
+    await Promise.race([this.#startOnce().then(() => ended), ended]).finally(() => {
+      clearTimeout(timer);
+      run.end();
+    });
     await (this.#idleRun === run ? this.stop() : this.#stopped);
 
-    return run.result;
+    return run.result();
   }
 
   /**
@@ -152,6 +156,17 @@ export class Executor<Em = any> {
    */
   stopOnSignals(signals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']): () => void {
     return stopOnSignals(this, signals);
+  }
+
+  async #startOnce(): Promise<void> {
+    if (this.#started === null) {
+      const started = this.#start(this.#stopped, this.#idleRun);
+      this.#started = started;
+      this.#closeWatch.begin();
+      started.catch(() => this.#forget(started));
+    }
+
+    await this.#started;
   }
 
   async #start(stopped: Promise<void>, idleRun: IdleRun | null): Promise<StartedExecutor<Em>> {

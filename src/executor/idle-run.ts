@@ -1,4 +1,5 @@
 import type { Duration } from '../core/basics/duration.ts';
+import { ExecutorStalledError } from '../core/basics/errors.ts';
 import type { DueLanes } from '../core/contracts/due-lane.ts';
 import type { ClaimAnswer, SettleAnswer } from '../core/contracts/job-store.ts';
 import type { Ended } from './attempts/attempt-events.ts';
@@ -24,12 +25,19 @@ export interface RunUntilIdleResult {
   readonly timedOut: boolean;
 }
 
-/** One call of `runUntilIdle()`: it detects when the executor is idle, and counts outcomes. */
+/** Long enough for a database restart or failover, and for a call that waits for `connectionTimeout`. */
+const stalledAfterMs = 60_000;
+
+/** One call of `runUntilIdle()`: it detects when the executor is idle or stalled, and counts outcomes. */
 export class IdleRun {
   readonly #counts = { succeeded: 0, failed: 0, rescheduled: 0 };
   readonly #idle = new AbortController();
   readonly #ended = new AbortController();
   #isTimedOut = false;
+  #isStalled = false;
+  #stallTimer: NodeJS.Timeout | undefined;
+  /** Set if the latest claim failed. */
+  #claimFailure: ErrorOptions | undefined;
 
   /** Aborted when the executor is idle. It claims nothing after that. */
   get idle(): AbortSignal {
@@ -41,11 +49,31 @@ export class IdleRun {
     return this.#ended.signal;
   }
 
-  get result(): RunUntilIdleResult {
+  /** @throws ExecutorStalledError */
+  result(): RunUntilIdleResult {
+    if (this.#isStalled) {
+      throw new ExecutorStalledError(this.#claimFailure);
+    }
+
     return Object.freeze({ ...this.#counts, timedOut: this.#isTimedOut });
   }
 
+  /**
+   * Call at the start, when a handler begins or ends, and when an outcome is stored. While no handler runs, the executor
+   * waits only for the database, so one timer covers calls that keep failing, calls that hang, and a lost lease.
+   */
+  progressed(runningHandlers: number): void {
+    clearTimeout(this.#stallTimer);
+    if (runningHandlers === 0 && !this.ended.aborted) {
+      this.#stallTimer = setTimeout(() => {
+        this.#isStalled = !this.idle.aborted;
+        this.end();
+      }, stalledAfterMs);
+    }
+  }
+
   end(): void {
+    clearTimeout(this.#stallTimer);
     this.#ended.abort();
   }
 
@@ -65,7 +93,13 @@ export class IdleRun {
       return null;
     }
 
-    const answer = await send();
+    const answer = await send().catch((cause: unknown) => {
+      this.#claimFailure = { cause };
+      throw cause;
+    });
+    if (answer !== null) {
+      this.#claimFailure = undefined;
+    }
     if (lanes === 'anywhere' && !isBusy && answer?.attempts.length === 0) {
       this.#idle.abort();
     }

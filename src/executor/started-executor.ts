@@ -233,6 +233,7 @@ export class StartedExecutor<Em> {
 
   #attemptEnded(): void {
     this.#poller.slotFreed();
+    this.#idleRun?.progressed(this.#running.size);
     if (this.#idleRun !== null && !this.#isBusy) {
       this.#poller.wake('anywhere');
     }
@@ -257,6 +258,7 @@ export class StartedExecutor<Em> {
         this.#claimer.isolation.ended(attempt);
       },
     );
+    this.#idleRun?.progressed(this.#running.size);
     this.#watcher.watch();
     this.#stalls.watch();
   }

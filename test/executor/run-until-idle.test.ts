@@ -44,6 +44,23 @@ forEachStore(app => {
     expect(await app.executor([handler()]).runUntilIdle()).toEqual({ ...nothing, succeeded: 3 });
   });
 
+  test('runs the failure jobs, staged jobs and merged jobs that its last handler leaves', async () => {
+    const notify = defineJob<unknown>()({ name: 'notify' });
+    const doomed = defineJob<null>()({ name: 'doomed', onFailure: notify });
+    const again = (payload: string) => work.create(payload, { dedupe: { key: 'k', replace: true } });
+    await app.jobs.submit(again('first'));
+    const handlers = [
+      app.jobs.handler(work, async job => {
+        const next = job.payload === 'first' ? again('second') : doomed.create(null);
+        await job.transactional(async em => void (await app.jobs.stage(em, next)));
+      }),
+      app.jobs.handler(doomed, () => Promise.reject(new PermanentError('no'))),
+      app.jobs.handler(notify, () => {}),
+    ];
+
+    expect(await app.executor(handlers).runUntilIdle()).toEqual({ ...nothing, succeeded: 3, failed: 1 });
+  });
+
   test('obeys a concurrency per queue, and can be called again', async () => {
     const executor = app.executor([handler()], { queues: { mail: 2, reports: 1 } });
     expect(await executor.runUntilIdle()).toEqual(nothing);
@@ -100,7 +117,7 @@ forEachStore(app => {
     expect(await Promise.all(['old', 'slow', 'left'].map(stateOf))).toEqual([undefined, 'succeeded', 'queued']);
   });
 
-  test('stop() ends it, and a second call is refused meanwhile', async () => {
+  test('stop() ends it, and start() and a second call are refused meanwhile', async () => {
     const began = latch();
     await app.jobs.submit(work.create('ok', { id: 'endless' }));
     const endless = app.jobs.handler(work, job => (began.open(), aborted(job.signal)));
@@ -109,6 +126,7 @@ forEachStore(app => {
     await began.opened;
 
     await expect(executor.runUntilIdle()).rejects.toMatchObject({ code: 'INVALID_OPTION' });
+    await expect(executor.start()).rejects.toMatchObject({ code: 'INVALID_OPTION' });
     void executor.stop();
 
     expect(await running).toEqual(nothing);

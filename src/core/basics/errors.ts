@@ -254,6 +254,19 @@ export class ConnectionTimeoutError extends JobsError {
   }
 }
 
+/** `runUntilIdle()` gave up waiting for the database. `cause` is the error of the last claim, if that failed. */
+export class ExecutorStalledError extends JobsError {
+  readonly code = 'EXECUTOR_STALLED';
+
+  constructor(options?: ErrorOptions) {
+    super(
+      "`runUntilIdle()` stopped because it couldn't claim a job or store an outcome for a minute. Check the database " +
+        "and the executor's log. The remaining jobs are left to the next run.",
+      options,
+    );
+  }
+}
+
 /** The database skipped the insert although no conflicting row exists, usually because of a trigger or rule. */
 export class InsertRefusedError extends JobsError {
   readonly code = 'INSERT_REFUSED';
