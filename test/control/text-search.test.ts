@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/definition.ts';
-import type { Jobs } from '../../src/jobs.ts';
+import { jobEntities, Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { useSeveral } from '../processes/support/several.ts';
-import { forEachDriver } from '../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
 
 const note = defineJob<string>()({ name: 'note' });
 
@@ -11,6 +11,7 @@ const payloads = {
   umlaut: 'Frau MÜLLER, Große Straße',
   plain: 'Muller: HTTP 503',
   cyrillic: 'Ошибка оплаты',
+  capitals: 'MAẞ HAŸ',
   greek: 'ΟΔΟΣ 𐐀',
   symbols: "Ä a*b?c[d]^e$(f|g){1}+.\\h%_'-",
   long: 'Ж'.repeat(1000),
@@ -22,6 +23,7 @@ const searches = {
   'http 503': 'plain',
   GROẞE: 'umlaut',
   strasse: '',
+  'maß haÿ': 'capitals',
   'оШИБКА ОПЛАТЫ': 'cyrillic',
   'οδος 𐐨': 'greek',
   οδοσ: 'greek',
@@ -51,6 +53,18 @@ forEachDriver(driver => {
 
   test('a text search ignores case in any script, and has no wildcards', async () => {
     expect(await found(hosts[0]!.jobs)).toEqual(searches);
+  });
+
+  test('a LATIN1 database can be searched for letters whose capitals it lacks', async () => {
+    const orm = await createOrm(driver, [...jobEntities], { encoding: 'LATIN1' });
+    try {
+      const jobs = new Jobs({ orm });
+      await jobs.submit(note.create("Müller, Straße, L'Haÿ"));
+
+      expect((await jobs.admin.list({ text: "MÜLLER, straße, l'haÿ" })).jobs).toHaveLength(1);
+    } finally {
+      await dropOrm(orm);
+    }
   });
 });
 

@@ -17,6 +17,8 @@ export interface CreateOptions extends OrmOptions {
   readonly file?: boolean;
   /** `false` leaves the database empty, for tests of migrations. @default true */
   readonly createSchema?: boolean;
+  /** PostgreSQL only. @default the server's */
+  readonly encoding?: string;
 }
 
 export interface OpenOptions extends OrmOptions {
@@ -36,9 +38,9 @@ export function forEachDriver(define: (driver: Driver) => void): void {
 export async function createOrm(
   driver: Driver,
   entities: Options['entities'],
-  { file = false, createSchema = true, ...options }: CreateOptions = {},
+  { file = false, createSchema = true, encoding, ...options }: CreateOptions = {},
 ): Promise<TestOrm> {
-  const orm = await openOrm(driver, entities, { ...options, dbName: await createDatabase(driver, file) });
+  const orm = await openOrm(driver, entities, { ...options, dbName: await createDatabase(driver, file, encoding) });
   if (createSchema) await createTables(orm);
 
   return orm;
@@ -97,11 +99,12 @@ export async function createTables(orm: TestOrm): Promise<void> {
   await (schema.create ? schema.create() : schema.createSchema!());
 }
 
-async function createDatabase(driver: Driver, file: boolean): Promise<string> {
+async function createDatabase(driver: Driver, file: boolean, encoding?: string): Promise<string> {
   if (driver === 'sqlite') return file ? path.join(fs.mkdtempSync(sqlitePrefix), 'test.db') : ':memory:';
 
   const name = `t_${randomUUID().replaceAll('-', '').slice(0, 16)}`;
-  await onServer(`create database ${name}`);
+  const settings = encoding === undefined ? '' : `encoding '${encoding}' locale 'C' template template0`;
+  await onServer(`create database ${name} ${settings}`);
 
   return name;
 }

@@ -8,9 +8,12 @@ export function caseVariants(text: string): ReadonlyArray<readonly string[]> {
 
 /** The variants of a text as a regular expression, in the syntax that JavaScript and PostgreSQL share. */
 export function regExpSource(text: string): string {
-  return caseVariants(text)
+  const source = caseVariants(text)
     .map(each => (each.length > 1 ? `(?:${each.join('|')})` : each[0]!.replace(/[$()*+.?[\\\]^{|}]/, '\\$&')))
     .join('');
+
+  // LATIN1 has `ß` and `ÿ` but not their capitals, and PostgreSQL rejects a statement that its encoding can't represent.
+  return source.replaceAll('ẞ', '\\u1e9e').replaceAll('Ÿ', '\\u0178');
 }
 
 /** Returns a predicate for the strings that contain `text`, ignoring case exactly as the SQL stores do. */
