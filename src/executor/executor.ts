@@ -97,7 +97,7 @@ export class Executor<Em = any> {
    * doesn't wait for retries, delayed jobs or paused queues. Then it prunes, and stops. `stop()` ends it early.
    *
    * @throws InvalidOptionError for an invalid option, or if the executor is already started
-   * @throws ExecutorStalledError if it has waited for the database for a minute, with no handler running
+   * @throws ExecutorStalledError if it has waited for the database for a minute, with no handler running or without its lease
    * @throws the errors of `start()`
    */
   async runUntilIdle(options: RunUntilIdleOptions = {}): Promise<RunUntilIdleResult> {
@@ -111,7 +111,7 @@ export class Executor<Em = any> {
     const run = (this.#idleRun = new IdleRun());
     const timer = timeoutMs === null ? undefined : setTimeout(() => run.timeOut(), timeoutMs);
     const ended = sleep(null, run.ended);
-    run.progressed(0);
+    run.progressed({ isHandling: false });
     await Promise.race([this.#startOnce().then(() => ended), ended]).finally(() => {
       clearTimeout(timer);
       run.end();

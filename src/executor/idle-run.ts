@@ -59,12 +59,12 @@ export class IdleRun {
   }
 
   /**
-   * Call at the start, when a handler begins or ends, and when an outcome is stored. While no handler runs, the executor
-   * waits only for the database, so one timer covers calls that keep failing, calls that hang, and a lost lease.
+   * Call at the start, when a handler begins or ends, when an outcome is stored, and when the lease is lost or regained.
+   * While no handler runs, the executor waits only for the database, so one timer covers calls that fail or hang.
    */
-  progressed(runningHandlers: number): void {
+  progressed({ isHandling }: { readonly isHandling: boolean }): void {
     clearTimeout(this.#stallTimer);
-    if (runningHandlers === 0 && !this.ended.aborted) {
+    if (!isHandling && !this.ended.aborted) {
       this.#stallTimer = setTimeout(() => {
         this.#isStalled = !this.idle.aborted;
         this.end();

@@ -108,8 +108,12 @@ export class StartedExecutor<Em> {
       runningTokens: () => [...this.#running].map(run => run.token),
       handleStatus: (token, status) => this.#watcher.handleStatus(token, status),
       onRenewed: attempts => this.#unknown.observe(attempts),
-      onLost: () => [...this.#running].forEach(run => this.#watcher.handleStatus(run.token, 'ended')),
+      onLost: () => {
+        [...this.#running].forEach(run => this.#watcher.handleStatus(run.token, 'ended'));
+        this.#noteProgress();
+      },
       onHeld: () => {
+        this.#noteProgress();
         this.#poller.wake('anywhere');
         this.#background.scheduleRepair.suspect();
         this.#publisher.republish();
@@ -233,10 +237,15 @@ export class StartedExecutor<Em> {
 
   #attemptEnded(): void {
     this.#poller.slotFreed();
-    this.#idleRun?.progressed(this.#running.size);
+    this.#noteProgress();
     if (this.#idleRun !== null && !this.#isBusy) {
       this.#poller.wake('anywhere');
     }
+  }
+
+  /** Without the lease, running handlers don't count: they have lost their jobs, and may hang on the database too. */
+  #noteProgress(): void {
+    this.#idleRun?.progressed({ isHandling: this.#running.size > 0 && !this.#lease.isLost });
   }
 
   #begin(attempt: Attempt): void {
@@ -258,7 +267,7 @@ export class StartedExecutor<Em> {
         this.#claimer.isolation.ended(attempt);
       },
     );
-    this.#idleRun?.progressed(this.#running.size);
+    this.#noteProgress();
     this.#watcher.watch();
     this.#stalls.watch();
   }

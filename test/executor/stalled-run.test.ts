@@ -21,7 +21,10 @@ async function outcomeAfter(ms: number, ...durations: number[]): Promise<unknown
   const handler = jobs.handler(work, job => new Promise<void>(resolve => setTimeout(resolve, job.payload)));
   let outcome: unknown = 'running';
   const note = (value: unknown) => void (outcome = value);
-  jobs.executor({ handlers: [handler] }).runUntilIdle().then(note, note);
+  jobs
+    .executor({ handlers: [handler], lease: '60s' })
+    .runUntilIdle()
+    .then(note, note);
   await jest.advanceTimersByTimeAsync(ms);
 
   return outcome;
@@ -47,6 +50,13 @@ test.each(['register', 'resolve', 'claim', 'settle'] as const)('it rejects if %s
   jest.spyOn(jobs.store, method).mockReturnValue(new Promise<never>(() => {}));
 
   expect(await outcomeAfter(2 * minute, 0)).toBeInstanceOf(ExecutorStalledError);
+});
+
+test('it rejects if the lease is lost while a handler hangs', async () => {
+  jest.spyOn(jobs.store, 'renew').mockRejectedValue(down);
+  jest.spyOn(jobs.store, 'retire').mockRejectedValue(down);
+
+  expect(await outcomeAfter(4 * minute, 60 * minute)).toBeInstanceOf(ExecutorStalledError);
 });
 
 test('it outlasts a shorter outage', async () => {
