@@ -88,6 +88,19 @@ if (drivers.includes('postgresql')) {
       await jobs.cancel(job.id);
     });
 
+    test('a schedule commits and rolls back with the transaction that writes it', async () => {
+      const jobs = new Jobs({ orm, notifications: false });
+
+      for (const end of ['commit', 'rollback'] as const) {
+        const em = orm.em.fork();
+        await em.begin();
+        await jobs.in(em).recurring.upsert(end, { every: '36500d', job: step.create({}) });
+        await em[end]();
+      }
+
+      expect(await jobs.recurring.replaceAll({})).toEqual(['commit']);
+    });
+
     test('a connection string that bypasses the pooler makes jobs start immediately', async () => {
       const url = new URL(postgresUrl());
       url.pathname = `/${dbNameOf(direct)}`;

@@ -3,6 +3,8 @@ import { registerHandler, type RegisteredHandler } from '../../src/core/attempts
 import { declaredSchedule, withSchedule } from '../../src/core/recurring/declared-schedule.ts';
 import { defineJob } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
+import { useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { forEachStore } from './every-store.ts';
 
@@ -85,6 +87,29 @@ forEachStore(app => {
 
     await until(async () => (await versionsOf(id)).length > 0);
     expect(await versionsOf(id)).toEqual(['2']);
+  });
+
+  test('an occurrence that is due when a deployment changes the schedule fires if the new one has it too', async () => {
+    await drain(hourly, handler('moved', { every: '1h' }));
+    app.clock.advance(hourMs + 10_000);
+
+    await drain(handler('books', { cron: '0 1,13 * * *' }, '2'), handler('moved', { cron: '0 2 * * *' }, '2'));
+
+    expect([await versionsOf(id), await versionsOf('declared:moved')]).toEqual([['2'], []]);
+  });
+
+  test("a changed schedule doesn't repeat an occurrence that a clock running ahead has fired", async () => {
+    await drain(hourly);
+    app.clock.advance(hourMs);
+    await drain(hourly);
+    const changed = handler('books', { cron: '0 1,13 * * *' }, '2');
+
+    app.clock.advance(-2000);
+    await drain(changed);
+    app.clock.advance(2000);
+    await drain(changed);
+
+    expect(await versionsOf(id)).toEqual(['1']);
   });
 
   test('only an executor that declares a schedule fires it', async () => {
@@ -211,5 +236,24 @@ forEachStore(app => {
     const listed = await app.jobs.recurring.list();
     expect(listed.map(({ name }) => name).sort()).toEqual([...names].sort());
     for (const { id } of listed) expect(await app.jobs.recurring.pause(id)).toBe(true);
+  });
+});
+
+forEachDriver(driver => {
+  const statements: string[] = [];
+  const on = useJobs(driver, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
+
+  test('checking many unchanged declared schedules takes as many statements as checking one', async () => {
+    const statementsFor = async (count: number) => {
+      const handlers = Array.from({ length: count }, (_, index) => handler(`books-${index}`, { every: '1h' }));
+      const run = () => on.jobs.executor({ handlers: handlers as never, concurrency: 1 }).runUntilIdle();
+      await run();
+      statements.length = 0;
+      await run();
+
+      return statements.filter(text => text.includes('durable_recurring_job')).length;
+    };
+
+    expect(await statementsFor(20)).toBe(await statementsFor(1));
   });
 });

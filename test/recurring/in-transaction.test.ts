@@ -46,6 +46,33 @@ forEachDriver(driver => {
     expect((await host().jobs.admin.audit()).entries).toHaveLength(end === 'commit' ? 1 : 0);
   });
 
+  test('a savepoint that rolls back undoes only its own changes', async () => {
+    const em = await begin();
+    await host().jobs.in(em).recurring.upsert('kept', daily);
+
+    const nested = em.transactional(async inner => {
+      await host().jobs.in(inner).recurring.upsert('undone', daily);
+      await host().jobs.in(inner).recurring.remove('kept');
+      throw new Error('undo');
+    });
+    await expect(nested).rejects.toThrow('undo');
+    await em.commit();
+
+    expect(await ids()).toEqual(['kept']);
+  });
+
+  test('a job removes its own schedule in the transaction that completes it', async () => {
+    const { jobs } = host();
+    const handler = jobs.handler(digest, job => {
+      return job.transactional(async em => void (await jobs.in(em).recurring.remove('once')));
+    });
+    await jobs.recurring.upsert('once', daily);
+    clock.advance(dayMs);
+
+    expect(await jobs.executor({ handlers: [handler], concurrency: 1 }).runUntilIdle()).toMatchObject({ succeeded: 1 });
+    expect(await ids()).toEqual([]);
+  });
+
   test('a transaction writes the schedules of its scope, and offers no other methods', async () => {
     await host()
       .orm.em.fork()

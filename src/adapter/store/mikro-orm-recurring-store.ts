@@ -12,6 +12,7 @@ import type {
   RecurringUpsert,
   Resumption,
 } from '../../core/contracts/recurring-store.ts';
+import type { RecurringBatchReads } from '../../core/contracts/store.ts';
 import { scopeHash } from '../../core/job/scope.ts';
 import { dueLanesOf } from '../../core/stores/due-lanes.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
@@ -38,6 +39,7 @@ import {
   pauseRecurring,
   rewindRecurring,
   readRecurring,
+  readRecurringWithIds,
   removeOtherRecurring,
   removeRecurring,
   resumeRecurring,
@@ -46,7 +48,7 @@ import {
 
 type RecurringStoreDeps = AuditDeps & Pick<StoreDeps, 'clock' | 'hints'>;
 
-export class MikroOrmRecurringStore implements RecurringStore {
+export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchReads {
   readonly #deps: RecurringStoreDeps;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;
@@ -90,6 +92,11 @@ export class MikroOrmRecurringStore implements RecurringStore {
     const [row] = await session.read(readRecurring(session.tables, ...hashedKey(key)));
 
     return row === undefined ? null : toRecurringJob(row);
+  }
+
+  async recurringWithIds(scope: string, ids: readonly string[]): Promise<RecurringJob[]> {
+    const { session } = this.#deps;
+    return (await session.read(readRecurringWithIds(session.tables, scopeHash(scope), ids))).map(toRecurringJob);
   }
 
   async listRecurring(scope: string): Promise<RecurringJob[]> {

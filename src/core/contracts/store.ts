@@ -9,7 +9,7 @@ import type { ClaimAnswer, ClaimRequest, JobStore } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
-import type { RecurringStore } from './recurring-store.ts';
+import type { RecurringJob, RecurringStore } from './recurring-store.ts';
 
 /**
  * The internal contract of the built-in job stores: the public `JobStore` and `JobQueries`, with their optional members
@@ -64,6 +64,12 @@ export interface NotifiedClaimAnswer extends ClaimAnswer {
 
 /** The internal contract of the built-in recurring job stores, as far as the admin API uses them. */
 export type RecurringAdminStore = RecurringStore & Required<Pick<RecurringStore, 'pageOfRecurring'>>;
+
+/** Lets an executor check all its declared schedules in one statement. */
+export interface RecurringBatchReads {
+  /** Returns those of the recurring jobs that exist, in no particular order and without their last job. */
+  recurringWithIds(scope: string, ids: readonly string[]): Promise<RecurringJob[]>;
+}
 
 /** The store methods that return pages of the jobs that match a filter. */
 export type JobLister = Pick<Store, 'list' | 'search' | 'searchBriefly'>;

@@ -4,6 +4,7 @@ import { compareTexts } from '../../core/basics/text.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { RecurringBatchReads } from '../../core/contracts/store.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { ClockCheck } from './clock-check.ts';
@@ -12,7 +13,7 @@ import type { ClockCheck } from './clock-check.ts';
 const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
 
 export interface DeclaredSchedulesParts {
-  readonly recurring: Pick<RecurringStore, 'getRecurring' | 'upsertRecurring'>;
+  readonly recurring: Pick<RecurringStore, 'getRecurring' | 'upsertRecurring'> & Partial<RecurringBatchReads>;
   /** Lists the other executors. Without it, this one always writes. */
   readonly store?: Partial<Pick<JobQueries, 'executors'>>;
   readonly lease?: { readonly executorId: string };
@@ -41,8 +42,14 @@ export class DeclaredSchedules {
     const errors: unknown[] = [];
     const keep = (error: unknown) => void errors.push(error);
 
-    for (const schedule of (await this.#ownSchedules().catch(keep)) ?? []) {
-      await this.#writeIfChanged(schedule).catch(keep);
+    try {
+      const schedules = await this.#ownSchedules();
+      const stored = new Map((await this.#read(schedules)).map(job => [job.id, job]));
+      for (const schedule of schedules) {
+        await this.#writeIfChanged(schedule, stored.get(schedule.id) ?? null).catch(keep);
+      }
+    } catch (error) {
+      keep(error);
     }
     return errors;
   }
@@ -60,14 +67,23 @@ export class DeclaredSchedules {
     });
   }
 
-  async #writeIfChanged(schedule: DeclaredSchedule): Promise<void> {
+  async #read(schedules: readonly DeclaredSchedule[]): Promise<RecurringJob[]> {
+    const { recurring } = this.#parts;
+    const ids = schedules.map(({ id }) => id);
+    if (ids.length > 0 && recurring.recurringWithIds !== undefined) {
+      return recurring.recurringWithIds('', ids);
+    }
+
+    return (await Promise.all(schedules.map(schedule => recurring.getRecurring(schedule)))).filter(job => job !== null);
+  }
+
+  async #writeIfChanged(schedule: DeclaredSchedule, stored: RecurringJob | null): Promise<void> {
     const { recurring, clock } = this.#parts;
-    const stored = await recurring.getRecurring(schedule);
 
     if (stored !== null && !isDeclared(stored)) {
       this.#warnOfTakenId(schedule.id);
     } else if (stored === null || stored.unreadable !== undefined || settingsOf(stored) !== settingsOf(schedule)) {
-      const nextFireAt = new Schedule(schedule.cron, schedule.timeZone).next(clock.now());
+      const nextFireAt = new Schedule(schedule.cron, schedule.timeZone).next(firedUntil(stored, clock.now()));
       await recurring.upsertRecurring({ ...schedule, nextFireAt });
     }
   }
@@ -108,6 +124,14 @@ export async function pruneUndeclared(due: readonly RecurringJob[], parts: Prune
 
 function isAbandoned(job: RecurringJob, now: Micros): boolean {
   return isDeclared(job) && !job.isPaused && job.nextFireAt !== null && job.nextFireAt <= now - keptOverdue;
+}
+
+/**
+ * The time after which a changed schedule continues. Executors stop and start during a deployment, so the stored
+ * schedule may be due, and continuing from `now` would drop an occurrence that both schedules have.
+ */
+function firedUntil(stored: RecurringJob | null, now: Micros): Micros {
+  return stored === null || stored.isPaused || stored.nextFireAt === null ? now : Math.min(now, stored.nextFireAt - 1);
 }
 
 function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {

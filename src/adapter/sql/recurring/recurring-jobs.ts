@@ -4,6 +4,7 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import type { RowKey } from '../job-row.ts';
+import { oneOf } from '../one-of.ts';
 import type { Tables } from '../tables.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 
@@ -78,6 +79,10 @@ export function removeRecurring(t: Tables, hash: string, id: string): Statement 
 
 export function readRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r where scope_hash = ${hash} and id = ${id}`;
+}
+
+export function readRecurringWithIds(t: Tables, hash: string, ids: readonly string[]): Statement {
+  return sql`select ${recurringColumns} from ${t.recurring} where scope_hash = ${hash} ${oneOf(sql`id`, ids)}`;
 }
 
 export function listRecurring(t: Tables, hash: string): Statement {
