@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { QueryTooSlowError } from '../../src/index.ts';
 import { rescheduled, succeeded } from '../adapter/store/given.ts';
 import { insertMany } from '../adapter/store/many-jobs.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
@@ -59,6 +60,23 @@ forEachDriver(driver => {
       expect(await navOf({}, { ...everything, scopes: ['acme'] })).toMatch(onlyFailed);
     });
 
+    test('are a question mark if counting stopped before it found a job', async () => {
+      await insertMany(on.orm, 'many', 10_001, { state: 'succeeded' });
+
+      expect(await navOf({ queue: 'rare' })).toMatch(/^All \? Queued 0 .* Succeeded \? Failed 0/);
+    });
+
+    test('are omitted if counting times out, and the page still opens', async () => {
+      const countByState = () => Promise.reject(new QueryTooSlowError('admin.countByState()'));
+      const { queues, outbox, inbox, deadLetters, admin } = on.jobs;
+      const jobs = { queues, outbox, inbox, deadLetters, scope: () => ({}), admin: { ...admin, countByState } } as never;
+
+      for (const page of ['overview', 'jobs']) {
+        const { status, text } = await new Visitor(on, { jobs }).get({ page });
+        expect([page, status, /Queued \d/.test(textOf(text))]).toEqual([page, 200, false]);
+      }
+    });
+
     test('of thousands of jobs are cached for 15 seconds, or until an action', async () => {
       on.clock.advance(7_200_000);
       await insertMany(on.orm, 'many', 10_001, { state: 'succeeded' });
@@ -114,7 +132,7 @@ forEachDriver(driver => {
     on.clock.advance(2500);
     await on.store.settle([succeeded(attempt)]);
     on.clock.advance(60_000);
-    await on.jobs.markSucceeded('marked', { actor: 'ann' });
+    await on.jobs.markSucceeded('marked');
 
     const text = textOf((await visitor.get({ page: 'jobs' })).text);
 

@@ -127,7 +127,8 @@ export function markSucceeded(
         return { result: 'not_finished' };
       }
 
-      const outcome = { resultRef: options.resultRef, failureReason: null, finishedAt: now };
+      // `startedAt` is cleared, because the time from it to the new `finishedAt` isn't the duration of an attempt.
+      const outcome = { resultRef: options.resultRef, failureReason: null, startedAt: undefined, finishedAt: now };
       return { result: 'marked', job: { state: 'succeeded', ...outcome, ...changedBy(options) } };
     },
     auditNote: job => noteOf('mark_succeeded', job, 'succeeded', options),

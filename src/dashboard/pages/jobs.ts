@@ -1,8 +1,9 @@
 import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
-import { QueryTooSlowError, type JobPage, type JobSnapshot, type StateCounts } from '../../index.ts';
+import type { JobPage, JobSnapshot, StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk/bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { firstPageParams, jobListOf, type JobList, type ListField } from '../queries/job-list.ts';
+import { nullIfTooSlow } from '../queries/null-if-too-slow.ts';
 import { linkWith } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
@@ -92,17 +93,6 @@ async function countsOf({ query, authorized, now }: Context, { scope, filter }: 
     : nullIfTooSlow(authorized.countByState(scope, filter, now));
 }
 
-async function nullIfTooSlow<T>(result: Promise<T>): Promise<T | null> {
-  try {
-    return await result;
-  } catch (error) {
-    if (error instanceof QueryTooSlowError) {
-      return null;
-    }
-    throw error;
-  }
-}
-
 function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobSnapshot[]): Html {
   const { now } = context;
   const timeColumn = {
@@ -136,7 +126,8 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
 
 /** How long the last attempt took, or the current one has been running. */
 function runTimeOf({ state, startedAt, finishedAt, changedBy }: JobSnapshot, now: Date): Content {
-  // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped.
+  // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped. One that
+  // version 0.2 marked still has `startedAt`.
   const hasEndedWithAttempt = state === 'failed' || (state === 'succeeded' && changedBy === null);
   const end = state === 'running' ? now : hasEndedWithAttempt && finishedAt;
   return startedAt && end && duration(Math.max(0, end.getTime() - startedAt.getTime()));

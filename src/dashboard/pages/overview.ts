@@ -6,6 +6,7 @@ import { stateTiles } from '../components/job/state-tabs.ts';
 import { numberText } from '../components/number.ts';
 import { queueTable } from '../components/queue-table.ts';
 import { throughput } from '../components/throughput.ts';
+import { nullIfTooSlow } from '../queries/null-if-too-slow.ts';
 import { queueRows, runningIn, type QueueRow } from '../queries/queue-rows.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
@@ -19,7 +20,7 @@ const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
   }
 
   const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
-  const counts = await stateCountsIn(jobs.admin, {}, now);
+  const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
   return { overview, rows, counts, statistics: await statisticsIn(jobs, now) };
 });
 

@@ -44,6 +44,10 @@ function countIn(view: JobViewName, counts: StateCounts): BoundedCount {
 }
 
 function countText({ count, isMore }: BoundedCount): Content {
+  if (isMore && count === 0) {
+    return html`<span title="Counting stopped before it found a job, so there may be some">?</span>`;
+  }
+
   return isMore
     ? html`<span title="Counting stopped early, so there may be more">${numberText(count, true)}</span>`
     : numberText(count);
