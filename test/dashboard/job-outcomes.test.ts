@@ -23,7 +23,12 @@ forEachDriver(driver => {
     const executor = jobs.executor({
       lease: false,
       handlers: [
-        jobs.handler(charge, job => ({ total: 1250, token: 'tok-abcd', paidWith: `key ${job.payload.apiKey}` })),
+        jobs.handler(charge, ({ payload: { apiKey } }) => ({
+          total: 1250,
+          token: 'tok-abcd',
+          paidWith: `key ${apiKey}`,
+          byKey: { [apiKey]: { secret: 'abcd' } },
+        })),
         jobs.handler(ship, job => Promise.reject(new Error(`${job.payload.apiKey} was refused`))),
       ],
     });

@@ -1,6 +1,6 @@
 import type { JobDetails } from '../../index.ts';
 import type { CheckedOptions } from '../options.ts';
-import { valuesIn } from './json-text.ts';
+import { tokensOf } from './json-text.ts';
 import { createRedactor, redacted, type Redacted } from './secrets.ts';
 
 /** Each value of a result is searched for each secret of the payload. More pairs than this would take seconds. */
@@ -8,8 +8,8 @@ const maxPairs = 5_000_000;
 const wholeMask = '"‹hidden result›"';
 
 /**
- * A job's result as JSON, redacted like a payload. Its other values are redacted like an error, because a handler may
- * return a secret of the payload under any key. Null if the job has no result.
+ * A job's result as JSON, redacted like a payload. Its keys and other values are redacted like an error, because a
+ * handler may return a secret of the payload anywhere. Null if the job has no result.
  *
  * @param payload the job's redacted payload
  */
@@ -19,7 +19,7 @@ export function redactedResult(job: JobDetails, payload: Redacted, redact: Check
   }
 
   const { text, hidden } = redacted(job.result, redact, job);
-  const scalars = [...valuesIn(text)].filter(({ start }) => /["\d-]/.test(text[start]!));
+  const scalars = [...tokensOf(text)].filter(token => /^["\d-]/.test(token.text));
   const secrets = [...payload.hidden.values()];
   // A comma precedes each further value of a hidden array or object.
   const secretCount = secrets.reduce((sum, stored) => sum + stored.split(',').length, 0);
@@ -30,12 +30,12 @@ export function redactedResult(job: JobDetails, payload: Redacted, redact: Check
   const redactText = createRedactor({ redact }, secrets);
   const parts: string[] = [];
   let offset = 0;
-  for (const { start, end } of scalars) {
-    const value = text[start] === '"' ? (JSON.parse(text.slice(start, end)) as string) : text.slice(start, end);
-    const masked = hidden.has(value) ? value : redactText(value);
+  for (const { start, text: token } of scalars) {
+    const value = token.startsWith('"') ? (JSON.parse(token) as string) : token;
+    const masked = redactText(value);
     if (masked !== value) {
       parts.push(text.slice(offset, start), JSON.stringify(masked));
-      offset = end;
+      offset = start + token.length;
     }
   }
 
