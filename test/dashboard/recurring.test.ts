@@ -60,7 +60,7 @@ test('users limited to some scopes see only their recurring jobs', async () => {
 test('an interval is shown with units', async () => {
   await on.jobs.scope('acme').recurring.upsert('nightly', { every: '90m', job: aSubmission({ scope: 'acme' }) });
 
-  expect(await textOfPage()).toMatch(/every 1 h 30 min .*Tue 1 Jan 01:30/);
+  expect(await textOfPage()).toMatch(/every 1 h 30 min UTC .*Tue 1 Jan 01:30/);
 });
 
 test('a declared schedule is inactive unless an executor declares it', async () => {

@@ -69,7 +69,14 @@ forEachDriver(driver => {
     test('are omitted if counting times out, and the page still opens', async () => {
       const countByState = () => Promise.reject(new QueryTooSlowError('admin.countByState()'));
       const { queues, outbox, inbox, deadLetters, admin } = on.jobs;
-      const jobs = { queues, outbox, inbox, deadLetters, scope: () => ({}), admin: { ...admin, countByState } } as never;
+      const jobs = {
+        queues,
+        outbox,
+        inbox,
+        deadLetters,
+        scope: () => ({}),
+        admin: { ...admin, countByState },
+      } as never;
 
       for (const page of ['overview', 'jobs']) {
         const { status, text } = await new Visitor(on, { jobs }).get({ page });

@@ -80,13 +80,11 @@ function nameOf({ scope, id, name, version, queue }: RecurringSnapshot): Html {
 }
 
 function scheduleOf({ cron, every, timeZone }: RecurringSnapshot): Html {
-  return every === undefined
-    ? html`<code>${untrustedText(cron)}</code> <span class="sub">${untrustedText(timeZone)}</span>`
-    : html`every
-      ${every
-        .replace(/(\d+)(\D)/g, '$1 $2 ')
-        .replace('m', 'min')
-        .trim()}`;
+  const interval = every?.replace(/(\d+)(\D)/g, ' $1 $2').replace('m', 'min');
+  const schedule = interval === undefined ? html`<code>${untrustedText(cron)}</code>` : `every${interval}`;
+
+  // The next run is shown in this time zone, also for an interval.
+  return html`${schedule} <span class="sub">${untrustedText(timeZone)}</span>`;
 }
 
 const undeclaredNote = html`${badge('inactive', 'warn')} <span class="sub">No running executor declares it.</span>`;
