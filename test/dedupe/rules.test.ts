@@ -279,13 +279,27 @@ forEachStore(queue => {
     test('an overdue job keeps its place in the queue when it is replaced', async () => {
       const q = queue();
       const debounce = { ...replacing, maxDelay: '1m' } as const;
-      const deadline = q.in(60_000);
+      const place = q.in(30_000);
       await q.submit(1, debounce, { delay: '30s' });
       q.kit.clock.advance('10m');
 
       const id = await q.submit(2, debounce, { delay: '30s' });
 
-      expect(await q.jobs.get(id)).toMatchObject({ state: 'queued', nextRunAt: deadline });
+      expect(await q.jobs.get(id)).toMatchObject({ state: 'queued', nextRunAt: place });
+    });
+
+    test('steady changes without a delay do not move the job to the end of the queue', async () => {
+      const q = queue();
+      const ran: number[] = [];
+      await q.submit(1, replacing);
+      q.kit.clock.advance('1s');
+      await q.jobs.submit(reindex.create({ rev: 0 }));
+      q.kit.clock.advance('1s');
+
+      await q.submit(2, replacing);
+
+      await q.kit.drain({ handlers: [q.jobs.handler(reindex, job => void ran.push(job.payload.rev))] });
+      expect(ran).toEqual([2, 0]);
     });
 
     test('`maxDelay` does not undo the reschedule() of a job that waits for its key', async () => {

@@ -27,7 +27,7 @@ export interface DedupeOptions {
   readonly replace?: boolean;
   /**
    * With `replace`: the job is due at most this long after the first of the jobs that it replaces was created.
-   * @default no limit, so steady changes postpone the job indefinitely
+   * @default no limit, so steady changes postpone a job with `delay` indefinitely
    */
   readonly maxDelay?: Duration;
 }

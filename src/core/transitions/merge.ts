@@ -55,8 +55,9 @@ export function mergeOf<Job extends MergedJob>(
   const dueAt = cappedDueTime(survivor, createdAt);
 
   if (holder === undefined || replacedHolder !== undefined) {
-    // The wait for the key isn't queue delay, but a replacement may keep the place of a holder that was due.
-    const nextRunAt = Math.max(dueAt, Math.min(replacedHolder?.nextRunAt ?? now, now));
+    // The wait for the key isn't queue delay. A due replacement keeps the holder's place in the queue, or a key that
+    // changes more often than the queue turns over would never run.
+    const nextRunAt = dueAt > now ? dueAt : Math.min(replacedHolder?.nextRunAt ?? now, now);
     const retryUntil = shiftedDeadline(survivor, Math.max(dueAt, now));
     return { survivor, patch: { state: 'queued', createdAt, nextRunAt, retryUntil }, duplicates, replacedHolder };
   }
