@@ -17,6 +17,7 @@ const rest = [
   'test/dashboard/',
   'test/dedupe/races.test.ts',
   'test/dedupe/random-races.test.ts',
+  'test/dedupe/sweep.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',

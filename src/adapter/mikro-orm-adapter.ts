@@ -105,7 +105,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.budget = connectionBudgetOf(em, dialect);
     this.stores = mikroOrmStores(parts);
 
-    const afterCommit = this.#sessionWithTimeout('The dependency check after a commit');
+    const afterCommit = this.#sessionWithTimeout('The dependency check or merge after a commit');
     const commits = new CommitWatch(em, (staged, tables) => {
       return new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(staged);
     });

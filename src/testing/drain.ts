@@ -10,6 +10,7 @@ import type { Micros } from '../core/basics/time.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
 import { Scheduler } from '../executor/maintenance/scheduler.ts';
 import { HandlerList } from '../executor/attempts/handler-list.ts';
+import { sweepMerges } from '../executor/maintenance/merge-sweep.ts';
 import { resolveAwaiting } from '../executor/maintenance/resolve-awaiting.ts';
 import { DrainLimitError } from './drain-limit-error.ts';
 import { drainResult, type DrainError, type DrainResult, type Ending } from './drain-result.ts';
@@ -94,7 +95,7 @@ export class Drain<Em> {
   async #runDue(stores: TestStores): Promise<Micros | null> {
     for (;;) {
       // Jobs that were staged in a test's open transaction have had no commit, and so no merge.
-      await stores.store().merge?.();
+      await sweepMerges(stores.store());
       const { attempts, nextDueAt } = await this.#claim(stores.store());
       const [attempt] = attempts;
       if (attempt === undefined) {

@@ -1,9 +1,11 @@
 import { beforeEach, describe } from '@jest/globals';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
+import type { CrashAnswer, MergingStore } from '../../src/core/contracts/store.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../src/core/job/dedupe.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import type { Identity, Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
+import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { testJobs, type TestKit } from '../../src/testing/index.ts';
@@ -53,7 +55,9 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
 
   /** What an executor does in each maintenance turn. */
   async sweep(): Promise<void> {
-    await this.jobs.store.recoverLapsed(10);
+    const { store } = this.jobs;
+    const { hasUnmergedKeys }: CrashAnswer = await store.recoverLapsed(10);
+    if (hasUnmergedKeys) await sweepMerges(store as Partial<MergingStore>);
   }
 
   /** The time `ms` from now. */

@@ -1,7 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
+import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
+import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
 import { randomNumbers } from '../support/random.ts';
@@ -74,7 +76,7 @@ test.each([
     // On an overloaded machine, a merge may time out. Any other job that stays awaiting is stranded.
     const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_failed').length > 0);
     await until(async () => {
-      if (hasTimedOut()) await first.jobs.store.recoverLapsed(10);
+      if (hasTimedOut()) await sweepMerges(first.jobs.store as Partial<MergingStore>);
       return (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0;
     });
 

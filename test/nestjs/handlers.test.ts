@@ -182,6 +182,17 @@ test("a transactional handler's writes commit with its job's completion, or not 
   expect(await payments()).not.toContain('bad');
 });
 
+test('jobs that a provider stages through the injected EntityManager are merged after the outermost commit', async () => {
+  const module = await shop.compile({});
+  const [em, jobs] = [module.get(EntityManager), module.get(Jobs)];
+  const dedupe = { key: 'a', replace: true };
+  const stage = (orderId: string) => em.transactional(() => jobs.stage(em, receipt.create({ orderId }, { dedupe })));
+
+  const { job } = await em.transactional(() => stage('old').then(() => stage('new')));
+
+  expect(await jobs.listByKey(receipt, 'a')).toMatchObject([{ id: job.id, state: 'queued' }]);
+});
+
 test('an additional ORM can be used in handlers, and has its own jobs', async () => {
   const archive = defineJob()({ name: 'archive' });
   const audit = await createOrm('sqlite', jobEntities, { contextName: 'audit' });

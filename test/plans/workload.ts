@@ -11,6 +11,8 @@ import { declaredSchedule, withSchedule } from '../../src/core/recurring/declare
 import { createDashboard } from '../../src/dashboard/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
+import type { MergingStore } from '../../src/core/contracts/store.ts';
+import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { commitUnmerged } from '../dedupe/unmerged.ts';
 import { latch } from '../executor/support/latch.ts';
 import type { Log } from '../executor/support/log.ts';
@@ -124,6 +126,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await store.settle(attempts.map(attempt => succeeded(attempt)));
     await commitUnmerged(orm, systemClock, keys.map(change));
     await store.recoverLapsed(10);
+    await sweepMerges(store as Partial<MergingStore>);
   },
 
   async 'a capped queue'({ jobs }) {

@@ -13,6 +13,7 @@ const uniqueViolationCode = '23505';
 const lockNotAvailableCode = '55P03';
 const readOnlyCode = '25006';
 const cancelledCode = '57014';
+const permissionDeniedCode = '42501';
 const missingTableCode = '42P01';
 const missingColumnCode = '42703';
 
@@ -40,6 +41,11 @@ export function isSchemaMissing(error: unknown): boolean {
     code === missingColumnCode ||
     (code === 'SQLITE_ERROR' && /no such (table|column)|has no column named/.test(String((error as Error).message)))
   );
+}
+
+/** Whether the role lacks a privilege, or a row policy refuses a row. */
+export function isPermissionDenied(error: unknown): boolean {
+  return codeOf(error) === permissionDeniedCode;
 }
 
 /** Whether PostgreSQL rejected a write in a read-only transaction. */

@@ -6,6 +6,7 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
+import type { MergedPage } from '../../core/contracts/store.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { DueLanes } from '../../core/contracts/due-lane.ts';
 import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
@@ -70,9 +71,8 @@ export class Continuations {
     return this.#resolve(keys === undefined ? { of: 'all', limit } : { of: 'keys', keys: keys.map(hashedKey), limit });
   }
 
-  /** Merges the `dedupe` keys whose merge was lost. */
-  async merge(): Promise<void> {
-    await this.#merges.sweep();
+  async mergePage(after: string): Promise<MergedPage> {
+    return this.#merges.mergePage(after);
   }
 
   /**

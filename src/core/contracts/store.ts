@@ -5,7 +5,7 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
-import type { ClaimAnswer, ClaimRequest, JobStore } from './job-store.ts';
+import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
@@ -76,8 +76,25 @@ export type JobLister = Pick<Store, 'list' | 'search' | 'searchBriefly'>;
 
 /** A store that merges `dedupe` keys after the commit, so that a crash can come in between. */
 export interface MergingStore {
-  /** Merges the keys whose merge failed or never ran, as `recoverLapsed()` also does. Never rejects. */
-  merge(): Promise<void>;
+  /**
+   * Merges a page of the keys whose merge failed or never ran, except those that are locked.
+   *
+   * @param after `''`, or the `next` of the previous page
+   */
+  mergePage(after: string): Promise<MergedPage>;
+}
+
+export interface MergedPage {
+  /** Null after the last page. */
+  readonly next: string | null;
+  /** The errors of the keys that could not be merged. */
+  readonly errors: readonly unknown[];
+}
+
+/** What a `MergingStore` adds to the result of `recoverLapsed()`, so that an idle executor needs no query for it. */
+export interface CrashAnswer extends RecoverLapsedAnswer {
+  /** Present if the merge of a `dedupe` key was lost. */
+  readonly hasUnmergedKeys?: true;
 }
 
 /** A store that has this method also stores the `result` of a `ResultSettlement`. */

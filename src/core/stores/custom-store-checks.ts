@@ -4,7 +4,7 @@ import { refuseCircle as refuseCycle } from './refuse-circle.ts';
 
 /**
  * For a custom store's `submit`: checks the jobs of one call for a dependency cycle. It also refuses `dedupe`, which the
- * store contract doesn't cover, so that a store can't ignore that option silently.
+ * store contract doesn't cover, so that the store doesn't ignore that option silently.
  *
  * @throws InvalidSubmissionError
  */

@@ -6,6 +6,7 @@ import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts
 import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { MergingStore } from '../../core/contracts/store.ts';
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
@@ -15,6 +16,7 @@ import { ClockCheck } from './clock-check.ts';
 import { DeclaredSchedules, pruneUndeclared } from './declared-schedules.ts';
 import type { LeaseKeeper } from './lease-keeper.ts';
 import { Maintenance, type MaintenancePart, type TaskProgress } from './maintenance.ts';
+import { MergeSweep } from './merge-sweep.ts';
 import { Pruner } from './pruner.ts';
 import { recoverLapsed } from './recover-lapsed.ts';
 import { resolveAwaiting, turnsPerSweep } from './resolve-awaiting.ts';
@@ -28,7 +30,7 @@ import { UnservedWarning } from './unserved-warning.ts';
 const lapseSlackMs = 50;
 
 export interface BackgroundTasksParts {
-  readonly store: JobStore & Partial<JobQueries>;
+  readonly store: JobStore & Partial<JobQueries & MergingStore>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
@@ -95,12 +97,14 @@ export class BackgroundTasks {
     const { store, options, unknown, statistics } = this.#parts;
     const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
     const [pruner, auxiliaryPruner] = [new Pruner(pruning), new AuxiliaryPruner(pruning)];
+    const merges = new MergeSweep(store);
 
     return [
-      { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed() },
+      { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed(merges) },
       ...(options.leaseMs === null ? [{ name: 'reconcile', every: 1, run: () => unknown.poll() }] : []),
       { name: 'fire', every: 1, run: () => this.#maintainSchedules() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
+      { name: 'recover_merges', every: 1, run: mayContinue => merges.run(mayContinue) },
       { name: 'prune', every: 1, run: mayContinue => this.#prune(pruner, mayContinue) },
       { name: 'prune_keys', every: 120, run: mayContinue => auxiliaryPruner.pruneKeys(mayContinue) },
       { name: 'prune_history', every: 240, run: mayContinue => auxiliaryPruner.pruneHistory(mayContinue) },
@@ -125,7 +129,7 @@ export class BackgroundTasks {
    * Recovers the jobs of executors whose lease has expired. If a lease that isn't being renewed expires before the next
    * run of the maintenance loop, moves that run forward to the expiry.
    */
-  async #recoverLapsed(): Promise<void> {
+  async #recoverLapsed(merges: MergeSweep): Promise<void> {
     const { store, options, lease, clock, events } = this.#parts;
     // After a blocked event loop this executor would declare itself dead, ahead of the renewal that saves its jobs.
     if (lease.isOverdue) {
@@ -136,6 +140,7 @@ export class BackgroundTasks {
       // A lease that is being renewed always has more than the `lease` option left, so it ends beyond this horizon.
       horizon: clock.now() + microsOfMs(Math.min(options.maintenanceIntervalMs, options.leaseMs ?? 0)),
       onNextLapse: at => this.maintenance.runAgainWithin(msBetween(clock.now(), at) + lapseSlackMs),
+      onLostMerge: () => merges.request(),
     });
   }
 }

@@ -1,6 +1,7 @@
 import type { Micros } from '../../core/basics/time.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { CrashAnswer } from '../../core/contracts/store.ts';
 import { emitRecovered } from './recover.ts';
 
 const pageSize = 500;
@@ -8,18 +9,22 @@ const pageSize = 500;
 /**
  * Declares executors with an expired lease dead, and recovers the jobs that dead or stopped executors left running.
  *
- * @param watch receives the next lease expiry, if that is no later than its `horizon`
+ * @param watch receives the next lease expiry, if that is no later than its `horizon`, and learns of lost merges
  * @returns how many attempts were recovered
  */
 export async function recoverLapsed(
   store: Pick<JobStore, 'recoverLapsed'>,
   events: EventStream,
-  watch?: { readonly horizon: Micros; readonly onNextLapse: (at: Micros) => void },
+  watch?: { readonly horizon: Micros; readonly onNextLapse: (at: Micros) => void; readonly onLostMerge?: () => void },
 ): Promise<number> {
   let total = 0;
 
   for (;;) {
-    const { lapsed, recovered, nextLapseAt } = await store.recoverLapsed(pageSize, watch?.horizon);
+    const answer: CrashAnswer = await store.recoverLapsed(pageSize, watch?.horizon);
+    const { lapsed, recovered, nextLapseAt, hasUnmergedKeys } = answer;
+    if (hasUnmergedKeys) {
+      watch?.onLostMerge?.();
+    }
     if (nextLapseAt !== undefined) {
       watch?.onNextLapse(nextLapseAt);
     }

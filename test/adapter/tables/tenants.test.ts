@@ -43,6 +43,18 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
     expect(await countIn(orm, 'public', ...tenants)).toEqual([0, 2, 0]);
   });
 
+  test('the jobs of a dedupe key are merged in the schema that they were staged in', async () => {
+    await createTenants();
+    const jobs = new Jobs({ orm, notifications: false });
+    const change = () => mail.create({}, { dedupe: { key: 'a', while: 'waiting' } });
+
+    for (const schema of tenants) {
+      await orm.em.fork({ schema }).transactional(em => jobs.stage(em, [change(), change()]));
+    }
+
+    expect(await countIn(orm, 'public', ...tenants)).toEqual([0, 1, 1]);
+  });
+
   describe.each([
     ['sets its EntityManager’s schema', async (em: TestOrm['em']) => void (em.schema = 'tenant_a')],
     ['sets `search_path`', async (em: TestOrm['em']) => void (await em.execute('set local search_path = tenant_a'))],

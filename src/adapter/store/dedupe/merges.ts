@@ -1,11 +1,18 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { dateOf } from '../../../core/basics/time.ts';
 import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
+import type { MergedPage } from '../../../core/contracts/store.ts';
 import { resolvedBy } from '../../../core/events/emit-job-events.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { dueLanesOf } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
-import { isLockTimeout, isRowRejected, isUniqueViolation } from '../../sql/database-errors.ts';
+import {
+  isDataException,
+  isLockTimeout,
+  isPermissionDenied,
+  isRowRejected,
+  isUniqueViolation,
+} from '../../sql/database-errors.ts';
 import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { TransitionDeps } from '../store-deps.ts';
@@ -20,11 +27,13 @@ const pageSize = 1000;
 const waitMs = 500;
 /** The same for each key of a merge that has failed, and is repeated key by key. */
 const repeatedWaitMs = 50;
+/** After this many failed keys, a commit call leaves the rest to the sweep, because each may cost it a wait for a lock. */
+const maxFailuresAfterCommit = 5;
 
 /**
  * Merges the jobs with `dedupe.while: 'waiting'` (see `mergeOf`). A key is merged after every commit that adds a job to
- * it or finishes its holder, so whichever of the two commits comes last sees the other. `sweep` makes up for a merge
- * that failed or never ran.
+ * it or finishes its holder, so whichever of the two commits comes last sees the other. `mergePage` makes up for a
+ * merge that failed or never ran.
  */
 export class Merges {
   readonly #deps: TransitionDeps;
@@ -45,23 +54,23 @@ export class Merges {
       for (const slice of slicesOf(released, pageSize)) {
         hashes.push(...(await this.#readHashes(awaitedKeys(this.#deps.session.tables, slice))));
       }
-      this.#logFirst(await this.#mergeAll(hashes));
+      this.#logFirst(await this.#mergeAll(hashes, maxFailuresAfterCommit));
     } catch (error) {
       this.#logFirst([error]);
     }
   }
 
-  /** Merges every key that needs it, except those that are locked. Never rejects. */
-  async sweep(): Promise<void> {
-    try {
-      let page: string[] = [];
-      do {
-        page = await this.#readHashes(unmergedKeys(this.#deps.session.tables, page.at(-1) ?? '', pageSize));
-        this.#logFirst((await this.#mergeAll(page)).filter(error => !isLockTimeout(error)));
-      } while (page.length === pageSize);
-    } catch (error) {
-      this.#logFirst([error]);
-    }
+  /** See `MergingStore`. */
+  async mergePage(after: string): Promise<MergedPage> {
+    // SQLite's statements don't yield to the event loop.
+    if (after !== '') await nextTurn();
+    const page = await this.#readHashes(unmergedKeys(this.#deps.session.tables, after, keysPerMerge));
+    const errors = await this.#mergeAll(page, Infinity);
+
+    return {
+      next: page.length === keysPerMerge ? page.at(-1)! : null,
+      errors: errors.filter(error => !isLockTimeout(error)),
+    };
   }
 
   #logFirst(errors: readonly unknown[]): void {
@@ -80,26 +89,30 @@ export class Merges {
   /**
    * The keys are sorted, so that concurrent merges lock them in the same order.
    *
-   * @returns the errors of single keys, which don't keep the others from being merged
+   * @returns the errors of single keys, which don't keep the others from being merged until there are `maxFailures`
    */
-  async #mergeAll(hashes: readonly string[]): Promise<unknown[]> {
+  async #mergeAll(hashes: readonly string[], maxFailures: number): Promise<unknown[]> {
     const errors: unknown[] = [];
 
     for (const [index, slice] of [...slicesOf([...new Set(hashes)].sort(), keysPerMerge)].entries()) {
       // SQLite's statements don't yield to the event loop.
       if (index > 0) await nextTurn();
       const error = await this.#tryMerge(slice, waitMs);
+      if (error === null) {
+        continue;
+      }
+
       // A unique violation: a job with `while: 'active'` has taken the key meanwhile.
-      if (error !== null && (slice.length > 1 || isUniqueViolation(error))) {
-        for (const hash of slice) {
-          errors.push(await this.#tryMerge([hash], repeatedWaitMs));
+      const isRepeated = slice.length > 1 || isUniqueViolation(error);
+      for (const hash of slice) {
+        const failure = isRepeated ? await this.#tryMerge([hash], repeatedWaitMs) : error;
+        if (failure !== null && errors.push(failure) >= maxFailures) {
+          return errors;
         }
-      } else {
-        errors.push(error);
       }
     }
 
-    return errors.filter(error => error !== null);
+    return errors;
   }
 
   /** @returns null, or an error that may be due to one of the keys */
@@ -108,8 +121,7 @@ export class Merges {
       await this.#merge(hashes, waitMs);
       return null;
     } catch (error) {
-      const isOfKey = isLockTimeout(error) || isRowRejected(error) || error instanceof UpdateRefusedError;
-      if (!isOfKey || this.#deps.session.isTransaction) {
+      if (!mayBeDueToKey(error) || this.#deps.session.isTransaction) {
         throw error;
       }
       return error;
@@ -137,4 +149,10 @@ export class Merges {
       hints.send(dueHint(lanes));
     }
   }
+}
+
+/** A missing privilege counts too, because only a key with duplicates needs `delete`. */
+function mayBeDueToKey(error: unknown): boolean {
+  const kinds = [isLockTimeout, isRowRejected, isDataException, isPermissionDenied];
+  return error instanceof UpdateRefusedError || kinds.some(isKind => isKind(error));
 }

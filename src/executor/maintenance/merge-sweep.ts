@@ -1,0 +1,50 @@
+import type { MergingStore } from '../../core/contracts/store.ts';
+import type { TaskProgress } from './maintenance.ts';
+
+/**
+ * Merges the `dedupe` keys whose merge was lost. A pass over the keys may take several runs, and each continues where
+ * the last one stopped, so that keys that are locked or keep failing hold up no others.
+ */
+export class MergeSweep {
+  readonly #store: Partial<MergingStore>;
+  /** The position of the current pass; null if there is none. */
+  #after: string | null = null;
+  #errors: readonly unknown[] = [];
+
+  constructor(store: Partial<MergingStore>) {
+    this.#store = store;
+  }
+
+  /** Starts a pass with the next run, unless one is under way. */
+  request(): void {
+    this.#after ??= '';
+  }
+
+  /** @throws at the end of a pass, the first error of a key */
+  async run(mayContinue: () => boolean): Promise<TaskProgress> {
+    while (this.#after !== null && this.#store.mergePage !== undefined) {
+      if (!mayContinue()) {
+        return 'backlog';
+      }
+
+      const { next, errors } = await this.#store.mergePage(this.#after);
+      this.#after = next;
+      this.#errors = this.#errors.length > 0 ? this.#errors : errors;
+    }
+
+    const errors = this.#errors;
+    this.#errors = [];
+    if (errors.length > 0) {
+      throw errors[0];
+    }
+
+    return 'done';
+  }
+}
+
+/** Runs a whole pass. @throws the first error of a key */
+export async function sweepMerges(store: Partial<MergingStore>): Promise<void> {
+  const sweep = new MergeSweep(store);
+  sweep.request();
+  await sweep.run(() => true);
+}
