@@ -136,15 +136,18 @@ forEachDriver(driver => {
     const attempt = await start('quick');
     await start('slow');
     await failJob(on, aSubmission({ id: 'marked' }));
+    await failJob(on, aSubmission({ id: 'checked' }), { outcome: 'interrupted', reason: 'lease_lapsed' });
     on.clock.advance(2500);
     await on.store.settle([succeeded(attempt)]);
     on.clock.advance(60_000);
     await on.jobs.markSucceeded('marked');
+    await on.jobs.markSucceeded('checked', { actor: 'ann' });
 
     const text = textOf((await visitor.get({ page: 'jobs' })).text);
 
     expect(text).toMatch(/mail\.send default · quick succeeded 1 \/ \d+ 2\.5 s 1 min ago/);
     expect(text).toMatch(/mail\.send default · slow running 1 \/ \d+ 1 min 2 s 1 min ago/);
     expect(text).toMatch(/mail\.send default · marked succeeded 1 \/ \d+ 1 min ago/);
+    expect(text).toMatch(/mail\.send default · checked succeeded 1 \/ \d+ 1 min ago/);
   });
 });

@@ -127,8 +127,7 @@ export function markSucceeded(
         return { result: 'not_finished' };
       }
 
-      // `startedAt` is cleared, because the time from it to the new `finishedAt` isn't the duration of an attempt.
-      const outcome = { resultRef: options.resultRef, failureReason: null, startedAt: undefined, finishedAt: now };
+      const outcome = { resultRef: options.resultRef, failureReason: null, finishedAt: now };
       return { result: 'marked', job: { state: 'succeeded', ...outcome, ...changedBy(options) } };
     },
     auditNote: job => noteOf('mark_succeeded', job, 'succeeded', options),

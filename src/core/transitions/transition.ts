@@ -52,8 +52,6 @@ export type JobPatch = Partial<
     readonly result: string;
     readonly lastError: string | null;
     readonly changedBy: string | null;
-    /** Undefined clears it. */
-    readonly startedAt: undefined;
     readonly finishedAt: Micros | null;
   }
 >;

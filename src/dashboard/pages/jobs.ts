@@ -125,10 +125,11 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
 }
 
 /** How long the last attempt took, or the current one has been running. */
-function runTimeOf({ state, startedAt, finishedAt, changedBy }: JobSnapshot, now: Date): Content {
-  // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped. One that
-  // version 0.2 marked still has `startedAt`.
-  const hasEndedWithAttempt = state === 'failed' || (state === 'succeeded' && changedBy === null);
+function runTimeOf(job: JobSnapshot, now: Date): Content {
+  const { state, startedAt, finishedAt, changedBy, failureCount, attemptCount } = job;
+  // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped.
+  const mayBeMarked = changedBy !== null || failureCount >= attemptCount;
+  const hasEndedWithAttempt = state === 'failed' || (state === 'succeeded' && !mayBeMarked);
   const end = state === 'running' ? now : hasEndedWithAttempt && finishedAt;
   return startedAt && end && duration(Math.max(0, end.getTime() - startedAt.getTime()));
 }

@@ -157,14 +157,7 @@ const ofJobs: Array<Move<JobKey>> = [
     move: 'a mark as succeeded',
     from: failed,
     make: ({ store }, job) => store.markSucceeded(keyOf(job), { resultRef: 'mail/1', actor: 'ann' }),
-    job: {
-      state: 'succeeded',
-      result_ref: 'mail/1',
-      started_at: null,
-      failure_reason: null,
-      finished_at: now,
-      changed_by: 'ann',
-    },
+    job: { state: 'succeeded', result_ref: 'mail/1', failure_reason: null, finished_at: now, changed_by: 'ann' },
     attempts: [{}, {}],
   },
 ];
