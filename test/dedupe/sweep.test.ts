@@ -92,13 +92,14 @@ forEachDriver(driver => {
       await executor.start();
       await until(isReported);
       await unpin();
-      await until(async () => (await q.ofKey()).join() === 'queued:1');
+      await until(async () => (await q.jobs.get(duplicate.id)) === null);
       await until(async () => !(await isReported()));
     } finally {
       await executor.stop();
       await unpin();
     }
 
+    expect(await q.ofKey()).toEqual(['queued:1']);
     expect(q.log.of('recover_merges_failed')).toHaveLength(1);
   });
 });
