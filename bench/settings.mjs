@@ -9,6 +9,8 @@ export const settings = {
     'tuned for writes': { concurrency: 400 },
     transactional: { concurrency: 24 },
     'concurrency per queue': { queues: { queue0: 10, mail: 5, reports: 1 } },
+    '40 shared slots': { concurrency: 40 },
+    '2 slots per queue': { queues: Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue${n}`, 2])) },
   },
   'graphile-worker': {
     default: { concurrentJobs: 10 },

@@ -2,6 +2,7 @@ import { rateAndCpu } from './steps.mjs';
 import { ours, variant } from './variants.mjs';
 
 const using = (feature, note) => variant('ours', 'default', { feature, note });
+const manyQueues = { kinds: 200, queues: 20, connections: 44, note: '200 definitions in 20 queues' };
 
 export const featureCells = {
   features: {
@@ -15,6 +16,8 @@ export const featureCells = {
       using('active', 'dedupe while active'),
       using('waiting', 'dedupe while waiting'),
       variant('ours', 'concurrency per queue'),
+      variant('ours', '40 shared slots', manyQueues),
+      variant('ours', '2 slots per queue', manyQueues),
     ],
     async run(rig) {
       await rig.add(10_000);

@@ -36,6 +36,7 @@ import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
 import { claimFromOneQueue } from './from-one-queue.ts';
 import { LimitedQueues } from './limited-queues.ts';
+import { QueueLaneCache } from './queue-lane-cache.ts';
 import { unblockLanes } from './unblock-lanes.ts';
 import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
 
@@ -66,6 +67,7 @@ export class DueJobs {
   readonly #limited: LimitedQueues;
   readonly #unblock: (lanes: readonly PolledLane[], now: Micros) => Promise<boolean>;
   readonly #laneCaches = new Map<string, LaneCache>();
+  readonly #queueCaches = new Map<string, QueueLaneCache>();
 
   constructor(deps: StoreDeps, continuations: Continuations) {
     const { session, dialect, clock, held } = deps;
@@ -91,6 +93,7 @@ export class DueJobs {
    */
   forget(executorId: string): void {
     this.#laneCaches.delete(executorId);
+    this.#queueCaches.delete(executorId);
     this.#held.forget(executorId);
   }
 
@@ -126,8 +129,13 @@ export class DueJobs {
     if (request.lanes !== undefined && request.lanes.length <= maxLanes) {
       return this.#claimNotified(request, request.lanes, now);
     }
+    if (request.slotsByQueue !== undefined) {
+      const cache = this.#queueCaches.get(executorId);
+      const answer = await cache?.claim(request, now, (one, due) => this.#claimFrom(one, due, now));
+      return answer ?? this.#pollAndClaim(request, now);
+    }
 
-    const cache = request.slotsByQueue === undefined ? this.#laneCaches.get(executorId) : undefined;
+    const cache = this.#laneCaches.get(executorId);
     if (cache === undefined || limit < 1 || !isFresh(cache, now) || !cache.lanes.every(isRequestedBy(request))) {
       return this.#pollAndClaim(request, now);
     }
@@ -203,6 +211,9 @@ export class DueJobs {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), ...limits };
     }
     if (request.slotsByQueue !== undefined) {
+      const cache = this.#queueCaches.get(executorId) ?? new QueueLaneCache();
+      this.#queueCaches.set(executorId, cache);
+      cache.polled(queues!, seen, now, until);
       const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimInSteps(one, due, now));
       return answer === null ? this.#pollAndClaim(request, this.#clock.now(), 8 * depth) : { ...answer, ...limits };
     }

@@ -45,7 +45,7 @@ export function cacheExpiry(askedAt: Micros, answeredAt: Micros): Micros {
  * Whether the cache can still be used. Also false after the clock was set back. Otherwise uncached lanes would starve
  * until it caught up.
  */
-export function isFresh({ since, until }: LaneCache, now: Micros): boolean {
+export function isFresh({ since, until }: Pick<LaneCache, 'since' | 'until'>, now: Micros): boolean {
   return now >= since && now < until;
 }
 
