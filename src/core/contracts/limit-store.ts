@@ -7,6 +7,15 @@ export interface LimitedDefinition {
   readonly limit?: Limit;
 }
 
+/** What the built-in stores accept in a claim, from a caller that uses a new store for each claim. */
+export interface TurnsRequest {
+  /**
+   * For each lane, the key that was served last. The claim reads and updates this map instead of the store's own, and
+   * begins a lane that has no entry at its first key, so that the order is the same in every run.
+   */
+  readonly turns?: Map<string, string>;
+}
+
 /** Marks a store whose `claim` and `tryStart` obey limits per key. */
 export interface EnforcesLimits {
   readonly enforcesLimits: true;

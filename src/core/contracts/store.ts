@@ -47,10 +47,12 @@ export interface ClaimsByQueue {
 /** What the built-in stores add to the result of a poll that found no job to start. */
 export interface PollAnswer extends ClaimAnswer {
   /**
-   * When the next job of a queue at its concurrency limit is due, if none is due yet. `nextDueAt` and `isHeldBack` both
-   * leave that job out, but the queue may have capacity by then.
+   * When the next job of a queue or key at its concurrency limit is due, if none is due yet. `nextDueAt` and `isHeldBack`
+   * both leave that job out, but there may be capacity by then.
    */
   readonly limitedDueAt?: Micros;
+  /** True if a key had room and due jobs, but another claim held its lock or took the room first. */
+  readonly isContended?: boolean;
 }
 
 /** What the built-in stores add to the result of a claim from notified lanes. */

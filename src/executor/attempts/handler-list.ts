@@ -2,6 +2,8 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { LimitedDefinition } from '../../core/contracts/limit-store.ts';
+import { limitOf } from '../../core/job/limit.ts';
 import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
@@ -12,7 +14,8 @@ interface Definition {
 
 /** The handlers of one executor, by name and version. */
 export class HandlerList<Em> {
-  readonly definitions: readonly Definition[];
+  /** The definitions as a claim names them. */
+  readonly definitions: readonly LimitedDefinition[];
   /** What the executor's row says about the definitions. */
   readonly metadata: ReturnType<typeof definitionsMetadata> & Pick<ExecutorMetadata, 'schedules'>;
   /** The schedules that the handlers declare. */
@@ -36,7 +39,7 @@ export class HandlerList<Em> {
       ...definitionsMetadata(all.map(({ definition }) => definition)),
       ...(this.schedules.length > 0 && { schedules: this.schedules.map(({ id }) => id) }),
     };
-    this.definitions = this.metadata.definitions;
+    this.definitions = all.map(({ definition }) => limitedDefinitionOf(definition));
   }
 
   /** @throws InvalidOptionError if a definition has `onFailure` and the store would ignore it */
@@ -80,4 +83,9 @@ export class HandlerList<Em> {
     const byVersion = this.#byName.get(name) ?? new Map<string, RegisteredHandler<Em>>();
     this.#byName.set(name, byVersion.set(version, handler));
   }
+}
+
+function limitedDefinitionOf(definition: Definition): LimitedDefinition {
+  const limit = limitOf(definition);
+  return { name: definition.name, version: definition.version, ...(limit && { limit }) };
 }
