@@ -6,6 +6,7 @@ import { Migration20261130000003_durable_relay } from './migration-0004-durable-
 import { Migration20261130000004_durable_keep } from './migration-0005-durable-keep.ts';
 import { Migration20261130000005_durable_audit } from './migration-0006-durable-audit.ts';
 import { Migration20261130000006_durable_results_dedupe } from './migration-0007-durable-results-dedupe.ts';
+import { Migration20261130000007_durable_limits } from './migration-0008-durable-limits.ts';
 
 export { lockJobTables } from './lock-job-tables.ts';
 export {
@@ -16,6 +17,7 @@ export {
   Migration20261130000004_durable_keep,
   Migration20261130000005_durable_audit,
   Migration20261130000006_durable_results_dedupe,
+  Migration20261130000007_durable_limits,
 };
 
 /**
@@ -33,4 +35,5 @@ export const jobMigrations: MigrationObject[] = [
   { name: 'Migration20261130000004_durable_keep', class: Migration20261130000004_durable_keep },
   { name: 'Migration20261130000005_durable_audit', class: Migration20261130000005_durable_audit },
   { name: 'Migration20261130000006_durable_results_dedupe', class: Migration20261130000006_durable_results_dedupe },
+  { name: 'Migration20261130000007_durable_limits', class: Migration20261130000007_durable_limits },
 ];

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../src/core/basics/errors.ts';
 
 /** The tables that upgrades alter. */
-const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_message'];
+const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_message', 'durable_recurring_job'];
 
 /**
  * Returns a PostgreSQL statement that locks the library's tables for an upgrade beside a running application. Make it the first

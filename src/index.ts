@@ -18,6 +18,7 @@ export type { Dedupe, DedupeOptions } from './core/job/dedupe.ts';
 export type { Identity, Submission, SubmissionOptions } from './core/job/submission.ts';
 export type { ResolvedRetryPolicy, RetryPolicy } from './core/job/retry-policy.ts';
 export type { StandardSchema } from './core/job/standard-schema.ts';
+export type { Limit, LimitOptions, RateLimit } from './core/job/limit.ts';
 export type { Keep } from './core/job/keep.ts';
 export type { JobKey } from './core/basics/job-key.ts';
 export {
@@ -281,6 +282,7 @@ export {
   JobAudit,
   JobDependency,
   JobExecutor,
+  JobLimitKey,
   JobQueue,
   JobStatistics,
   OutboxMessage,

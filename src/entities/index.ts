@@ -5,6 +5,7 @@ import { jobAuditSchema } from './job-audit.entity.ts';
 import { jobAttemptSchema } from './job-attempt.entity.ts';
 import { jobDependencySchema } from './job-dependency.entity.ts';
 import { jobExecutorSchema } from './job-executor.entity.ts';
+import { jobLimitKeySchema } from './job-limit-key.entity.ts';
 import { jobQueueSchema } from './job-queue.entity.ts';
 import { jobStatisticsSchema } from './job-statistics.entity.ts';
 import { jobSchema } from './job.entity.ts';
@@ -23,6 +24,7 @@ export { JobAttempt, jobAttemptSchema } from './job-attempt.entity.ts';
 export { JobAudit, jobAuditSchema } from './job-audit.entity.ts';
 export { JobDependency, jobDependencySchema } from './job-dependency.entity.ts';
 export { JobExecutor, executorStates, jobExecutorSchema, type ExecutorState } from './job-executor.entity.ts';
+export { JobLimitKey, jobLimitKeySchema } from './job-limit-key.entity.ts';
 export { JobQueue, jobQueueSchema } from './job-queue.entity.ts';
 export { JobStatistics, jobStatisticsSchema } from './job-statistics.entity.ts';
 export { Job, jobSchema } from './job.entity.ts';
@@ -54,4 +56,5 @@ export const jobEntities: EntitySchema[] = withReservedIds([
   outboxMessageSchema,
   jobAuditSchema,
   jobStatisticsSchema,
+  jobLimitKeySchema,
 ]);

@@ -2,6 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { attemptStates, type AttemptState } from '../core/job/states.ts';
 import { check, checksOnSqlite } from './check-constraint.ts';
 import { column } from './column-types.ts';
+import { createIndex } from './create-index.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 
@@ -39,11 +40,13 @@ class DurableJobAttempt {
   startedAt!: number;
   /** Microseconds since the Unix epoch; null while it runs. */
   endedAt!: number | null;
+  /** The key whose rate limit counts this start; null if the job has none. */
+  limitKey!: string | null;
 }
 
 export { DurableJobAttempt as JobAttempt };
 
-/** No secondary index: attempts are found by primary key, and the token is only compared. */
+/** Attempts are found by primary key, and the token is only compared. */
 export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<DurableJobAttempt>({
   class: DurableJobAttempt,
   name: 'DurableJobAttempt',
@@ -65,6 +68,7 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
     resultRef: column.text().fieldName('result_ref').nullable(),
     startedAt: column.bigint().fieldName('started_at'),
     endedAt: column.bigint().fieldName('ended_at').nullable(),
+    limitKey: column.string().fieldName('limit_key').length(128).nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_attempt_state_check', isOneOf => isOneOf('state', attemptStates)),
@@ -72,4 +76,10 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
     check('durable_job_attempt_result_check', "state <> 'cancelled' or result_ref is null"),
     check('durable_job_attempt_progress_check', 'progress >= 0 and progress <= 100'),
   ]),
+  indexes: [
+    // Rate limits: a key's newest starts.
+    createIndex('durable_job_attempt_key', '(limit_key, started_at) where limit_key is not null'),
+    // Listing full keys: the keys with recent starts.
+    createIndex('durable_job_attempt_keyed', '(started_at) where limit_key is not null'),
+  ],
 });

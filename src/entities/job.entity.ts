@@ -133,6 +133,8 @@ class DurableJob {
   dedupe!: string | null;
   /** For an `onFailure` job: which job failed and why, as a JSON string. */
   failure!: string | null;
+  /** The key of its limits. Null if its definition had no `limit`; `''` if `limit.key` returned null. */
+  limitKey!: string | null;
 }
 
 export { DurableJob as Job };
@@ -195,6 +197,7 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     dedupeHash: column.string().fieldName('dedupe_hash').length(64).nullable(),
     dedupe: column.text().fieldName('dedupe').nullable(),
     failure: column.text().fieldName('failure').nullable(),
+    limitKey: column.string().fieldName('limit_key').length(128).nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_state_check', isOneOf => isOneOf('state', jobStates)),
@@ -216,6 +219,18 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     ),
     // Concurrency limits: a queue's running jobs. Recovery, lease renewal and shutdown scan all of this small index.
     createIndex('durable_job_running', `(queue, executor_id) where state = 'running'`),
+    // Limits per key: the next key of a lane, and that key's jobs by due time.
+    createIndex(
+      'durable_job_key_claim',
+      `(queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
+    ),
+    // Limits per key: a key's running jobs.
+    createIndex('durable_job_key_running', `(limit_key) where state = 'running' and limit_key is not null`),
+    // Ordered keys: the oldest job that holds a key.
+    createIndex(
+      'durable_job_key_order',
+      `(limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
+    ),
     // Dependency resolution: the jobs that wait for parents.
     createIndex('durable_job_awaiting', `(scope_hash, id) where state = 'awaiting'`),
     // Recurring jobs: the newest job of each.

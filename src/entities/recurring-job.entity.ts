@@ -78,6 +78,8 @@ class DurableRecurringJob {
   createdAt!: number;
   /** Microseconds since the Unix epoch. */
   updatedAt!: number;
+  /** The limit key of its jobs. Null if their definition had no `limit`; `''` if `limit.key` returned null. */
+  limitKey!: string | null;
 }
 
 export { DurableRecurringJob as RecurringJob };
@@ -117,6 +119,7 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
     paused: column.boolean().fieldName('paused'),
     createdAt: column.bigint().fieldName('created_at'),
     updatedAt: column.bigint().fieldName('updated_at'),
+    limitKey: column.string().fieldName('limit_key').length(128).nullable(),
   },
   checks: [
     check('durable_recurring_job_interrupt_check', isOneOf => isOneOf('on_interrupt', ['hold', 'requeue'])),

@@ -24,6 +24,7 @@ const tables = [
   'durable_idempotency_claim',
   'durable_job_audit',
   'durable_job_statistics',
+  'durable_job_key',
 ];
 
 /** @param file SQLite only: a file in place of `:memory:`, so that each handle has a connection of its own */

@@ -64,6 +64,7 @@ export const jobColumns = {
   dedupeHash: { name: 'dedupe_hash', type: 'varchar', lists: ['insert'] },
   dedupe: { name: 'dedupe', type: 'text', lists: ['insert', 'snapshot'] },
   failure: { name: 'failure', type: 'text', lists: [] },
+  limitKey: { name: 'limit_key', type: 'varchar', lists: ['insert', 'snapshot'] },
 } as const satisfies Record<JobField, JobColumn>;
 
 type Columns = typeof jobColumns;

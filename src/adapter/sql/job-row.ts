@@ -5,6 +5,7 @@ import { storedFailureOf } from '../../core/job/failure-job.ts';
 import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { dedupeHashOf, isMergeable, storedDedupeOf } from '../../core/job/dedupe.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { AttemptState, JobState, OnInterrupt } from '../../core/job/states.ts';
@@ -65,6 +66,7 @@ export function newJobRow(
     trace_state: packTraceState(submission.trace?.traceState ?? null, submission.trace?.baggage),
     revision: 1,
     created_at: createdAt,
+    limit_key: submission.limitKey ?? null,
   };
 }
 
@@ -118,7 +120,8 @@ export function toSnapshot(row: Row): JobSnapshot {
     revision: Number(row.revision),
   };
 
-  return Object.freeze(dedupe === undefined ? job : { ...job, dedupe });
+  const keyed = isRealKey(row.limit_key) ? { ...job, limitKey: row.limit_key } : job;
+  return Object.freeze(dedupe === undefined ? keyed : { ...keyed, dedupe });
 }
 
 /** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */

@@ -7,6 +7,7 @@ import {
   JobAudit,
   JobDependency,
   JobExecutor,
+  JobLimitKey,
   JobQueue,
   JobStatistics,
   OutboxMessage,
@@ -22,6 +23,7 @@ export interface Tables {
   readonly executor: Raw;
   readonly dependency: Raw;
   readonly queue: Raw;
+  readonly limitKey: Raw;
   readonly recurring: Raw;
   readonly idempotency: Raw;
   readonly inbox: Raw;
@@ -80,6 +82,7 @@ const entities: Readonly<Record<keyof Tables, abstract new () => object>> = {
   attempt: JobAttempt,
   executor: JobExecutor,
   queue: JobQueue,
+  limitKey: JobLimitKey,
   recurring: RecurringJob,
   idempotency: IdempotencyClaim,
   inbox: InboxMessage,

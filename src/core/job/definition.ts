@@ -5,6 +5,9 @@ import type { FromJson } from '../basics/from-json.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { failureFields } from './failure-job.ts';
 import { checkedKeep, type Keep } from './keep.ts';
+import { resolveLimit } from './limit-checks.ts';
+import { keyFunctionOf } from './limit-key.ts';
+import { limitField, type LimitOptions } from './limit.ts';
 import { asOption } from './option-checks.ts';
 import { checkAgainstSchema, checkedJson, parsePayload, payloadText } from './payload.ts';
 import type { ResultOption } from './result.ts';
@@ -98,7 +101,7 @@ interface HasResult<Input, Output> {
 }
 
 /** The options of `defineJob`. */
-export interface DefinitionOptions<Name extends string, Input = never> {
+export interface DefinitionOptions<Name extends string, Input = never, Output = unknown> {
   /** 1 to 255 characters, for example `'invoice.send'`. Stored with every job, so keep it when you rename code. */
   readonly name: Name;
   /** Stored with every job. Each version has its own handler. @default '1' */
@@ -135,6 +138,11 @@ export interface DefinitionOptions<Name extends string, Input = never> {
    * @default none
    */
   readonly onFailure?: AnyDefinition & { readonly create: (payload: Input) => unknown };
+  /**
+   * Concurrency, rate and order for each key, such as a customer, across all processes.
+   * @default none
+   */
+  readonly limit?: LimitOptions<Output>;
 }
 
 /**
@@ -144,7 +152,7 @@ export interface DefinitionOptions<Name extends string, Input = never> {
  * @throws InvalidOptionError for an invalid or unknown option
  */
 export function defineJob<const Name extends string, S extends StandardSchema, R extends ResultOption>(
-  options: DefinitionOptions<Name, SchemaInput<S>> & { readonly schema: S; readonly result: R },
+  options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & { readonly schema: S; readonly result: R },
 ): JobDefinitionWithResult<SchemaInput<S>, SchemaOutput<S>, SchemaInput<R>, SchemaOutput<R>, Name>;
 /**
  * Defines a job with a schema. The payload types are inferred from the schema, which validates payloads on submission
@@ -153,7 +161,7 @@ export function defineJob<const Name extends string, S extends StandardSchema, R
  * @throws InvalidOptionError for an invalid or unknown option
  */
 export function defineJob<const Name extends string, S extends StandardSchema>(
-  options: DefinitionOptions<Name, SchemaInput<S>> & { readonly schema: S },
+  options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & { readonly schema: S },
 ): JobDefinition<SchemaInput<S>, SchemaOutput<S>, Name>;
 /**
  * Defines a job without a schema, so payloads aren't validated at run time. Pass the payload type explicitly:
@@ -161,16 +169,16 @@ export function defineJob<const Name extends string, S extends StandardSchema>(
  */
 export function defineJob<P>(): {
   <const Name extends string, R extends ResultOption>(
-    options: DefinitionOptions<Name, P> & { readonly result: R },
+    options: DefinitionOptions<Name, P, P> & { readonly result: R },
   ): JobDefinitionWithResult<P, P, SchemaInput<R>, SchemaOutput<R>, Name>;
-  <const Name extends string>(options: DefinitionOptions<Name, P>): JobDefinition<P, P, Name>;
+  <const Name extends string>(options: DefinitionOptions<Name, P, P>): JobDefinition<P, P, Name>;
 };
 /**
  * Defines a job with a result and without schemas. Pass both types explicitly:
  * `defineJob<{ id: string }, { url: string }>()({ name: 'report.build', result: true })`.
  */
 export function defineJob<P, R>(): <const Name extends string>(
-  options: DefinitionOptions<Name, P> & { readonly result: true },
+  options: DefinitionOptions<Name, P, P> & { readonly result: true },
 ) => JobDefinitionWithResult<P, P, R, FromJson<R>, Name>;
 export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
   if (options === undefined) {
@@ -221,12 +229,19 @@ export function checkedResultDefinition(definition: AnyDefinition): AnyResultDef
 }
 
 const knownOptions: ReadonlyArray<keyof GivenOptions> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure',
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit',
 ]; // prettier-ignore
 
 function definitionOf(options: GivenOptions, schema: StandardSchema | undefined): JobDefinition<unknown, unknown> {
   const defaults = defaultsOf(options);
+  const limit = options.limit === undefined ? undefined : resolveLimit(options.limit);
+  const keyOf = options.limit && keyFunctionOf(defaults.name, options.limit);
   const make = (text: string, given: SubmissionOptions & Identity = {}, payload?: unknown): Submission => {
+    if (keyOf !== undefined) {
+      const parsed: unknown = schema === undefined ? JSON.parse(text) : checkAgainstSchema(text, schema, payload);
+      return createSubmission(defaults, text, given, systemClock.now(), keyOf(parsed));
+    }
+
     const submission = createSubmission(defaults, text, given, systemClock.now());
     checkAgainstSchema(text, schema, payload);
     return submission;
@@ -235,6 +250,7 @@ function definitionOf(options: GivenOptions, schema: StandardSchema | undefined)
 
   return Object.freeze({
     ...failureFields({ ...defaults, lifetimeMs }, options.onFailure),
+    ...(limit !== undefined && { [limitField]: limit }),
     name: defaults.name,
     version: defaults.version,
     timeoutMs: options.timeout === undefined ? null : asOption('timeout', options.timeout, checkedTimeout),

@@ -40,6 +40,11 @@ export interface LimitOverride extends Pick<Limit, 'concurrency' | 'rate'> {
  */
 export const unlimitedKey = '';
 
+/** Whether a stored key is one that limits apply to. */
+export function isRealKey(key: unknown): key is string {
+  return typeof key === 'string' && key !== unlimitedKey;
+}
+
 /** The limits that apply to a key. An operator's values win, except that an ordered key runs one job at a time. */
 export function effectiveLimit(defined: Limit, override: LimitOverride | null): Limit {
   return {

@@ -125,10 +125,11 @@ function syntaxProblem(json: string, { message }: Error): string {
 /**
  * Validates a payload at submission. The schema receives the parsed JSON, as it will before the handler runs.
  * @param payload the value before serialization
+ * @returns the schema's output; undefined without a schema
  */
-export function checkAgainstSchema(text: string, schema: StandardSchema | undefined, payload?: unknown): void {
+export function checkAgainstSchema(text: string, schema: StandardSchema | undefined, payload?: unknown): unknown {
   if (schema === undefined) {
-    return;
+    return undefined;
   }
 
   let result;
@@ -152,6 +153,8 @@ export function checkAgainstSchema(text: string, schema: StandardSchema | undefi
       `match the schema of its definition (${describeIssues(result.issues)})${hint}`,
     );
   }
+
+  return result.value;
 }
 
 /** Parses a stored payload, and returns the schema's output for the handler. @throws PayloadInvalidError */

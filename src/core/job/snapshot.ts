@@ -37,6 +37,8 @@ export interface JobSnapshot extends JobKey {
   readonly uniqueKey: string | null;
   /** Absent unless the job was submitted with the `dedupe` option. */
   readonly dedupe?: Dedupe;
+  /** The key whose limits apply to the job. Absent unless its definition's `limit` gave it one. */
+  readonly limitKey?: string;
   /** Whether an operator has replaced the submitted payload. */
   readonly isRepaired: boolean;
   /** The `actor` of the last operator action; null if there was none, or it had no `actor`. */

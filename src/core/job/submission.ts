@@ -114,6 +114,8 @@ export interface Submission<Name extends string = string> extends JobKey {
   readonly uniqueKey: string | null;
   /** Absent unless the submission has the `dedupe` option. */
   readonly dedupe?: Dedupe;
+  /** The key of its limits; empty if `limit.key` returned null. Absent without `limit`. Not part of the identity. */
+  readonly limitKey?: string;
   readonly metadata: Readonly<Record<string, string>> | null;
   /** The ids of its parents, without duplicates. They are in the same scope. */
   readonly after: readonly string[];
@@ -157,6 +159,7 @@ export function createSubmission<Name extends string>(
   payload: string,
   options: SubmissionOptions & Identity,
   now: Micros,
+  limitKey?: string,
 ): Submission<Name> {
   checkOptions(options);
   // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
@@ -193,6 +196,9 @@ export function createSubmission<Name extends string>(
   }
   if (options.dedupe !== undefined) {
     Object.assign(submission, { dedupe: checkedDedupe(options.dedupe, submission, id !== undefined) });
+  }
+  if (limitKey !== undefined) {
+    Object.assign(submission, { limitKey });
   }
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
   Object.defineProperty(submission, brand, { value: true });

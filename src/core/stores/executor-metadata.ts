@@ -1,5 +1,7 @@
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
 import { checkedKeep } from '../job/keep.ts';
+import { checkedConcurrency, checkedRate } from '../job/limit-checks.ts';
+import { limitOf, type Limit } from '../job/limit.ts';
 import { readStored } from '../job/stored-fields.ts';
 import { checkedMaxAttempts, checkedName, checkedOnInterrupt, checkedPriority } from '../job/submission-checks.ts';
 
@@ -21,6 +23,8 @@ export type ExecutorMetadata = {
   readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** Each failure job is listed once, however many definitions share it. */
   readonly failureJobs?: readonly StoredFailureJob[];
+  /** `of` is the position in `definitions` of the one with this `limit`. */
+  readonly limits?: ReadonlyArray<Limit & { readonly of: number }>;
   /** The ids of the recurring jobs that its handlers declare. */
   readonly schedules?: readonly string[];
 };
@@ -42,7 +46,7 @@ const omitted: Omit<FailureJobOptions, 'name'> = {
 /** The part of an executor's metadata that describes its handlers' definitions, as `defineJob` returned them. */
 export function definitionsMetadata(
   definitions: readonly DefinitionKey[],
-): Pick<ExecutorMetadata, 'definitions' | 'failureJobs'> {
+): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'limits'> {
   const failureJobs = new Map<FailureJobOptions, number[]>();
   definitions.forEach((definition, position) => {
     const options = failureJobOptionsOf(definition);
@@ -50,12 +54,17 @@ export function definitionsMetadata(
       failureJobs.set(options, [...(failureJobs.get(options) ?? []), position]);
     }
   });
+  const limits = definitions.flatMap((definition, of) => {
+    const limit = limitOf(definition);
+    return limit === undefined ? [] : [{ ...limit, of }];
+  });
 
   return {
     definitions: definitions.map(({ name, version }) => ({ name, version })),
     ...(failureJobs.size > 0 && {
       failureJobs: [...failureJobs].map(([options, of]) => ({ ...withoutOmitted(options), of })),
     }),
+    ...(limits.length > 0 && { limits }),
   };
 }
 
@@ -103,6 +112,40 @@ function checkedOptions(options: Partial<FailureJobOptions>): FailureJobOptions 
     keep: checkedKeep(options.keep),
     lifetimeMs: typeof options.lifetimeMs === 'number' ? options.lifetimeMs : null,
   };
+}
+
+/** Returns a definition's limits, or null if it has none or no executor handles it. */
+export type LimitLookup = (definition: DefinitionKey) => Limit | null;
+
+/** Like `failureJobLookup`, for the `limit` option. */
+export function limitLookup(metadataTexts: readonly unknown[]): LimitLookup {
+  const limited = new Map(definedLimits(metadataTexts).map(each => [keyOf(each), each.limit]));
+
+  return definition => limited.get(keyOf(definition)) ?? null;
+}
+
+/**
+ * The definitions that have a `limit`, each once. The first executor that has a limit for it decides: during a
+ * deployment, one without the option must not hide it. Never throws.
+ */
+export function definedLimits(metadataTexts: readonly unknown[]): Array<DefinitionKey & { readonly limit: Limit }> {
+  const all = metadataTexts.flatMap(text => readStored(text, limitsIn) ?? []);
+
+  return [...new Map(all.toReversed().map(each => [keyOf(each), each])).values()];
+}
+
+function limitsIn(metadata: unknown): Array<DefinitionKey & { readonly limit: Limit }> {
+  const { definitions, limits = [] } = metadata as ExecutorMetadata;
+
+  return limits.map(({ of, concurrency, rate, ordered }) => ({
+    name: checkedName('name', definitions[of]!.name),
+    version: checkedName('version', definitions[of]!.version, 64),
+    limit: {
+      concurrency: concurrency === null ? null : checkedConcurrency('concurrency', concurrency),
+      rate: rate === null ? null : checkedRate('rate', { max: rate.max, per: rate.perMs }),
+      ordered: ordered === true,
+    },
+  }));
 }
 
 /** Names and versions contain no NUL, so the key is unambiguous. */

@@ -1,5 +1,6 @@
 import { v4 as uuidV4 } from 'uuid';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import { isCrash } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
@@ -31,6 +32,7 @@ export function startJob(database: MemoryDatabase, job: StoredJob, executorId: s
     resultRef: null,
     startedAt: now,
     endedAt: null,
+    ...(isRealKey(job.limitKey) && { limitKey: job.limitKey }),
   });
 
   return attemptOf(started, token, now);

@@ -11,6 +11,7 @@ import { attemptKeyOf } from './keys.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 import type { StoredJob } from './stored-job.ts';
 import type { StoredKey } from './stored-key.ts';
+import type { StoredLimitKey } from './stored-limit-key.ts';
 import type { StoredExecutor } from './stored-executor.ts';
 import type { StoredRecurringJob } from './stored-recurring-job.ts';
 import { Table } from './table.ts';
@@ -43,6 +44,8 @@ export class MemoryDatabase {
   readonly executors = new Table<StoredExecutor>(this.#journal);
   /** Keyed by queue name. A queue without an entry isn't paused and has no concurrency limit. */
   readonly queues = new Table<StoredQueue>(this.#journal);
+  /** Keyed by limit key. A key without an entry isn't paused and has the limits of its definition. */
+  readonly limitKeys = new Table<StoredLimitKey>(this.#journal);
   /** The recurring jobs, keyed by scope and id (`keyOf`). */
   readonly recurring = new Table<StoredRecurringJob>(this.#journal);
   /** The idempotency keys of `job.once()`, by the hash of scope and key. */

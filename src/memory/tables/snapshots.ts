@@ -1,4 +1,5 @@
 import type { JobDetails } from '../../core/job/job-details.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
@@ -30,6 +31,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
     cancelReason: job.cancelReason,
     uniqueKey: job.uniqueKey,
     ...(job.dedupe !== undefined && { dedupe: job.dedupe }),
+    ...(isRealKey(job.limitKey) && { limitKey: job.limitKey }),
     isRepaired: job.payloadOverride !== null,
     changedBy: job.changedBy,
     metadata: job.metadata,

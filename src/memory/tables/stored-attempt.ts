@@ -14,4 +14,6 @@ export interface StoredAttempt extends AttemptRef {
   readonly resultRef: string | null;
   readonly startedAt: Micros;
   readonly endedAt: Micros | null;
+  /** The key whose rate limit counts this start. */
+  readonly limitKey?: string;
 }

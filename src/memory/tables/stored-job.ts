@@ -52,6 +52,8 @@ export interface StoredJob extends JobKey {
   readonly failure?: JobFailure;
   readonly uniqueKey: string | null;
   readonly dedupe?: Dedupe;
+  /** Absent if its definition had no `limit`; `unlimitedKey` if `limit.key` returned null. */
+  readonly limitKey?: string;
   /**
    * Scope and `uniqueKey` as one string, or the hash of its `dedupe` key, while the job holds that key. Null once the
    * job has finished; a retry doesn't reacquire it.
@@ -108,6 +110,7 @@ export function newJob(
     failureReason: null,
     lastError: null,
     ...(submission.dedupe !== undefined && { dedupe: submission.dedupe }),
+    ...(submission.limitKey !== undefined && { limitKey: submission.limitKey }),
     heldKey: heldKeyOf(submission),
     metadata: Object.freeze({ ...submission.metadata }),
     after: Object.freeze([...submission.after]),

@@ -7,6 +7,14 @@ const columns = new Raw(
    started_at, ended_at`,
 );
 
+const onConflict = new Raw(
+  `on conflict (scope_hash, job_id, ordinal) do update
+   set token = excluded.token, executor_id = excluded.executor_id, state = excluded.state, progress = excluded.progress,
+       progress_message = excluded.progress_message, failure_reason = excluded.failure_reason, error = excluded.error,
+       result_ref = excluded.result_ref, ended_at = excluded.ended_at,
+       started_at = case when a.token = excluded.token then a.started_at else excluded.started_at end`,
+);
+
 /**
  * Writes the rows of the attempts that have just started. The first attempt of a job with the retention option
  * `keep: 'job'` or `'nothing'` gets none.
@@ -14,13 +22,13 @@ const columns = new Raw(
  * @param jobs the started jobs as `j`: a `from` list and its `where`
  */
 export function recordStarts(t: Tables, jobs: Statement): Statement {
-  return recordAttempts(
-    t,
-    sql`
-      select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null, null, j.started_at, null
-      from ${jobs} and (j.keep is null or j.attempt_count > 1)
-    `,
-  );
+  return sql`
+    insert into ${t.attempt} as a (${columns}, limit_key)
+    select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null, null, j.started_at, null,
+           nullif(j.limit_key, '')
+    from ${jobs} and (j.keep is null or j.attempt_count > 1)
+    ${onConflict}, limit_key = excluded.limit_key
+  `;
 }
 
 /**
@@ -29,12 +37,5 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
  * While an attempt runs, the job's row holds its token, executor, number and start time.
  */
 export function recordAttempts(t: Tables, attempts: Statement): Statement {
-  return sql`
-    insert into ${t.attempt} as a (${columns}) ${attempts}
-    on conflict (scope_hash, job_id, ordinal) do update
-    set token = excluded.token, executor_id = excluded.executor_id, state = excluded.state, progress = excluded.progress,
-        progress_message = excluded.progress_message, failure_reason = excluded.failure_reason, error = excluded.error,
-        result_ref = excluded.result_ref, ended_at = excluded.ended_at,
-        started_at = case when a.token = excluded.token then a.started_at else excluded.started_at end
-  `;
+  return sql`insert into ${t.attempt} as a (${columns}) ${attempts} ${onConflict}`;
 }

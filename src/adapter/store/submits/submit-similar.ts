@@ -30,6 +30,7 @@ const common = Object.keys({
   retryPolicy: true,
   lifetimeMs: true,
   metadata: true,
+  limitKey: true,
 } satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
 
 /** Jobs with explicit ids may exist already. In a smaller batch, the fast path saves less than a vain attempt costs. */

@@ -10,7 +10,7 @@ import type { Tables } from '../../tables.ts';
  */
 export function startedJobs(t: Tables, update: Statement): Statement {
   return sql`
-    started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, ctid as row_id),
+    started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, limit_key, ctid as row_id),
     attempts as (${recordStarts(t, sql`started j where true`)})
     select ${attemptColumnNames}, row_id from started
   `;

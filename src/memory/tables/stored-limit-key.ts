@@ -1,0 +1,9 @@
+import type { Micros } from '../../core/basics/time.ts';
+import type { LimitOverride } from '../../core/job/limit.ts';
+
+/** An operator's settings for a limit key. */
+export interface StoredLimitKey extends LimitOverride {
+  readonly key: string;
+  readonly changedBy: string | null;
+  readonly updatedAt: Micros;
+}
