@@ -11,6 +11,8 @@ const calls = {
   defineJob: (options: object) => defineJob<null>()({ name: 'a', ...options }),
   retry: (options: object) => sync.create(null, { retry: options }),
   dedupe: (options: object) => sync.create(null, { dedupe: { key: 'a', ...options } }),
+  limit: (options: object) => defineJob<null>()({ name: 'a', limit: options }),
+  rate: (options: object) => defineJob<null>()({ name: 'a', limit: { rate: { max: 1, per: 1, ...options } } }),
   executor: (options: object) => jobs.executor({ handlers: [jobs.handler(sync, () => {})], ...options }),
   Jobs: (options: object) => new MemoryJobs(options),
   upsert: (options: object) => jobs.recurring.upsert('a', { cron: '0 3 * * *', job: sync.create(null), ...options }),
@@ -39,6 +41,8 @@ test.each<[Call, string]>([
   ['defineJob', `${ofQueues} delay policy partition warningQueueSize notify`],
   ['retry', 'type delay'],
   ['dedupe', 'id ttl extend reschedule keepLastIfActive'],
+  ['limit', 'max duration groupKey id'],
+  ['rate', 'duration groupKey'],
   ['executor', `autorun limiter metrics maximumRateLimitDelay maxStartedAttempts maxStalledCount stalledInterval removeOnComplete
     removeOnFail skipStalledCheck skipLockRenewal drainDelay lockDuration lockRenewTime runRetryDelay settings useWorkerThreads
     workerForkOptions workerThreadsOptions telemetry connection blockingConnection skipVersionCheck skipWaitingForReady prefix
@@ -55,7 +59,7 @@ test.each<[Call, string]>([
   ['upsert', 'endDate startDate pattern key limit immediately count offset prevMillis jobId tz retryLimit singletonKey'],
 ])('each option of BullMQ and pg-boss gets advice from %s', async (call, names) => {
   for (const option of names.split(/\s+/)) {
-    expect(await messageOf(call, option)).toMatch(new RegExp(`^Unknown option \`(\\w+\\.)?${option}\`\\. (?!Valid options|Did you mean)`));
+    expect(await messageOf(call, option)).toMatch(new RegExp(`^Unknown option \`(\\w+\\.)*${option}\`\\. (?!Valid options|Did you mean)`));
   }
 }); // prettier-ignore
 
@@ -67,6 +71,18 @@ test.each<[Call, string, string]>([
   ['create', 'expireInSeconds', '`retry.timeouts`'],
   ['defineJob', 'deadLetter', '`onFailure`'],
   ['defineJob', 'delay', 'Pass it to `create()`'],
+  ['create', 'group', '`limit: { key }`'],
+  ['create', 'limit', 'Pass it to `defineJob()`'],
+  ['defineJob', 'limiter', '`limit: { rate: { max, per } }`'],
+  ['defineJob', 'concurrency', '`limit: { concurrency }`'],
+  ['defineJob', 'policy', '`ordered: true`'],
+  ['limit', 'max', 'Use `limit.rate`'],
+  ['rate', 'duration', 'Use `per`'],
+  ['executor', 'limiter', '`limit: { rate: { max, per } }`'],
+  ['executor', 'groupConcurrency', '`limit: { key, concurrency }`'],
+  ['executor', 'group', '`limit: { key, concurrency, rate }`'],
+  ['executor', 'ignoreGroups', '`jobs.limits.pause(key)`'],
+  ['HandleJob', 'limiter', "`limiter`. Use the definition's `limit"],
   ['executor', 'localConcurrency', '`queues: { mail: 20 }`'],
   ['HandleJob', 'concurrency', 'It belongs to the executor. Use `concurrency`'],
   ['Jobs', 'defaultJobOptions', '`defineJob.withDefaults()`'],

@@ -2,9 +2,8 @@
 type Advice = ReadonlyArray<readonly [options: string, advice: string]>;
 
 const unneeded = 'It has no equivalent here: remove it.';
-const rateLimit =
-  'There is no rate limiter: limit concurrency with `jobs.queues.limit()`, and throw `SnoozeError` when throttled.';
-const noGroups = 'There are no job groups: use a `queue` per group, with `jobs.queues.limit()`.';
+const rateLimit = "Use the definition's `limit: { rate: { max, per } }`. To share it, return the same `limit.key`.";
+const groupConcurrency = "Use the definition's `limit: { key, concurrency }`.";
 
 const ofJobs: Advice = [
   ['attempts', 'Use `maxAttempts`.'],
@@ -16,7 +15,7 @@ const ofJobs: Advice = [
   ['deduplication singletonKey', 'Use `dedupe: { key }`.'],
   ['debounce singletonNextSlot', 'Use `dedupe: { key, replace: true }` with a `delay`.'],
   ['singletonSeconds', "Use `dedupe: { key, while: 'waiting' }` with a `delay`."],
-  ['policy', 'Use `dedupe: { key }` on each job, or `jobs.queues.limit()`.'],
+  ['policy', "Use `dedupe: { key }` on each job to drop duplicates, or the definition's `limit` with `concurrency: 1` or `ordered: true`."],
   ['startAfter', 'Use `notBefore` or `delay`.'],
   ['expireInSeconds', "Use `timeout`, with a duration such as '30s'. To retry after a timeout, set `retry.timeouts`."],
   ['removeOnComplete', "Use `keep`, or the executor's `retention`."],
@@ -29,9 +28,12 @@ const ofJobs: Advice = [
   ['parent children', 'Use `after` on the job that runs last.'],
   ['failParentOnFailure', 'Use `after`, which always cancels a job when one of its dependencies fails.'],
   ['continueParentOnFailure ignoreDependencyOnFailure removeDependencyOnFailure', '`after` waits for success. To run a job after a failure, use `onFailure`.'],
-  ['group', noGroups],
-  ['limiter', rateLimit],
-  ['concurrency', "Use the executor's `concurrency`, or `queues: { mail: 20 }` for one per queue."],
+  ['group', "Use the definition's `limit: { key }`, which computes the group from the payload."],
+  ['limiter rate rateLimit', rateLimit],
+  ['limit', 'Pass it to `defineJob()`, for each definition.'],
+  ['groupConcurrency localGroupConcurrency', groupConcurrency],
+  ['ordered', "Use the definition's `limit: { key, ordered: true }`."],
+  ['concurrency', "Use the definition's `limit: { concurrency }` across all processes, or the executor's `concurrency` or `queues: { mail: 20 }`."],
   ['db', 'Use `jobs.stage(em, submission)` to enqueue in your transaction.'],
   ['data', 'Pass the payload as the first argument of `create()`.'],
   ['telemetry', 'Use `trace`, or the `telemetry` option of `Jobs`.'],
@@ -43,6 +45,16 @@ const ofJobs: Advice = [
 ]; // prettier-ignore
 
 const ofDefinitions: Advice = [['delay dedupe', 'Pass it to `create()`.'], ...ofJobs];
+
+const ofLimits: Advice = [
+  ['max duration per', 'Use `limit.rate`, as in `{ max: 10, per: 1000 }`.'],
+  ['groupKey id', 'Use `limit.key`, a function that returns the key of a payload.'],
+];
+
+const ofRates: Advice = [
+  ['duration', "Use `per`, in milliseconds or as a duration such as '1m'."],
+  ['groupKey', "Use the definition's `limit.key`, a function that returns the key of a payload."],
+];
 
 const ofRetries: Advice = [
   ['delay', 'Use `retry.base`.'],
@@ -64,8 +76,10 @@ const ofRetention: Advice = [
 const ofExecutors: Advice = [
   ['concurrency localConcurrency teamSize teamConcurrency', 'Use `concurrency`, or `queues: { mail: 20 }` for one per queue.'],
   ['batchSize perJobResults', 'A handler gets one job at a time. Use `concurrency` to run more at once.'],
-  ['groupConcurrency localGroupConcurrency ignoreGroups', noGroups],
-  ['limiter maximumRateLimitDelay', rateLimit],
+  ['groupConcurrency localGroupConcurrency', groupConcurrency],
+  ['group', "Use the definition's `limit: { key, concurrency, rate }`."],
+  ['ignoreGroups', 'Use `jobs.limits.pause(key)`, which applies to all executors.'],
+  ['limiter', rateLimit],
   ['lockDuration', 'Use `lease`.'],
   ['lockRenewTime heartbeatRefreshSeconds', 'Use `renewEvery`.'],
   ['skipLockRenewal skipStalledCheck', 'Use `lease: false`, but only for a single worker process.'],
@@ -84,7 +98,7 @@ const ofExecutors: Advice = [
   ['priority minPriority maxPriority orderByCreatedOn', 'Jobs always start by priority, then by due time. Use `queues` to select jobs.'],
   ['ignoreStartAfter', 'Use `jobs.runNow()` to start a delayed job.'],
   ['useWorkerThreads workerForkOptions workerThreadsOptions', 'There are no sandboxed processors: run an executor with those `queues` in its own process.'],
-  ['includeMetadata burstWhenReadyExceeds burstWhenBatchFull runRetryDelay blockingConnection skipVersionCheck skipWaitingForReady', unneeded],
+  ['maximumRateLimitDelay includeMetadata burstWhenReadyExceeds burstWhenBatchFull runRetryDelay blockingConnection skipVersionCheck skipWaitingForReady', unneeded],
 ]; // prettier-ignore
 
 const ofInstances: Advice = [
@@ -131,6 +145,8 @@ export function adviceForForeign(option: string, known: readonly string[], path:
     [path === 'retry.', ofRetries],
     [path === 'dedupe.', ofDedupe],
     [path === 'retention.', ofRetention],
+    [path === 'limit.', ofLimits],
+    [path.endsWith('rate.'), ofRates],
     [known.includes('keep'), known.includes('notBefore') ? ofJobs : ofDefinitions],
     [known.includes('drainTimeout'), ofExecutors],
     [known.includes('clock') && known.includes('trace'), ofInstances],
@@ -146,5 +162,6 @@ export function adviceForForeign(option: string, known: readonly string[], path:
 }
 
 function prefixed(prefix: string, table: Advice): Advice {
-  return table.map(([names, advice]) => [names, advice === unneeded ? advice : `${prefix} ${advice}`]);
+  const standsAlone = (advice: string) => advice === unneeded || advice.startsWith("Use the definition's");
+  return table.map(([names, advice]) => [names, standsAlone(advice) ? advice : `${prefix} ${advice}`]);
 }
