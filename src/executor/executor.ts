@@ -53,6 +53,7 @@ export class Executor<Em = any> {
     this.#host = { ...host, logger, events: host.events ?? new EventStream(logger) };
     this.#handlers = new HandlerList(handlers);
     this.#handlers.checkFailureJobs(host.store);
+    this.#handlers.checkLimits(host.store);
     const { environment, telemetry } = host;
     const own = checkedMiddleware(middleware);
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];
@@ -94,7 +95,7 @@ export class Executor<Em = any> {
   /**
    * Runs the jobs that are due, then stops; for scripts and serverless functions. It starts the executor, recovers the
    * jobs of dead executors, fires due recurring jobs once, and runs jobs until none is running or claimable here. It
-   * doesn't wait for retries, delayed jobs or paused queues. Then it prunes, and stops. `stop()` ends it early.
+   * doesn't wait for retries, delayed jobs, paused queues or rate limits. Then it prunes, and stops. `stop()` ends it early.
    *
    * @throws InvalidOptionError for an invalid option, or if the executor is already started
    * @throws ExecutorStalledError if it has waited for the database for a minute, with no handler running or without its lease

@@ -1,7 +1,8 @@
 import type { Duration } from '../core/basics/duration.ts';
 import { ExecutorStalledError } from '../core/basics/errors.ts';
 import type { DueLanes } from '../core/contracts/due-lane.ts';
-import type { ClaimAnswer, SettleAnswer } from '../core/contracts/job-store.ts';
+import type { SettleAnswer } from '../core/contracts/job-store.ts';
+import type { PollAnswer } from '../core/contracts/store.ts';
 import type { Ended } from './attempts/attempt-events.ts';
 
 /** The options of `Executor.runUntilIdle()`. */
@@ -88,7 +89,7 @@ export class IdleRun {
    *
    * @param isBusy whether the executor has attempts that are claimed, running, or whose outcomes aren't stored yet
    */
-  async claim(lanes: DueLanes, isBusy: boolean, send: () => Promise<ClaimAnswer | null>): Promise<ClaimAnswer | null> {
+  async claim(lanes: DueLanes, isBusy: boolean, send: () => Promise<PollAnswer | null>): Promise<PollAnswer | null> {
     if (this.idle.aborted) {
       return null;
     }
@@ -100,7 +101,7 @@ export class IdleRun {
     if (answer !== null) {
       this.#claimFailure = undefined;
     }
-    if (lanes === 'anywhere' && !isBusy && answer?.attempts.length === 0) {
+    if (lanes === 'anywhere' && !isBusy && answer?.attempts.length === 0 && !answer.isContended) {
       this.#idle.abort();
     }
 

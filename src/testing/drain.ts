@@ -4,7 +4,8 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { ClaimAnswer, JobStore } from '../core/contracts/job-store.ts';
+import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
+import type { TurnsRequest } from '../core/contracts/limit-store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
@@ -42,6 +43,7 @@ export class Drain<Em> {
   readonly #limit: number;
   readonly #throwErrors: boolean;
   readonly #executorId = randomUUID();
+  readonly #turns = new Map<string, string>();
   readonly #endings: Ending[] = [];
   readonly #errors: DrainError[] = [];
 
@@ -114,12 +116,15 @@ export class Drain<Em> {
   }
 
   #claim(store: JobStore): Promise<ClaimAnswer> {
-    return store.claim({
+    const request: ClaimRequest & TurnsRequest = {
       executorId: this.#executorId,
       definitions: this.#handlers.definitions,
       queues: null,
       limit: this.#endings.length < this.#limit ? 1 : 0,
-    });
+      turns: this.#turns,
+    };
+
+    return store.claim(request);
   }
 
   #check(nextDueAt: Micros | null): void {

@@ -4,6 +4,8 @@ export type JobState = (typeof jobStates)[number];
 
 /** The states of jobs that haven't finished. Only these jobs hold their unique key. */
 export const activeStates = ['awaiting', 'queued', 'running'] as const satisfies readonly JobState[];
+/** The states in which a job keeps the later jobs of an ordered limit key waiting. */
+export const holdingStates: readonly JobState[] = [...activeStates, 'interrupted'];
 /** The states of finished jobs. `retry` and `resurrect` can run all but succeeded jobs again. */
 export const finishedStates = [
   'succeeded',

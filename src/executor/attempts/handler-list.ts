@@ -2,7 +2,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { LimitedDefinition } from '../../core/contracts/limit-store.ts';
+import type { EnforcesLimits, LimitedDefinition } from '../../core/contracts/limit-store.ts';
 import { limitOf } from '../../core/job/limit.ts';
 import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
@@ -47,6 +47,14 @@ export class HandlerList<Em> {
     const [failureJob] = this.metadata.failureJobs ?? [];
     if (failureJob !== undefined && !store.insertsFailureJobs) {
       throw new InvalidOptionError('onFailure', 'be omitted with a custom store', failureJob.name);
+    }
+  }
+
+  /** @throws InvalidOptionError if a definition has `limit` and the store would ignore it */
+  checkLimits(store: JobStore & Partial<EnforcesLimits>): void {
+    const limited = this.definitions.find(({ limit }) => limit !== undefined);
+    if (limited !== undefined && !store.enforcesLimits) {
+      throw new InvalidOptionError('limit', 'be omitted with a custom store', limited.name);
     }
   }
 

@@ -2,7 +2,7 @@ import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 
 /**
- * Tracks whether a queue's concurrency limit is blocking jobs. If so, wakes the poller (the executor's claim loop)
+ * Tracks whether the concurrency limit of a queue or key is blocking jobs. If so, wakes the poller (the executor's claim loop)
  * whenever a job ends, as that may free capacity. Many executors are notified when a job ends elsewhere, but few get
  * the capacity, so the others back off.
  */

@@ -1,7 +1,6 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
-import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import type { NotifiedClaimAnswer, PollAnswer } from '../../core/contracts/store.ts';
 import { Backoff } from '../../core/loops/backoff.ts';
 import { sleep } from '../../core/loops/sleep.ts';
@@ -38,6 +37,8 @@ type State =
 
 const polling: State = { kind: 'polling' };
 const shortestBackoffMs = 50;
+/** A claim holds the locks of its keys for a few milliseconds. */
+const shortestContentionMs = 2;
 /** This many consecutive empty polls are normal when other executors claim the jobs first. */
 const commonMisses = 2;
 /**
@@ -62,12 +63,15 @@ export class PollWaiter {
   readonly #failures: Backoff;
   /** Backoff for polls that claimed nothing although a job was due, because another transaction holds it. */
   readonly #misses: Backoff;
+  /** Backoff for polls that claimed nothing because other claims held the keys. */
+  readonly #contentions: Backoff;
   #state = polling;
 
   constructor(parts: PollWaiterParts) {
     this.#parts = parts;
     this.#failures = new Backoff(shortestBackoffMs, parts.pollIntervalMs);
     this.#misses = new Backoff(shortestBackoffMs, parts.pollIntervalMs);
+    this.#contentions = new Backoff(shortestContentionMs, parts.pollIntervalMs);
   }
 
   /** Signals that jobs may be due in these lanes. */
@@ -100,12 +104,15 @@ export class PollWaiter {
   }
 
   /** Call after each successful claim. Resets the backoffs, and notes whether a concurrency limit blocks jobs. */
-  claimed(lanes: DueLanes, answer: ClaimAnswer): void {
+  claimed(lanes: DueLanes, answer: PollAnswer): void {
     if (lanes === 'anywhere') {
       this.#capacity.claimed(answer);
     }
     if (answer.attempts.length > 0) {
       this.#misses.reset();
+    }
+    if (answer.attempts.length > 0 || (lanes === 'anywhere' && !answer.isContended)) {
+      this.#contentions.reset();
     }
     this.#failures.reset();
   }
@@ -131,7 +138,7 @@ export class PollWaiter {
   }
 
   /** @returns null if the next claim should follow at once */
-  afterPartialClaim(lanes: DueLanes, answer: ClaimAnswer): Wait | null {
+  afterPartialClaim(lanes: DueLanes, answer: PollAnswer): Wait | null {
     const ms = lanes === 'anywhere' ? this.#startIdling(answer) : this.#resumeIdling(lanes, answer);
     return ms > 0 ? { kind: 'notification', ms } : null;
   }
@@ -198,8 +205,12 @@ export class PollWaiter {
     return leftMs <= pollIntervalMs ? leftMs : 0;
   }
 
-  #untilNextPollMs({ attempts, nextDueAt }: ClaimAnswer): number {
+  #untilNextPollMs({ attempts, nextDueAt, isContended }: PollAnswer): number {
     const { clock, pollIntervalMs } = this.#parts;
+    if (isContended && attempts.length === 0) {
+      const untilDueMs = Math.ceil(((nextDueAt ?? 0) - clock.now()) / 1000);
+      return Math.min(this.#contentions.next(), untilDueMs > 0 ? untilDueMs + 1 : Infinity);
+    }
     if (nextDueAt === null) {
       this.#misses.reset();
       return pollIntervalMs;

@@ -57,7 +57,7 @@ export class Poller {
     this.#waiter.wakeForSlot();
   }
 
-  /** A notification says that a job that counted against a queue's concurrency limit has ended, in any process. */
+  /** A notification says that a job that counted against the concurrency limit of a queue or key has ended, in any process. */
   capacityFreed(): void {
     this.#waiter.jobEndedElsewhere();
   }

@@ -3,17 +3,22 @@ import type { ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
 import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
 import type { Micros } from '../../core/basics/time.ts';
+import type { LimitedDefinition, TurnsRequest } from '../../core/contracts/limit-store.ts';
+import type { Limit } from '../../core/job/limit.ts';
+import { KeyCapacities, type KeyBlock } from './key-capacities.ts';
+import { KeyTurns } from './key-turns.ts';
 import { isActive } from './executors.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { QueueCapacities } from './queue-capacities.ts';
-import { startJob } from './start-job.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
+type Request = QueueClaimRequest & Required<TurnsRequest>;
+
 /**
- * Starts due jobs for an executor, in the order of `byClaimOrder` and within the queues' concurrency limits. An
- * executor that isn't `active` gets none.
+ * Starts due jobs for an executor, in the order of `byClaimOrder` and within the limits of their queues and keys. Within
+ * a lane of a definition with `limit`, the keys take turns. An executor that isn't `active` gets no jobs.
  */
-export function claimDueJobs(database: MemoryDatabase, request: QueueClaimRequest, now: Micros): PollAnswer {
+export function claimDueJobs(database: MemoryDatabase, request: Request, now: Micros): PollAnswer {
   for (const [queue, slots] of request.slotsByQueue ?? []) {
     const answer = claimFrom(database, { ...request, queues: [queue], limit: Math.min(request.limit, slots) }, now);
     if (answer.attempts.length > 0) {
@@ -24,34 +29,55 @@ export function claimDueJobs(database: MemoryDatabase, request: QueueClaimReques
   return claimFrom(database, request.slotsByQueue === undefined ? request : { ...request, limit: 0 }, now);
 }
 
-function claimFrom(database: MemoryDatabase, request: ClaimRequest, now: Micros): PollAnswer {
-  const capacities = new QueueCapacities(database);
+function claimFrom(database: MemoryDatabase, request: Request, now: Micros): PollAnswer {
+  const queues = new QueueCapacities(database);
+  const keys = new KeyCapacities(database, now);
+  const limitOf = requestedLimits(request);
+  const blockOf = (job: StoredJob) => keys.blockOf(job, limitOf(job));
   const matching = database.jobs
     .inState('queued')
     .filter(matcherOf(request))
-    .filter(job => !capacities.isPaused(job.queue));
-  const due = matching.filter(job => job.nextRunAt <= now).sort(byClaimOrder);
-  const left: StoredJob[] = [];
+    .filter(job => !queues.isPaused(job.queue) && blockOf(job)?.kind !== 'paused');
+  const due = matching.filter(job => job.nextRunAt <= now).filter(isWithinSuspicion(request));
+  const open = due.filter(job => blockOf(job) === null).sort(byClaimOrder);
+  const turns = new KeyTurns(open.filter(limitOf), request.turns, job => blockOf(job) === null);
+  const left = new Set(due);
   const attempts: Attempt[] = [];
 
   const limit = isActive(database, request.executorId) ? request.limit : 0;
-  for (const job of due.filter(isWithinSuspicion(request))) {
-    if (attempts.length < limit && capacities.hasCapacity(job.queue)) {
-      attempts.push(startJob(database, job, request.executorId, now));
-      capacities.take(job.queue);
-    } else {
-      left.push(job);
+  for (const first of open) {
+    const hasSlot = attempts.length < limit && queues.hasCapacity(first.queue);
+    const job = !hasSlot ? undefined : limitOf(first) === undefined ? first : turns.next(first);
+    if (job !== undefined) {
+      attempts.push(keys.start(job, limitOf(job), request.executorId));
+      queues.take(job.queue);
+      left.delete(job);
     }
   }
 
-  const limitedDueAt =
-    attempts.length > 0 ? null : earliest(matching.filter(job => !capacities.hasCapacity(job.queue)));
+  const isHeldBack = (job: StoredJob) => !queues.hasCapacity(job.queue) || blockOf(job)?.kind === 'held_back';
+  const answer = { attempts, isHeldBack: [...left].some(isHeldBack) };
+  if (attempts.length > 0) {
+    return { ...answer, nextDueAt: now };
+  }
+
+  const limitedDueAt = earliest(matching.filter(isHeldBack).map(job => job.nextRunAt));
   return {
+    ...answer,
     ...(limitedDueAt !== null && limitedDueAt > now && { limitedDueAt }),
-    attempts,
-    nextDueAt: attempts.length > 0 ? now : earliest(matching.filter(job => capacities.hasCapacity(job.queue))),
-    isHeldBack: left.some(job => !capacities.hasCapacity(job.queue)),
+    nextDueAt: earliest(matching.filter(job => !isHeldBack(job)).map(job => startableAt(job, blockOf(job)))),
   };
+}
+
+function startableAt({ nextRunAt }: StoredJob, block: KeyBlock | null): Micros {
+  return block?.kind === 'rate' ? Math.max(nextRunAt, block.until) : nextRunAt;
+}
+
+function requestedLimits({ definitions }: ClaimRequest): (job: StoredJob) => Limit | undefined {
+  const limited = definitions.filter(({ limit }: LimitedDefinition) => limit !== undefined);
+  const limits = new Map(limited.map((each: LimitedDefinition) => [definitionKey(each), each.limit]));
+
+  return job => (limits.size === 0 ? undefined : limits.get(definitionKey(job)));
 }
 
 function matcherOf({ definitions, queues }: ClaimRequest): (job: StoredJob) => boolean {
@@ -74,9 +100,6 @@ export function byClaimOrder(a: StoredJob, b: StoredJob): number {
   return b.priority - a.priority || a.nextRunAt - b.nextRunAt || a.createdAt - b.createdAt;
 }
 
-function earliest(jobs: readonly StoredJob[]): Micros | null {
-  return jobs.reduce<Micros | null>(
-    (first, { nextRunAt }) => (first === null || nextRunAt < first ? nextRunAt : first),
-    null,
-  );
+function earliest(times: readonly Micros[]): Micros | null {
+  return times.reduce<Micros | null>((first, time) => (first === null || time < first ? time : first), null);
 }

@@ -4,9 +4,12 @@ import type { PeriodCounts } from '../../core/contracts/queries/statistics-queri
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
+import { isRealKey } from '../../core/job/limit.ts';
+import { holdingStates, type JobState } from '../../core/job/states.ts';
 import { AuditLog } from './audit-log.ts';
 import { JobTable } from './job-table.ts';
 import { Journal } from './journal.ts';
+import { KeyStarts } from './key-starts.ts';
 import { attemptKeyOf } from './keys.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 import type { StoredJob } from './stored-job.ts';
@@ -35,11 +38,11 @@ export class MemoryDatabase {
 
   readonly jobs = new JobTable(this.#journal, (before, after) => {
     this.#isSomethingQueued ||= after?.state === 'queued';
-    this.#isCapacityFreed ||=
-      before?.state === 'running' && after?.state !== 'running' && this.#hasConcurrencyLimit(before.queue);
+    this.#isCapacityFreed ||= before !== undefined && this.#freesCapacity(before, after?.state);
   });
+  readonly starts = new KeyStarts();
   /** Keyed by attempt number, scope and job id (`attemptKeyOf`). */
-  readonly attempts = new Table<StoredAttempt>(this.#journal);
+  readonly attempts = new Table<StoredAttempt>(this.#journal, (before, after) => this.starts.index(before, after));
   /** Keyed by executor id. */
   readonly executors = new Table<StoredExecutor>(this.#journal);
   /** Keyed by queue name. A queue without an entry isn't paused and has no concurrency limit. */
@@ -85,6 +88,14 @@ export class MemoryDatabase {
     }
     this.onResolved(resolved);
     return result;
+  }
+
+  #freesCapacity({ state, queue, limitKey }: StoredJob, next: JobState | undefined): boolean {
+    if (state === 'running' && next !== 'running') {
+      return isRealKey(limitKey) || this.#hasConcurrencyLimit(queue);
+    }
+
+    return isRealKey(limitKey) && holdingStates.includes(state) && !holdingStates.includes(next!);
   }
 
   #hasConcurrencyLimit(queue: string): boolean {
