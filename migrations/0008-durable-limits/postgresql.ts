@@ -1,12 +1,14 @@
 // Frozen: a released migration is never edited. Change the tables in a later one.
 
 const tables = ['durable_job', 'durable_job_attempt', 'durable_recurring_job'];
+const withFailureKey = ['durable_job', 'durable_recurring_job'];
 
 export function addLimits(schema?: string): string[] {
   const prefix = schema ? `"${schema}".` : '';
 
   return [
     ...tables.map(table => `alter table ${prefix}"${table}" add column "limit_key" varchar(128) null`),
+    ...withFailureKey.map(table => `alter table ${prefix}"${table}" add column "failure_limit_key" varchar(128) null`),
     `create index "durable_job_key_claim" on ${prefix}"durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
     `create index "durable_job_key_running" on ${prefix}"durable_job" (limit_key) where state = 'running' and limit_key is not null`,
     `create index "durable_job_key_order" on ${prefix}"durable_job" (limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
@@ -35,5 +37,6 @@ export function dropLimits(schema?: string): string[] {
   return [
     `drop table ${prefix}"durable_job_key"`,
     ...tables.map(table => `alter table ${prefix}"${table}" drop column "limit_key"`),
+    ...withFailureKey.map(table => `alter table ${prefix}"${table}" drop column "failure_limit_key"`),
   ];
 }

@@ -3,6 +3,7 @@ import { oneLine } from '../one-line.ts';
 // Frozen: a released migration is never edited. Change the tables in a later one.
 
 const tables = ['durable_job', 'durable_job_attempt', 'durable_recurring_job'];
+const withFailureKey = ['durable_job', 'durable_recurring_job'];
 const indexes = [
   'durable_job_key_claim',
   'durable_job_key_running',
@@ -14,6 +15,7 @@ const indexes = [
 export function addLimits(): string[] {
   return [
     ...tables.map(table => `alter table "${table}" add column "limit_key" text null`),
+    ...withFailureKey.map(table => `alter table "${table}" add column "failure_limit_key" text null`),
     `create index "durable_job_key_claim" on "durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
     `create index "durable_job_key_running" on "durable_job" (limit_key) where state = 'running' and limit_key is not null`,
     `create index "durable_job_key_order" on "durable_job" (limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
@@ -40,5 +42,6 @@ export function dropLimits(): string[] {
     `drop table "durable_job_key"`,
     ...indexes.map(index => `drop index "${index}"`),
     ...tables.map(table => `alter table "${table}" drop column "limit_key"`),
+    ...withFailureKey.map(table => `alter table "${table}" drop column "failure_limit_key"`),
   ];
 }

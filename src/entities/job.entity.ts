@@ -135,6 +135,8 @@ class DurableJob {
   failure!: string | null;
   /** The key of its limits. Null if its definition had no `limit`; `''` if `limit.key` returned null. */
   limitKey!: string | null;
+  /** The `limitKey` that an `onFailure` job gets. */
+  failureLimitKey!: string | null;
 }
 
 export { DurableJob as Job };
@@ -198,6 +200,7 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     dedupe: column.text().fieldName('dedupe').nullable(),
     failure: column.text().fieldName('failure').nullable(),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
+    failureLimitKey: column.string().fieldName('failure_limit_key').length(128).nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_state_check', isOneOf => isOneOf('state', jobStates)),

@@ -80,6 +80,8 @@ class DurableRecurringJob {
   updatedAt!: number;
   /** The limit key of its jobs. Null if their definition had no `limit`; `''` if `limit.key` returned null. */
   limitKey!: string | null;
+  /** The `limitKey` that an `onFailure` job gets. */
+  failureLimitKey!: string | null;
 }
 
 export { DurableRecurringJob as RecurringJob };
@@ -120,6 +122,7 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
     createdAt: column.bigint().fieldName('created_at'),
     updatedAt: column.bigint().fieldName('updated_at'),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
+    failureLimitKey: column.string().fieldName('failure_limit_key').length(128).nullable(),
   },
   checks: [
     check('durable_recurring_job_interrupt_check', isOneOf => isOneOf('on_interrupt', ['hold', 'requeue'])),

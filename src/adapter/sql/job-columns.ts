@@ -65,6 +65,7 @@ export const jobColumns = {
   dedupe: { name: 'dedupe', type: 'text', lists: ['insert', 'snapshot'] },
   failure: { name: 'failure', type: 'text', lists: [] },
   limitKey: { name: 'limit_key', type: 'varchar', lists: ['insert', 'snapshot'] },
+  failureLimitKey: { name: 'failure_limit_key', type: 'varchar', lists: ['insert'] },
 } as const satisfies Record<JobField, JobColumn>;
 
 type Columns = typeof jobColumns;

@@ -67,6 +67,7 @@ export function newJobRow(
     revision: 1,
     created_at: createdAt,
     limit_key: submission.limitKey ?? null,
+    failure_limit_key: submission.failureLimitKey ?? null,
   };
 }
 

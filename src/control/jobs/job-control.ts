@@ -6,6 +6,7 @@ import {
   checkedResultRef,
   checkedText,
 } from '../../core/job/option-checks.ts';
+import { limitKeysOf } from '../../core/job/limit-key.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { checkedScope } from '../../core/job/scope.ts';
@@ -264,9 +265,9 @@ function checkedRepair({ repaired, priority, queue, actor }: RepairOptions): Rep
   };
 }
 
-function repairOf(repaired: Submission): Pick<Submission, 'name' | 'version' | 'payload'> {
+function repairOf(repaired: Submission): NonNullable<Repair['repair']> {
   const { name, version, payload } = asOption('repaired', repaired, checkedSubmission);
-  return { name, version, payload };
+  return { name, version, payload, ...limitKeysOf(repaired) };
 }
 
 /** @throws InvalidOptionError, also for an undefined value, which would widen the condition */

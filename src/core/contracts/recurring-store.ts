@@ -26,6 +26,8 @@ export type JobTemplate = Pick<
   | 'retryPolicy'
   | 'lifetimeMs'
   | 'metadata'
+  | 'limitKey'
+  | 'failureLimitKey'
 >;
 
 /** A recurring job as it is stored. */

@@ -14,8 +14,8 @@ export interface Repairs {
 
 /** The changes that an operator makes with `repair()` to a waiting job, or with `resurrect()` to a finished one. */
 export interface Repair extends DoneBy {
-  /** The payload to run instead of the submitted one, created by the job's own definition. */
-  readonly repair?: Pick<Submission, 'name' | 'version' | 'payload'>;
+  /** The payload to run instead of the submitted one, created by the job's own definition, with its keys. */
+  readonly repair?: Pick<Submission, 'name' | 'version' | 'payload' | 'limitKey' | 'failureLimitKey'>;
   readonly priority?: number;
   readonly queue?: string;
 }

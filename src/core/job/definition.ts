@@ -5,11 +5,10 @@ import type { FromJson } from '../basics/from-json.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { failureFields } from './failure-job.ts';
 import { checkedKeep, type Keep } from './keep.ts';
-import { resolveLimit } from './limit-checks.ts';
-import { keyFunctionOf } from './limit-key.ts';
-import { limitField, type LimitOptions } from './limit.ts';
+import { limitsOf } from './limit-key.ts';
+import type { LimitOptions } from './limit.ts';
 import { asOption } from './option-checks.ts';
-import { checkAgainstSchema, checkedJson, parsePayload, payloadText } from './payload.ts';
+import { checkedJson, parsePayload, payloadText } from './payload.ts';
 import type { ResultOption } from './result.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { isStandardSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
@@ -234,23 +233,15 @@ const knownOptions: ReadonlyArray<keyof GivenOptions> = [
 
 function definitionOf(options: GivenOptions, schema: StandardSchema | undefined): JobDefinition<unknown, unknown> {
   const defaults = defaultsOf(options);
-  const limit = options.limit === undefined ? undefined : resolveLimit(options.limit);
-  const keyOf = options.limit && keyFunctionOf(defaults.name, options.limit);
+  const { fields, keysOf } = limitsOf(options, schema);
   const make = (text: string, given: SubmissionOptions & Identity = {}, payload?: unknown): Submission => {
-    if (keyOf !== undefined) {
-      const parsed: unknown = schema === undefined ? JSON.parse(text) : checkAgainstSchema(text, schema, payload);
-      return createSubmission(defaults, text, given, systemClock.now(), keyOf(parsed));
-    }
-
-    const submission = createSubmission(defaults, text, given, systemClock.now());
-    checkAgainstSchema(text, schema, payload);
-    return submission;
+    return createSubmission(defaults, text, given, systemClock.now(), submission => keysOf(submission, payload));
   };
   const lifetimeMs = defaults.retryPolicy === false ? null : defaults.retryPolicy.lifetimeMs;
 
   return Object.freeze({
     ...failureFields({ ...defaults, lifetimeMs }, options.onFailure),
-    ...(limit !== undefined && { [limitField]: limit }),
+    ...fields,
     name: defaults.name,
     version: defaults.version,
     timeoutMs: options.timeout === undefined ? null : asOption('timeout', options.timeout, checkedTimeout),

@@ -1,6 +1,7 @@
 import { durationMs } from '../basics/duration.ts';
-import { InvalidOptionError } from '../basics/errors.ts';
+import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
+import type { Keep } from './keep.ts';
 import type { Limit, LimitOptions, RateLimit } from './limit.ts';
 import { asOption, checkedInteger } from './option-checks.ts';
 import { checkedName } from './submission-checks.ts';
@@ -35,6 +36,13 @@ export function resolveLimit(options: LimitOptions): Limit {
     rate: rate === undefined ? null : checkedRate('limit.rate', rate),
     ordered,
   });
+}
+
+/** @throws InvalidSubmissionError if `keep` would omit the attempt rows that a rate limit counts */
+export function refuseKeepWithRate({ rate }: Limit, keep: Keep = 'everything'): void {
+  if (rate !== null && keep !== 'everything') {
+    throw new InvalidSubmissionError('keep', "be 'everything' with `limit.rate`, which counts attempts", { got: keep });
+  }
 }
 
 /** @throws InvalidOptionError unless the value is an integer from 1 to 1,000,000 */

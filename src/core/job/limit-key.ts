@@ -1,23 +1,114 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { sha256 } from '../basics/sha256.ts';
 import { cutToBytes, isStorable } from '../basics/text.ts';
-import { maxKeyLength } from './limit-checks.ts';
-import { unlimitedKey, type LimitOptions } from './limit.ts';
+import { isMergeable } from './dedupe.ts';
+import type { Keep } from './keep.ts';
+import { maxKeyLength, refuseKeepWithRate, resolveLimit } from './limit-checks.ts';
+import { isRealKey, limitField, unlimitedKey, type LimitOptions } from './limit.ts';
+import { asOption } from './option-checks.ts';
+import { checkAgainstSchema } from './payload.ts';
+import type { StandardSchema } from './standard-schema.ts';
+
+/** The fields that limits add to a submission. */
+export interface LimitKeys {
+  /** The key of its limits; empty if `limit.key` returned null. Absent without `limit`. Not part of the identity. */
+  readonly limitKey?: string;
+  /** The `limitKey` of its `onFailure` job. The process that inserts that job may not have its definition. */
+  readonly failureLimitKey?: string;
+}
+
+/** The fields of a submission that its limits depend on. */
+interface Draft extends Readonly<Parameters<typeof isMergeable>[0]> {
+  readonly payload: string;
+  readonly keep?: Keep;
+}
 
 /**
- * Computes the key that is stored with a job, from the payload as its handler receives it.
- * @throws InvalidSubmissionError if `limit.key` throws or returns an invalid key
+ * Validates a submission's payload and options against its definition, and returns the fields to add.
+ * @param payload the value before serialization, for error messages
+ * @throws InvalidSubmissionError
  */
-export type KeyOfPayload = (payload: unknown) => string;
+export type KeysOf = (submission: Draft, payload?: unknown) => LimitKeys | undefined;
 
-/** @param name the name of the definition, which is the key if there is no `key` function */
-export function keyFunctionOf(name: string, { key }: LimitOptions): KeyOfPayload {
-  if (key === undefined) {
-    const own = keyOfName(name);
-    return () => own;
+type KeyOfJson = (json: string, payload?: unknown) => string;
+
+/** Registered symbols, so that the ESM and CommonJS copies of this package share them. */
+const keyField = Symbol.for('mikro-orm-jobs.definition.limitKey');
+const orderedField = Symbol.for('mikro-orm-jobs.submission.ordered');
+
+interface Options {
+  readonly name: string;
+  readonly keep?: Keep;
+  readonly limit?: LimitOptions;
+  readonly onFailure?: object;
+}
+
+/**
+ * Resolves the limits of a definition and of its `onFailure` job.
+ * @returns the definition's internal fields, and the check of its submissions
+ * @throws InvalidOptionError
+ */
+export function limitsOf(options: Options, schema: StandardSchema | undefined): { fields: object; keysOf: KeysOf } {
+  const own = options.limit === undefined ? withoutLimit(schema) : withLimit(options, options.limit, schema);
+  const failureKeyOf = (options.onFailure as { readonly [keyField]?: KeyOfJson } | null | undefined)?.[keyField];
+  if (failureKeyOf === undefined) {
+    return own;
   }
 
-  return payload => checkedKey(returnedBy(key, payload));
+  const keysOf: KeysOf = (submission, payload) => ({
+    ...own.keysOf(submission, payload),
+    failureLimitKey: asFailureKey(() => failureKeyOf(submission.payload, payload)),
+  });
+  return { fields: own.fields, keysOf };
+}
+
+/** Copies the keys of a submission or row, and omits those that it doesn't have. */
+export function limitKeysOf({ limitKey, failureLimitKey }: Partial<Record<keyof LimitKeys, unknown>>): LimitKeys {
+  return {
+    ...(typeof limitKey === 'string' && { limitKey }),
+    ...(typeof failureLimitKey === 'string' && { failureLimitKey }),
+  };
+}
+
+/** The key whose order the submission must keep; undefined unless its definition has `limit.ordered`. */
+export function orderedKeyOf(submission: LimitKeys): string | undefined {
+  return orderedField in submission ? submission.limitKey : undefined;
+}
+
+function withoutLimit(schema: StandardSchema | undefined): ReturnType<typeof limitsOf> {
+  return { fields: {}, keysOf: (submission, payload) => void checkAgainstSchema(submission.payload, schema, payload) };
+}
+
+function withLimit(
+  { name, keep }: Options,
+  options: LimitOptions,
+  schema: StandardSchema | undefined,
+): ReturnType<typeof limitsOf> {
+  const limit = resolveLimit(options);
+  asOption('keep', keep, value => refuseKeepWithRate(limit, value));
+  const keyOf = keyFunctionOf(name, options, schema);
+
+  const keysOf: KeysOf = (submission, payload) => {
+    refuseKeepWithRate(limit, submission.keep);
+    // A merge gives a job the place of an earlier one, and an awaiting duplicate could block the job that it awaits.
+    if (limit.ordered && isMergeable(submission)) {
+      throw new InvalidSubmissionError('dedupe', "have neither `replace` nor `while: 'waiting'` with `limit.ordered`");
+    }
+
+    const limitKey = keyOf(submission.payload, payload);
+    return limit.ordered && isRealKey(limitKey) ? { limitKey, [orderedField]: true } : { limitKey };
+  };
+  return { fields: { [limitField]: limit, [keyField]: keyOf }, keysOf };
+}
+
+/** `key` gets the payload as the handler does, so `create` and `createFromJson` give the same key. */
+function keyFunctionOf(name: string, { key }: LimitOptions, schema: StandardSchema | undefined): KeyOfJson {
+  const own = keyOfName(name);
+
+  return (json, payload) => {
+    const output = checkAgainstSchema(json, schema, payload);
+    return key === undefined ? own : checkedKey(returnedBy(key, schema === undefined ? JSON.parse(json) : output));
+  };
 }
 
 /** A name may be longer than a key. The hash keeps names apart that begin alike. */
@@ -47,4 +138,14 @@ function checkedKey(key: unknown): string {
   }
 
   return key;
+}
+
+/** Says in an error that it comes from the `onFailure` definition. */
+function asFailureKey(keyOf: () => string): string {
+  try {
+    return keyOf();
+  } catch (error) {
+    const { field, rule } = error as InvalidSubmissionError;
+    throw new InvalidSubmissionError(`onFailure.${field}`, rule, { cause: error });
+  }
 }

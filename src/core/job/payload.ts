@@ -2,8 +2,8 @@ import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { byteLength, storable } from '../basics/text.ts';
-import { bufferBytes, JsonSize } from './json-size.ts';
-import { hasNoJson, isPlainData } from './plain-data.ts';
+import { bufferBytes, JsonSize } from './json/json-size.ts';
+import { hasNoJson, isPlainData } from './json/plain-data.ts';
 import { describeIssues, valueAt, type StandardSchema } from './standard-schema.ts';
 
 const maxPayloadBytes = 1_000_000;

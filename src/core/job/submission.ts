@@ -5,6 +5,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
 import { keepOf, keepOverridden, type Keep } from './keep.ts';
+import type { KeysOf, LimitKeys } from './limit-key.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { checkedScope } from './scope.ts';
 import {
@@ -94,7 +95,7 @@ export type Identity =
  * A request for one job, created by a definition's `create`. It is frozen, and its payload is already serialized.
  * Submitting the same object again is idempotent while the job is stored.
  */
-export interface Submission<Name extends string = string> extends JobKey {
+export interface Submission<Name extends string = string> extends JobKey, LimitKeys {
   readonly name: Name;
   readonly version: string;
   /** The JSON string, exactly as it is stored and compared. */
@@ -114,8 +115,6 @@ export interface Submission<Name extends string = string> extends JobKey {
   readonly uniqueKey: string | null;
   /** Absent unless the submission has the `dedupe` option. */
   readonly dedupe?: Dedupe;
-  /** The key of its limits; empty if `limit.key` returned null. Absent without `limit`. Not part of the identity. */
-  readonly limitKey?: string;
   readonly metadata: Readonly<Record<string, string>> | null;
   /** The ids of its parents, without duplicates. They are in the same scope. */
   readonly after: readonly string[];
@@ -159,7 +158,7 @@ export function createSubmission<Name extends string>(
   payload: string,
   options: SubmissionOptions & Identity,
   now: Micros,
-  limitKey?: string,
+  keysOf?: KeysOf,
 ): Submission<Name> {
   checkOptions(options);
   // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
@@ -197,9 +196,7 @@ export function createSubmission<Name extends string>(
   if (options.dedupe !== undefined) {
     Object.assign(submission, { dedupe: checkedDedupe(options.dedupe, submission, id !== undefined) });
   }
-  if (limitKey !== undefined) {
-    Object.assign(submission, { limitKey });
-  }
+  Object.assign(submission, keysOf?.(submission));
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
   Object.defineProperty(submission, brand, { value: true });
   if (notBefore !== null) {

@@ -1,9 +1,10 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { keyText } from '../basics/job-key.ts';
+import { orderedKeyOf } from '../job/limit-key.ts';
 import type { Submission } from '../job/submission.ts';
 
 interface Node {
-  readonly submission: Pick<Submission, 'scope' | 'id' | 'after'>;
+  readonly submission: Pick<Submission, 'scope' | 'id' | 'after' | 'limitKey'>;
   readonly children: Node[];
   /** Parents in the same call that the sort hasn't reached yet. */
   openParents: number;
@@ -11,6 +12,7 @@ interface Node {
 
 /**
  * Checks the jobs of one `stage()` or `submit()` call for a dependency cycle, with a topological sort in linear time.
+ * A job of an ordered key also waits for the previous job of that key.
  *
  * @throws InvalidSubmissionError if their dependencies form a cycle, so that none of them would ever start
  */
@@ -22,11 +24,17 @@ export function refuseCircle(submissions: ReadonlyArray<Node['submission']>): vo
   const nodes = new Map<string, Node>(
     submissions.map(submission => [keyText(submission), { submission, children: [], openParents: 0 }]),
   );
+  const lastOfKey = new Map<string | undefined, Node>();
   for (const node of nodes.values()) {
     const { scope, after } = node.submission;
-    for (const parent of after.map(id => nodes.get(keyText({ scope, id }))).filter(parent => parent !== undefined)) {
+    const key = orderedKeyOf(node.submission);
+    const parents = [...after.map(id => nodes.get(keyText({ scope, id }))), lastOfKey.get(key)];
+    for (const parent of parents.filter(parent => parent !== undefined)) {
       parent.children.push(node);
       node.openParents++;
+    }
+    if (key !== undefined) {
+      lastOfKey.set(key, node);
     }
   }
 
@@ -42,6 +50,8 @@ export function refuseCircle(submissions: ReadonlyArray<Node['submission']>): vo
 
   const blocked = [...nodes.values()].find(({ openParents }) => openParents > 0);
   if (blocked !== undefined) {
-    throw new InvalidSubmissionError('after', `not form a cycle: "${blocked.submission.id}" would wait for itself`);
+    const advice = lastOfKey.size === 0 ? '' : '. With `limit.ordered`, list a parent before its children';
+    const rule = `not form a cycle: "${blocked.submission.id}" would wait for itself${advice}`;
+    throw new InvalidSubmissionError('after', rule);
   }
 }

@@ -21,7 +21,7 @@ export function failureOf(
   return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
 }
 
-/** A failure job with a new id. The store replaces its payload, metadata and trace context with the original's. */
+/** A failure job with a new id. The store takes its payload, metadata, trace context and limit key from the original. */
 export function failureSubmission(options: FailureJobOptions, scope: string, createdAt: Micros): Submission {
   return {
     ...options,

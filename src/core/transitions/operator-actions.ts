@@ -10,6 +10,7 @@ import type {
   RunNowAnswer,
 } from '../contracts/operator-answers.ts';
 import type { Repair, RepairAnswer } from '../contracts/repair.ts';
+import { limitKeysOf } from '../job/limit-key.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
 import { refuseForeignRepair } from '../stores/refuse-foreign-repair.ts';
@@ -226,7 +227,7 @@ const noOutcome: JobPatch = {
  */
 function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch {
   return {
-    ...(repair !== undefined && { payloadOverride: repair.payload }),
+    ...(repair !== undefined && { payloadOverride: repair.payload, ...limitKeysOf(repair) }),
     ...(priority !== undefined && { priority }),
     ...(queue !== undefined && { queue, initialQueue: job.initialQueue ?? job.queue }),
   };

@@ -47,6 +47,8 @@ export type JobPatch = Partial<
     readonly createdAt: Micros;
     readonly priority: number;
     readonly payloadOverride: string;
+    readonly limitKey: string;
+    readonly failureLimitKey: string;
     readonly cancelReason: string | null;
     readonly resultRef: string | null;
     readonly result: string;

@@ -143,5 +143,5 @@ function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSched
   const { name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs } = template;
   const job = [name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs];
 
-  return JSON.stringify([cron, timeZone, missed, overlap, job]);
+  return JSON.stringify([cron, timeZone, missed, overlap, job, template.limitKey, template.failureLimitKey]);
 }

@@ -3,11 +3,12 @@ import { JobIdentityConflictError, ParentNotFoundError } from '../../core/basics
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/keep.ts';
+import { creationTimeOf, isOrdered } from '../../core/stores/key-order.ts';
 import { parentsByKey } from '../../core/stores/parents-by-key.ts';
 import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/time.ts';
 import { keyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { refuseCircle } from '../../core/stores/refuse-circle.ts';
@@ -28,7 +29,8 @@ export function insertOrGet(
   assertSameRequests(submissions);
   refuseCircle(submissions);
 
-  const met = submissions.map(submission => insertOrMatch(database, submission, clock, recurringId));
+  const newest = submissions.some(isOrdered) ? newestOfKeys(database) : new Map<string, Micros>();
+  const met = submissions.map(submission => insertOrMatch(database, submission, clock, newest, recurringId));
   for (const [child, parents] of parentsByKey(
     met.map(({ key, matched }, index) => ({ submission: submissions[index]!, job: key, matched })),
   )) {
@@ -45,6 +47,18 @@ export function insertOrGet(
   );
 }
 
+/** The creation time of the newest unfinished or interrupted job of each limit key. */
+function newestOfKeys({ jobs }: MemoryDatabase): Map<string, Micros> {
+  const newest = new Map<string, Micros>();
+  for (const state of ['awaiting', 'queued', 'running', 'interrupted'] as const) {
+    for (const { limitKey, createdAt } of jobs.inState(state)) {
+      if (limitKey !== undefined) newest.set(limitKey, Math.max(createdAt, newest.get(limitKey) ?? -1));
+    }
+  }
+
+  return newest;
+}
+
 interface Match {
   readonly key: JobKey;
   readonly matched: Matched;
@@ -55,6 +69,7 @@ function insertOrMatch(
   database: MemoryDatabase,
   submission: Submission,
   clock: CreationClock,
+  newest: Map<string, Micros>,
   recurringId: string | null,
 ): Match {
   const { scope, id } = submission;
@@ -70,7 +85,8 @@ function insertOrMatch(
     return { key: holder, matched: 'uniqueKey' };
   }
 
-  database.jobs.insert(newJob(submission, { now: clock.now(), createdAt: clock.next() }, recurringId));
+  const times = { now: clock.now(), createdAt: creationTimeOf(submission, clock.next(), newest) };
+  database.jobs.insert(newJob(submission, times, recurringId));
   return { key: { scope, id }, matched: 'none' };
 }
 

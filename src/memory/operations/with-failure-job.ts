@@ -1,4 +1,5 @@
 import type { CreationClock } from '../../core/basics/clock.ts';
+import { limitKeysOf } from '../../core/job/limit-key.ts';
 import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
 import { failureOf, failureSubmission } from '../../core/transitions/failure-jobs.ts';
 import type { Transition } from '../../core/transitions/transition.ts';
@@ -27,6 +28,7 @@ export function withFailureJob<Result>(
       payload: job.payloadOverride ?? job.payload,
       metadata: job.metadata,
       trace: job.trace,
+      ...limitKeysOf({ limitKey: job.failureLimitKey }),
       failure,
     });
   }

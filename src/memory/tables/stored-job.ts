@@ -4,6 +4,7 @@ import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import type { Keep } from '../../core/job/keep.ts';
+import { limitKeysOf, type LimitKeys } from '../../core/job/limit-key.ts';
 import type { JobState, OnInterrupt } from '../../core/job/states.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
@@ -11,7 +12,7 @@ import type { TraceContext } from '../../core/job/trace-context.ts';
 import { uniqueKeyOf } from './keys.ts';
 
 /** The row of a job: a frozen, plain object with timestamps in microseconds. */
-export interface StoredJob extends JobKey {
+export interface StoredJob extends JobKey, LimitKeys {
   readonly name: string;
   readonly version: string;
   readonly payload: string;
@@ -52,8 +53,6 @@ export interface StoredJob extends JobKey {
   readonly failure?: JobFailure;
   readonly uniqueKey: string | null;
   readonly dedupe?: Dedupe;
-  /** Absent if its definition had no `limit`; `unlimitedKey` if `limit.key` returned null. */
-  readonly limitKey?: string;
   /**
    * Scope and `uniqueKey` as one string, or the hash of its `dedupe` key, while the job holds that key. Null once the
    * job has finished; a retry doesn't reacquire it.
@@ -110,7 +109,7 @@ export function newJob(
     failureReason: null,
     lastError: null,
     ...(submission.dedupe !== undefined && { dedupe: submission.dedupe }),
-    ...(submission.limitKey !== undefined && { limitKey: submission.limitKey }),
+    ...limitKeysOf(submission),
     heldKey: heldKeyOf(submission),
     metadata: Object.freeze({ ...submission.metadata }),
     after: Object.freeze([...submission.after]),

@@ -1,4 +1,5 @@
 import type { JobTemplate, RecurringJob, RecurringUpsert } from '../../core/contracts/recurring-store.ts';
+import { limitKeysOf } from '../../core/job/limit-key.ts';
 import type { StoredJob } from './stored-job.ts';
 
 /** The row of a recurring job, deeply frozen. */
@@ -49,5 +50,6 @@ function templateOf(template: JobTemplate, scope: string): JobTemplate {
     lifetimeMs,
     retryPolicy: retryPolicy === null || retryPolicy === false ? retryPolicy : Object.freeze({ ...retryPolicy }),
     metadata: metadata === null ? null : Object.freeze({ ...metadata }),
+    ...limitKeysOf(template),
   });
 }

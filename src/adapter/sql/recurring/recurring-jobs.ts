@@ -10,7 +10,8 @@ import { Raw, sql, values, type Statement } from '../statement.ts';
 
 export const recurringColumns = new Raw(
   `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
-   lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, last_fire_at, paused`,
+   lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, last_fire_at, paused,
+   limit_key, failure_limit_key`,
 );
 
 /**
@@ -32,7 +33,8 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
   return sql`
     insert into ${t.recurring} as r (
       scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
-      lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, paused, created_at, updated_at
+      lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, paused, created_at, updated_at,
+      limit_key, failure_limit_key
     )
     values (
       ${scopeHash(job.scope)}, ${job.id}, ${job.scope}, ${job.cron}, ${job.timeZone}, ${template.name}, ${template.version},
@@ -40,7 +42,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
       ${template.retryPolicy === null ? null : JSON.stringify(template.retryPolicy)}, ${template.lifetimeMs},
       ${template.onInterrupt}, ${template.metadata === null ? null : JSON.stringify(template.metadata)},
       ${typeof missed === 'string' ? missed : 'all'}, ${typeof missed === 'string' ? null : missed.upTo}, ${job.overlap},
-      ${job.nextFireAt}, ${false}, ${now}, ${now}
+      ${job.nextFireAt}, ${false}, ${now}, ${now}, ${template.limitKey ?? null}, ${template.failureLimitKey ?? null}
     )
     on conflict (scope_hash, id) do update
     set cron = excluded.cron, time_zone = excluded.time_zone, name = excluded.name, version = excluded.version,
@@ -48,6 +50,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
         max_attempts = excluded.max_attempts, timeout_ms = excluded.timeout_ms, retry_policy = excluded.retry_policy,
         lifetime_ms = excluded.lifetime_ms, on_interrupt = excluded.on_interrupt, metadata = excluded.metadata,
         missed = excluded.missed, missed_limit = excluded.missed_limit, overlap = excluded.overlap,
+        limit_key = excluded.limit_key, failure_limit_key = excluded.failure_limit_key,
         next_fire_at = case
           when r.cron = excluded.cron and r.time_zone = excluded.time_zone then coalesce(r.next_fire_at, excluded.next_fire_at)
           else excluded.next_fire_at

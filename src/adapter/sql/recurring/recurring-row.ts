@@ -1,4 +1,5 @@
 import type { RecurringJob } from '../../../core/contracts/recurring-store.ts';
+import { limitKeysOf } from '../../../core/job/limit-key.ts';
 import type { JobState, OnInterrupt } from '../../../core/job/states.ts';
 import { storedFieldsOf } from '../../../core/job/stored-fields.ts';
 import { numberOrNull } from '../job-row.ts';
@@ -25,6 +26,7 @@ export function toRecurringJob(row: Row): RecurringJob {
       retryPolicy,
       lifetimeMs: numberOrNull(row.lifetime_ms),
       metadata,
+      ...limitKeysOf({ limitKey: row.limit_key, failureLimitKey: row.failure_limit_key }),
     },
     missed: row.missed === 'all' ? { upTo: Number(row.missed_limit) } : (row.missed as 'one' | 'none'),
     overlap: row.overlap as RecurringJob['overlap'],

@@ -1,14 +1,17 @@
 import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../../core/basics/errors.ts';
 import type { CreationClock } from '../../../core/basics/clock.ts';
 import { keyText, type JobKey } from '../../../core/basics/job-key.ts';
+import type { Micros } from '../../../core/basics/time.ts';
 import { isMergeable, parentMayBeMerged } from '../../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../../core/job/keep.ts';
+import { creationTimeOf, orderedKeysOf } from '../../../core/stores/key-order.ts';
 import { parentsByKey } from '../../../core/stores/parents-by-key.ts';
 import { refuseCircle } from '../../../core/stores/refuse-circle.ts';
 import { differencesBetween, type RequestFields } from '../../../core/stores/same-request.ts';
 import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
+import { newestOfKeys } from './newest-of-keys.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
@@ -45,7 +48,9 @@ export async function insertOrGet(
   submissions: readonly Submission[],
   clock: CreationClock,
 ): Promise<StageResult[]> {
-  const items = deduplicate(submissions, clock, to.recurringIdOf ?? (() => null));
+  const orderedKeys = orderedKeysOf(submissions);
+  const newest = orderedKeys.length === 0 ? new Map<string, Micros>() : await newestOfKeys(to, orderedKeys);
+  const items = deduplicate(submissions, clock, newest, to.recurringIdOf ?? (() => null));
   const distinct = [...items.values()];
   refuseCircle(submissions);
 
@@ -74,6 +79,7 @@ type Target = Parameters<typeof insertOrGet>[0];
 function deduplicate(
   submissions: readonly Submission[],
   clock: CreationClock,
+  newest: Map<string, Micros>,
   recurringIdOf: (submission: Submission) => string | null,
 ): Map<string, Item> {
   const items = new Map<string, Item>();
@@ -82,7 +88,7 @@ function deduplicate(
     const key = keyText(submission);
     const first = items.get(key);
     if (first === undefined) {
-      const times = { now: clock.now(), createdAt: clock.next() };
+      const times = { now: clock.now(), createdAt: creationTimeOf(submission, clock.next(), newest) };
       const row = newJobRow(submission, times, recurringIdOf(submission));
       items.set(key, { submission, row, result: null });
     } else {

@@ -3,6 +3,7 @@ import { compareTexts } from '../../../core/basics/text.ts';
 import { dateOf } from '../../../core/basics/time.ts';
 import type { StageResult } from '../../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
+import { isOrdered } from '../../../core/stores/key-order.ts';
 import { isUniqueViolation } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
@@ -31,6 +32,7 @@ const common = Object.keys({
   lifetimeMs: true,
   metadata: true,
   limitKey: true,
+  failureLimitKey: true,
 } satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
 
 /** Jobs with explicit ids may exist already. In a smaller batch, the fast path saves less than a vain attempt costs. */
@@ -96,6 +98,7 @@ function isSimilar(first: Submission, submission: Submission): boolean {
     common.every(field => submission[field] === first[field]) &&
     submission.uniqueKey === null &&
     submission.dedupe === undefined &&
+    !isOrdered(submission) &&
     submission.after.length === 0 &&
     submission.notBefore === null &&
     submission.trace?.traceParent === first.trace?.traceParent &&

@@ -1,6 +1,7 @@
 import type { StageResult } from '../../../core/job/snapshot.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
+import { isOrdered } from '../../../core/stores/key-order.ts';
 import { SubmitBatcher, type SubmitBatcherDeps } from './submit-batcher.ts';
 import type { OwnSession } from '../../connection/own-session.ts';
 
@@ -35,7 +36,7 @@ export class Submitter {
   }
 
   async #one(submission: Submission): Promise<StageResult> {
-    return this.#deps.canBatch && neverWaits(submission) ? this.#batcher.submit(submission) : this.#alone(submission);
+    return this.#deps.canBatch && isBatchable(submission) ? this.#batcher.submit(submission) : this.#alone(submission);
   }
 
   async #alone(submission: Submission): Promise<StageResult> {
@@ -49,6 +50,11 @@ export class Submitter {
   #session(): OwnSession {
     return this.#deps.session.withAcquireTimeout({ ms: this.#deps.connectionTimeoutMs, operation: 'submit()' });
   }
+}
+
+/** A job of an ordered key needs a read before its insert. */
+function isBatchable(submission: Submission): boolean {
+  return neverWaits(submission) && !isOrdered(submission);
 }
 
 /**
