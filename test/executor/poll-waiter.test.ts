@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { ManualClock } from '../../src/conformance/manual-clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import type { DueLanes, NotifiedLane } from '../../src/core/contracts/due-lane.ts';
-import type { NotifiedClaimAnswer } from '../../src/core/contracts/store.ts';
+import type { NotifiedClaimAnswer, PollAnswer } from '../../src/core/contracts/store.ts';
 import { PollWaiter } from '../../src/executor/claims/poll-waiter.ts';
 
 let clock: ManualClock;
@@ -96,13 +96,29 @@ test('the third poll in a row that cannot claim a due job renews the lease', () 
   expect(renewals).toBe(1);
 });
 
+test('a poll that lost its keys to other claims is repeated within milliseconds, and backs off', () => {
+  const contended = () => claim({ isContended: true, nextDueAt: clock.now() }).wait;
+
+  expect([contended(), contended(), contended(), contended()]).toMatchObject([2, 4, 8, 16].map(ms => ({ ms })));
+  expect(renewals).toBe(0);
+  claim({});
+  expect(contended()).toMatchObject({ ms: 2 });
+});
+
+test('a key that stays locked does not delay a job that becomes due', () => {
+  for (let poll = 0; poll < 20; poll++) claim({ isContended: true });
+
+  expect(claim({ isContended: true }).wait).toMatchObject({ ms: 5000 });
+  expect(claim({ isContended: true, nextDueAt: clock.now() + 30_000 }).wait).toMatchObject({ ms: 31 });
+});
+
 function aLane(given: Partial<NotifiedLane> = {}): NotifiedLane {
   const now = clock.now();
   return { queue: 'default', name: 'work', version: '1', priority: 0, count: 1, since: now, until: now, ...given };
 }
 
 /** One step of the claim loop, with a claim that leaves slots free. */
-function claim(given: Partial<NotifiedClaimAnswer>): { lanes: DueLanes; wait: unknown } {
+function claim(given: Partial<NotifiedClaimAnswer & PollAnswer>): { lanes: DueLanes; wait: unknown } {
   const answer = { attempts: [], nextDueAt: null, isHeldBack: false, ...given };
   const lanes = waiter.takeLanes(10);
   waiter.claimed(lanes, answer);

@@ -1,13 +1,14 @@
-import { expect, jest, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
-import type { ClaimAnswer, ClaimRequest } from '../../src/core/contracts/job-store.ts';
 import { defineJob } from '../../src/core/job/definition.ts';
 import { Executor } from '../../src/executor/executor.ts';
 import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
 import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { until } from '../support/until.ts';
-import { forEachStore, type App } from './support/each-store.ts';
-import { latch, turns, type Latch } from './support/latch.ts';
+import { claimsOf, quiet } from './support/claims.ts';
+import { forEachStore } from './support/each-store.ts';
+import { HeldJobs } from './support/held-jobs.ts';
+import { turns } from './support/latch.ts';
 import { Log } from './support/log.ts';
 import { ManualClock } from './support/manual-clock.ts';
 
@@ -17,7 +18,7 @@ const jobsIn = (queue: string, count: number, from = 0) =>
 
 forEachStore(app => {
   test('each queue runs up to its own concurrency, under one lease', async () => {
-    const held = new HeldJobs(app);
+    const held = new HeldJobs(app, work);
     await app.jobs.submit([...jobsIn('reports', 4), ...jobsIn('mail', 6), ...jobsIn('other', 1)]);
 
     await app.executor([held.handler], { queues: { mail: 3, reports: 1 } }).start();
@@ -56,7 +57,7 @@ forEachStore(app => {
   });
 
   test('one notification starts jobs in several queues, each up to its concurrency', async () => {
-    const held = new HeldJobs(app);
+    const held = new HeldJobs(app, work);
     // The store says so once it knows that no queue has a global limit. No poll then follows a notified claim.
     const claims = claimsOf(app, async answer => void Object.assign(answer, { isExhausted: true }));
     await app.executor([held.handler], { queues: { a: 1, b: 2, c: 2, idle: 10 } }).start();
@@ -72,7 +73,7 @@ forEachStore(app => {
   });
 
   test('a full queue causes no claims and delays no other queue, and continues when its job ends', async () => {
-    const [held, claims] = [new HeldJobs(app), claimsOf(app)];
+    const [held, claims] = [new HeldJobs(app, work), claimsOf(app)];
     await app.jobs.submit(jobsIn('reports', 3));
     await app.executor([held.handler], { queues: { mail: 2, reports: 1 } }).start();
     await quiet(claims);
@@ -89,7 +90,7 @@ forEachStore(app => {
   });
 
   test('a slot that is freed during a claim is used, although that claim filled the slots that it knew of', async () => {
-    const held = new HeldJobs(app);
+    const held = new HeldJobs(app, work);
     await app.jobs.submit(jobsIn('mail', 4));
     const claims = claimsOf(app, async ({ attempts }) => {
       if (attempts[0]?.id === 'mail-2') {
@@ -106,7 +107,7 @@ forEachStore(app => {
   });
 
   test('the slot of a crash suspect that has to wait goes to another job', async () => {
-    const [held, { store }] = [new HeldJobs(app), app.jobs];
+    const [held, { store }] = [new HeldJobs(app, work), app.jobs];
     const suspect = { queue: 'mail', priority: 1, maxAttempts: 2, onInterrupt: 'requeue' } as const;
     await app.jobs.submit([...['a', 'b'].map(id => work.create(null, { ...suspect, id })), ...jobsIn('mail', 1)]);
     await store.register({ id: 'dead', name: 'dead', host: 'h', leaseUntil: app.clock.now() + 1000, metadata: {} });
@@ -137,7 +138,7 @@ forEachStore(app => {
     const claims = claimsOf(app);
     const queues = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue-${n}`, 1]));
 
-    await app.executor([new HeldJobs(app).handler], { queues }).start();
+    await app.executor([new HeldJobs(app, work).handler], { queues }).start();
     await quiet(claims);
 
     expect(claims.length).toBeLessThanOrEqual(2);
@@ -145,7 +146,7 @@ forEachStore(app => {
   });
 
   test("a queue's global limit and pause still apply", async () => {
-    const [held, claims] = [new HeldJobs(app), claimsOf(app)];
+    const [held, claims] = [new HeldJobs(app, work), claimsOf(app)];
     await app.jobs.queues.limit('mail', 2);
     await app.jobs.queues.pause('paused');
     await app.jobs.submit([...jobsIn('paused', 1), ...jobsIn('mail', 4), ...jobsIn('reports', 2)]);
@@ -160,7 +161,7 @@ forEachStore(app => {
   });
 
   test('whyWaiting looks at the slots and the backlog of the job’s own queue', async () => {
-    const held = new HeldJobs(app);
+    const held = new HeldJobs(app, work);
     await app.jobs.submit(jobsIn('reports', 3));
     await app.jobs.submit(jobsIn('mail', 2));
     await app.executor([held.handler], { queues: { mail: 1, reports: 1, idle: 1 } }).start();
@@ -171,7 +172,7 @@ forEachStore(app => {
   });
 
   test('a queue whose own slots are all stuck is reported as stalled', async () => {
-    const held = new HeldJobs(app);
+    const held = new HeldJobs(app, work);
     await app.jobs.submit(jobsIn('reports', 2));
     const options = { queues: { mail: 1, reports: 1 }, progressInterval: 10, lease: false } as const;
     await app.executor([held.handler], options).start();
@@ -197,58 +198,3 @@ test('a custom store is refused, because it would ignore the slots of each queue
     expect.objectContaining({ code: 'INVALID_OPTION', option: 'queues' }),
   );
 });
-
-/** Jobs that run until the test ends them. */
-class HeldJobs {
-  readonly handler;
-  readonly #ends = new Map<string, Latch>();
-
-  constructor({ jobs }: App) {
-    this.handler = jobs.handler(work, ({ id, signal }) => {
-      const end = latch();
-      this.#ends.set(id, end);
-      signal.addEventListener('abort', () => end.open());
-      return end.opened;
-    });
-  }
-
-  /** The jobs that have started, sorted. */
-  get ids(): string[] {
-    return [...this.#ends.keys()].sort();
-  }
-
-  end(id: string): void {
-    this.#ends.get(id)!.open();
-  }
-}
-
-interface Claim {
-  readonly request: ClaimRequest;
-  isDone: boolean;
-}
-
-function claimsOf({ jobs }: App, after?: (answer: ClaimAnswer) => Promise<void>, before?: () => Promise<void>) {
-  const claims: Claim[] = [];
-  const send = jobs.store.claim.bind(jobs.store);
-  jest.spyOn(jobs.store, 'claim').mockImplementation(async request => {
-    const claim = { request, isDone: false };
-    claims.push(claim);
-    await before?.();
-    const answer = await send(request);
-    await after?.(answer);
-    claim.isDone = true;
-    return answer;
-  });
-
-  return claims;
-}
-
-/** Resolves when the claim loop waits: it sends its next claim within a few event loop turns, or not at all. */
-async function quiet(claims: readonly Claim[]): Promise<void> {
-  await until(async () => {
-    const { length } = claims;
-    const isDone = claims.at(-1)?.isDone === true;
-    await turns(20);
-    return isDone && claims.length === length;
-  });
-}
