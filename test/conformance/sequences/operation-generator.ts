@@ -30,10 +30,13 @@ export interface StoreView {
 /** Draws operations. The same seed and the same views give the same operations. */
 export class OperationGenerator {
   readonly #random: () => number;
+  readonly #types: ReadonlyArray<JobRequest['type']>;
   readonly #requests: JobRequest[] = [];
   #view: StoreView = { now: 0, jobs: [], started: [] };
 
-  constructor(seed: number) {
+  /** @param types the definitions to draw from; one that is listed twice is drawn twice as often */
+  constructor(seed: number, types: ReadonlyArray<JobRequest['type']> = ['mail', 'mail', 'report']) {
+    this.#types = types;
     this.#random = randomNumbers(seed);
   }
 
@@ -104,18 +107,20 @@ export class OperationGenerator {
     const parent = () => {
       return { scope, id: this.#pick<JobKey>(active.length > 0 && this.#chance(0.6) ? active : earlier.slice(-4)).id };
     };
+    const type = this.#pick(this.#types);
 
     return {
       scope,
       id: isIdGenerated ? `generated-${this.#requests.length}` : `job-${earlier.length}`,
       isIdGenerated,
-      type: this.#pick(['mail', 'mail', 'report']),
+      type,
       payload: this.#requests.length,
       delayMs: this.#chance(0.25) ? this.#pick([100, 500, 5000]) : null,
       options: {
         maxAttempts: this.#pick([1, 2, 2, 4]),
         onInterrupt: this.#pick(['hold', 'requeue']),
-        keep: this.#pick(['everything', 'everything', 'everything', 'job', 'nothing']),
+        keep:
+          type === 'metered' ? 'everything' : this.#pick(['everything', 'everything', 'everything', 'job', 'nothing']),
         ...this.#maybe(0.3, { priority: this.#pick([-1, 5]) }),
         ...this.#maybe(0.2, { queue: 'slow' }),
         ...this.#maybe(0.3, { uniqueKey: this.#pick(['a', 'b']) }),
@@ -133,7 +138,7 @@ export class OperationGenerator {
       queues: this.#chance(0.15) ? [this.#pick(['default', 'slow'])] : null,
       ...this.#maybe(0.3, { maxSuspicion: this.#pick(suspicions) }),
     };
-    return { call: 'claim', types: this.#chance(0.15) ? ['mail'] : ['mail', 'report'], request };
+    return { call: 'claim', types: this.#chance(0.15) ? this.#types.slice(0, 1) : [...new Set(this.#types)], request };
   }
 
   #attemptCall(call: 'progress' | 'settle' | 'release' | 'recover'): Operation {
@@ -221,7 +226,7 @@ export class OperationGenerator {
   }
 
   #repair(): Repair {
-    const { name, version } = definitions[this.#pick(['mail', 'mail', 'report'])];
+    const { name, version } = definitions[this.#pick(this.#types)];
 
     return {
       ...this.#maybe(0.5, { actor: this.#text('operator') }),

@@ -4,12 +4,27 @@ import type { JobKey } from '../../../src/core/basics/job-key.ts';
 import type { Micros } from '../../../src/core/basics/time.ts';
 import type { Attempt, AttemptRef, Settlement } from '../../../src/core/contracts/attempt.ts';
 import type { ClaimRequest, JobStore, ProgressReport, Recovery } from '../../../src/core/contracts/job-store.ts';
+import { defineJob } from '../../../src/core/job/definition.ts';
+import { limitOf, type LimitOptions } from '../../../src/core/job/limit.ts';
+import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
 import type { JobDetails } from '../../../src/core/job/job-details.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../../src/core/job/snapshot.ts';
 import { finishedStates } from '../../../src/core/job/states.ts';
 import { delayedFrom, type Submission, type SubmissionOptions } from '../../../src/core/job/submission.ts';
 
-export const definitions = { mail: sendMail, report: buildReport };
+/** Each has two keys of its own. Some jobs have none, and a repaired payload may have another. */
+function limited(name: string, limit: LimitOptions) {
+  const key = (payload: unknown) => (payload === 3 ? null : `${name}:${/[13]$/.test(String(payload))}`);
+  return defineJob<unknown>()({ name, limit: { key, ...limit } as LimitOptions<unknown> });
+}
+
+export const definitions = {
+  mail: sendMail,
+  report: buildReport,
+  paired: limited('paired', { concurrency: 2 }),
+  metered: limited('metered', { rate: { max: 2, per: '3s' } }),
+  ordered: limited('ordered', { ordered: true }),
+};
 
 /** A submission as plain data. With `isIdGenerated`, `id` is only an alias for the id that the library generates. */
 export interface JobRequest extends JobKey {
@@ -69,7 +84,9 @@ export class StoreRunner {
   }
 
   async start(): Promise<void> {
-    await this.#subject.store.register(anExecutor({ id: theExecutor }));
+    await this.#subject.store.register(
+      anExecutor({ id: theExecutor, metadata: definitionsMetadata(Object.values(definitions)) }),
+    );
   }
 
   /** Returns the store's result, or `{ error, message }` if it threw. */
@@ -132,7 +149,8 @@ export class StoreRunner {
         return results.map(result => (result.created ? result : { ...result, job: { ...result.job, revision: 0 } }));
       }
       case 'claim': {
-        const request = aClaim({ ...operation.request, definitions: operation.types.map(type => definitions[type]) });
+        const asked = operation.types.map(type => ({ ...definitions[type], limit: limitOf(definitions[type]) }));
+        const request = aClaim({ ...operation.request, definitions: asked });
         const { attempts, nextDueAt, isHeldBack } = await store.claim(request);
         attempts.forEach(attempt => this.#remember(attempt));
         // Every time up to now means "claim again at once", and the stores differ in which one they return.
