@@ -248,6 +248,8 @@ export { WaitTimeoutError } from './control/jobs/wait.ts';
 export type { ClaimKeyAnswer, IdempotencyStore } from './core/contracts/idempotency-store.ts';
 export type { QueueSettings, QueueStore } from './core/contracts/queue-store.ts';
 export type { ActorOption } from './control/actor.ts';
+export type { LimitControl } from './control/limits/limit-control.ts';
+export type { LimitKeyStatus } from './core/contracts/limit-store.ts';
 export type { QueueControl, QueueLoad } from './control/queue-control.ts';
 export type {
   Firing,

@@ -21,6 +21,7 @@ import { WithoutScope } from './control/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from './control/monitoring/health.ts';
 import type { RecurringControl } from './control/recurring/recurring-control.ts';
 import type { ControlStores, WithStores } from './control/with-stores.ts';
+import { limitControlOf, type LimitControl } from './control/limits/limit-control.ts';
 import { queueControlOf, type QueueControl } from './control/queue-control.ts';
 import { checkKnown } from './core/basics/known-options.ts';
 import { oneOrSeveral } from './core/job/one-or-several.ts';
@@ -57,6 +58,8 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   readonly unitOfWork: Pick<UnitOfWork<Em>, 'execute' | 'consume' | 'prune'>;
   /** Pauses queues and sets their concurrency limits, across all executors. */
   readonly queues: QueueControl;
+  /** Pauses limit keys and overrides their limits, across all executors. */
+  readonly limits: LimitControl;
   /** Queries and actions for operators, across all scopes. */
   readonly admin: Admin;
   /** The permanently failed jobs of all scopes: inspect, retry or delete them. */
@@ -107,6 +110,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
     this.#tracing = new Tracing(options.trace ?? telemetry?.trace.bind(telemetry), logger, telemetry);
     this.store = stores.jobs;
     this.queues = queueControlOf(withStores);
+    this.limits = limitControlOf(withStores, clock);
     this.admin = adminOf(withStores, clock);
     this.deadLetters = deadLettersOf(withStores);
     this.inbox = inboxControlOf(withStores);

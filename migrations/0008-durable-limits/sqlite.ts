@@ -20,7 +20,7 @@ export function addLimits(): string[] {
     `create index "durable_job_key_running" on "durable_job" (limit_key) where state = 'running' and limit_key is not null`,
     `create index "durable_job_key_order" on "durable_job" (limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
     `create index "durable_job_attempt_key" on "durable_job_attempt" (limit_key, started_at) where limit_key is not null`,
-    `create index "durable_job_attempt_keyed" on "durable_job_attempt" (started_at) where limit_key is not null`,
+    `create index "durable_job_attempt_keyed" on "durable_job_attempt" (started_at) where length(limit_key) > 0`,
     `create table "durable_job_key" (
       "limit_key" text not null,
       "paused" integer not null,

@@ -23,6 +23,7 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { statisticsOf, type StatisticsOptions } from './monitoring/statistics.ts';
 import { warnOfUndefined } from './jobs/undefined-filter.ts';
 import type { WithStores } from './with-stores.ts';
+import { backlogBeyondKeys } from './limits/key-lag.ts';
 
 /** Queries and actions for operators, across all scopes. For a single tenant use `jobs.scope(s)`. */
 export interface Admin {
@@ -108,8 +109,8 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     lanes: () => withStores('admin.lanes()', async ({ jobs }) => [...(await jobs.lanes()).lanes]),
     lag: () => {
-      return withStores('admin.lag()', async ({ jobs, queues }) => {
-        return lagOf(await jobs.backlog(), await queues.queueSettings());
+      return withStores('admin.lag()', async stores => {
+        return lagOf(await backlogBeyondKeys(stores, clock), await stores.queues.queueSettings());
       });
     },
     recurring: (page: RecurringPageOptions = {}) => {

@@ -5,11 +5,13 @@ import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { EventEmitter } from '../core/events/emit-job-events.ts';
 import type { MessagingProblems } from '../core/events/messaging-problems.ts';
 import type { RecurringAdminStore, Store } from '../core/contracts/store.ts';
+import type { LimitKeyStore } from '../core/contracts/queries/limit-queries.ts';
 
 /** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
 export interface ControlStores {
   readonly jobs: Store;
   readonly queues: QueueStore;
+  readonly limits: LimitKeyStore;
   readonly recurring: RecurringAdminStore;
   readonly events: EventEmitter;
   readonly logger: Logger;

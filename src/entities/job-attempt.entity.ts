@@ -79,7 +79,8 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
   indexes: [
     // Rate limits: a key's newest starts.
     createIndex('durable_job_attempt_key', '(limit_key, started_at) where limit_key is not null'),
-    // Listing full keys: the keys with recent starts.
-    createIndex('durable_job_attempt_keyed', '(started_at) where limit_key is not null'),
+    // Listing full keys: the keys with recent starts. A claim's query for the starts of one key doesn't imply this
+    // predicate, so it can't be planned with this index, which has the starts of all keys.
+    createIndex('durable_job_attempt_keyed', '(started_at) where length(limit_key) > 0'),
   ],
 });

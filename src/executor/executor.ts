@@ -21,6 +21,7 @@ import { detachedBy } from '../core/telemetry/measured.ts';
 import { IdleRun, type RunUntilIdleOptions, type RunUntilIdleResult } from './idle-run.ts';
 import { finalWritesMs } from './shutdown.ts';
 import { StartedExecutor } from './started-executor.ts';
+import { checkRetentionCovers } from '../core/attempts/retention.ts';
 
 /**
  * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.
@@ -59,6 +60,7 @@ export class Executor<Em = any> {
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];
     this.#detached = detachedBy(telemetry);
     this.#options = resolveExecutorOptions(options, host.store.capabilities);
+    checkRetentionCovers(this.#options.retention, this.#handlers.metadata.limits);
     const { queueConcurrency } = this.#options;
     if (queueConcurrency !== undefined && !(host.store as Partial<ClaimsByQueue>).claimsByQueue) {
       const rule = 'be an array with a custom store (for a concurrency per queue, create one executor for each queue)';

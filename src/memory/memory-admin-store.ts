@@ -12,6 +12,8 @@ import type { Submission } from '../core/job/submission.ts';
 import { submitJobs } from './operations/submit-jobs.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
+import { holdingStates } from '../core/job/states.ts';
+import { isConfigured } from '../core/stores/limit-keys.ts';
 
 /** Extends the public `MemoryJobStore` with the methods of the internal `Store` contract, which the admin API needs. */
 export class MemoryAdminStore extends MemoryJobStore implements Store {
@@ -67,6 +69,17 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
     return ids
       .flatMap(id => this.#database.jobs.get({ scope, id }) ?? [])
       .map(({ id, name, version, state, result = null }) => ({ id, name, version, state, result }));
+  }
+
+  /** Only an operator's calls create rows here, so one call examines them all. */
+  async pruneLimitKeys(): Promise<null> {
+    const { jobs, limitKeys } = this.#database;
+    const holding = holdingStates.flatMap(state => jobs.inState(state));
+    const used = new Set(holding.map(({ limitKey }) => limitKey));
+    const unused = limitKeys.all().filter(row => !isConfigured(row) && !used.has(row.key));
+
+    this.#database.atomically(() => unused.forEach(({ key }) => limitKeys.delete(key)));
+    return null;
   }
 
   async areParents(keys: readonly JobKey[]): Promise<boolean[]> {

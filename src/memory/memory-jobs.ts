@@ -18,6 +18,7 @@ import { healthOf, type Health, type HealthOptions } from '../control/monitoring
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedLogger, consoleLogger, type Logger } from '../core/basics/logger.ts';
 import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
+import { limitControlOf, type LimitControl } from '../control/limits/limit-control.ts';
 import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
 import type { WithStores } from '../control/with-stores.ts';
 import type { RecurringControl } from '../control/recurring/recurring-control.ts';
@@ -85,6 +86,8 @@ export class MemoryJobs extends WithoutScope {
   readonly store: JobStore & JobQueries;
   /** Pauses queues and sets their concurrency limits, across all executors. */
   readonly queues: QueueControl;
+  /** Pauses limit keys and overrides their limits, across all executors. */
+  readonly limits: LimitControl;
   /** The admin API: queries and actions for operators, across all scopes. */
   readonly admin: Admin;
   /** Failed jobs that need an operator's attention, across all scopes. */
@@ -108,7 +111,7 @@ export class MemoryJobs extends WithoutScope {
     const logger = guardedLogger(checkedLogger(given));
     const database = new MemoryDatabase(logger);
     const stores = internalMemoryStores(clock, database);
-    const { jobs, queues, recurring, idempotency } = stores;
+    const { jobs, queues, limits, recurring, idempotency } = stores;
     const environment = new MemoryEnvironment(jobs);
     const events = new EventStream(logger);
     database.onResolved = resolvedEmitter(events);
@@ -118,8 +121,9 @@ export class MemoryJobs extends WithoutScope {
     this.store = jobs;
     this.#jobs = jobs;
     this.#sharedKeys = new SharedKeyWarning(logger);
-    this.#withStores = async (_, work) => work({ jobs, queues, recurring, events, logger });
+    this.#withStores = async (_, work) => work({ jobs, queues, limits, recurring, events, logger });
     this.queues = queueControlOf(this.#withStores);
+    this.limits = limitControlOf(this.#withStores, clock);
     this.admin = adminOf(this.#withStores, clock);
     this.deadLetters = deadLettersOf(this.#withStores);
     this.events = events.readable;

@@ -5,6 +5,7 @@ import type { MemoryJobStore } from './memory-job-store.ts';
 import { MemoryQueueStore } from './memory-queue-store.ts';
 import { MemoryRecurringStore } from './memory-recurring-store.ts';
 import { MemoryAdminStore } from './memory-admin-store.ts';
+import { MemoryLimitKeyStore } from './memory-limit-key-store.ts';
 
 export interface MemoryStores {
   readonly jobs: MemoryJobStore;
@@ -30,6 +31,7 @@ export function internalMemoryStores(clock: Clock, database: MemoryDatabase) {
   return Object.freeze({
     jobs: new MemoryAdminStore(parts),
     queues: new MemoryQueueStore(parts),
+    limits: new MemoryLimitKeyStore(parts),
     recurring: new MemoryRecurringStore(parts),
     idempotency: new MemoryIdempotencyStore(parts),
   });

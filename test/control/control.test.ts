@@ -26,6 +26,7 @@ function world() {
     return work({
       jobs: store,
       queues: {} as QueueStore,
+      limits: {} as ControlStores['limits'],
       recurring: {} as ControlStores['recurring'],
       events: silence,
       logger: consoleLogger,

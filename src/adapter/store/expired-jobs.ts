@@ -4,7 +4,9 @@ import { isRowRejected } from '../sql/database-errors.ts';
 import type { Prunable } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
 import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/jobs/expired-keys.ts';
-import { sql } from '../sql/statement.ts';
+import { sql, type Statement } from '../sql/statement.ts';
+
+type Page = ExpiredPage & { readonly condition: Statement };
 
 /** Bounds the failed statements of one call when the database refuses to delete most rows. */
 const maxRefusals = 100;
@@ -25,10 +27,11 @@ export class ExpiredJobs {
   }
 
   /**
+   * @param condition further conditions on the job `j`, each beginning with `and`
    * @returns the number of deleted jobs
    * @throws the error of a rejected row, after deleting other rows, so that it is reported as long as it persists
    */
-  async prune({ finishedBefore, limit }: PrunePolicy): Promise<number> {
+  async prune({ finishedBefore, limit }: PrunePolicy, condition: Statement): Promise<number> {
     const refusals: unknown[] = [];
     let deleted = 0;
 
@@ -38,7 +41,7 @@ export class ExpiredJobs {
         continue;
       }
 
-      const page = { state, before, limit: limit - deleted };
+      const page = { state, before, limit: limit - deleted, condition };
       try {
         deleted += await this.#delete({ of: 'state', ...page });
         this.#positions.delete(state);
@@ -58,7 +61,7 @@ export class ExpiredJobs {
   }
 
   /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
-  async #deleteByKey(page: ExpiredPage): Promise<void> {
+  async #deleteByKey(page: Page): Promise<void> {
     const { read, tables } = this.#session;
     const rows = (await read(expiredKeys(tables, page, this.#positions.get(page.state)))) as ExpiredRow[];
     let tried = 0;
@@ -79,7 +82,7 @@ export class ExpiredJobs {
     }
   }
 
-  async #tryDelete(rows: readonly ExpiredRow[], { state, before }: ExpiredPage): Promise<boolean> {
+  async #tryDelete(rows: readonly ExpiredRow[], { state, before, condition }: Page): Promise<boolean> {
     const keys = rows.map(({ scope_hash, id }) => [scope_hash, id] as const);
 
     try {
@@ -89,7 +92,7 @@ export class ExpiredJobs {
         keys,
         states: [state],
         isRetention: true,
-        condition: sql`and (j.finished_at < ${before}) is true`,
+        condition: sql`and (j.finished_at < ${before}) is true ${condition}`,
       });
       return true;
     } catch (error) {

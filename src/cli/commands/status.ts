@@ -82,6 +82,8 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return problem.lanes.map(unservedFinding);
     case 'recurring_overdue':
       return [[`A recurring job is ${formatDuration(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
+    case 'key_blocked':
+      return [[`An interrupted job holds the ordered key ${problem.key}`, problem.id, '']];
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;

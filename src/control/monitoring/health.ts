@@ -10,6 +10,7 @@ import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } 
 import type { Problem } from './problems.ts';
 import type { QueueLag } from './queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
+import type { LimitKeyCounts } from '../limits/key-facts.ts';
 
 /** `degraded`: the system works but needs attention. `down`: nothing works. */
 export type HealthStatus = 'ok' | 'degraded' | 'down';
@@ -37,8 +38,11 @@ export interface Health {
      * that is no longer active) or an overdue recurring job.
      */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
-    /** `degraded` for due jobs that no executor handles, and for a late or stalled queue. */
-    readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[] };
+    /**
+     * `degraded` for due jobs that no executor handles, a late or stalled queue, and an ordered key that an interrupted
+     * job holds. `limitKeys` is absent while no key is full or paused.
+     */
+    readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[]; readonly limitKeys?: LimitKeyCounts };
     /**
      * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a message consumer or
      * outbox relay reports. `lagMs` is how long the first due outgoing message has waited, even if a message with the
@@ -97,7 +101,8 @@ export async function healthOf(stores: ControlStores, clock: Clock, options: Hea
   }
 }
 
-function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits: Limits, now: Micros): Health {
+function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
+  const { problems, executors, lag, limitKeys, messageLagMs } = assessment;
   const [first] = problems;
   const codes = first === undefined ? {} : { problems: [...new Set(problems.map(({ code }) => code))] };
   if (first?.code === 'schema_missing') {
@@ -113,7 +118,7 @@ function rendered({ problems, executors, lag, messageLagMs }: Assessment, limits
       storage: healthy,
       schema: healthy,
       executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
-      queues: { ...checkOf('queues', affecting), behind },
+      queues: { ...checkOf('queues', affecting), behind, ...(limitKeys && { limitKeys }) },
       messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
     },
     ...codes,
@@ -132,6 +137,7 @@ const summaries: Readonly<
   jobs_orphaned: ['executors', 'jobs are running under an executor that is no longer active'],
   recurring_overdue: ['executors', 'a recurring job is overdue'],
   jobs_unserved: ['queues', 'some due jobs have no active executor'],
+  key_blocked: ['queues', 'ordered keys that an interrupted job holds: %n'],
   queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
   queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
   messaging_unhealthy: ['messages', 'problems that consumers or relays report: %n'],

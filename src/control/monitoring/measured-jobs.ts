@@ -4,6 +4,7 @@ import type { MessagingProblems } from '../../core/events/messaging-problems.ts'
 import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
 import { healthOf } from './health.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
+import { backlogBeyondKeys } from '../limits/key-lag.ts';
 
 export function measuredJobsOf(
   withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries }>,
@@ -13,7 +14,7 @@ export function measuredJobsOf(
 ): MeasuredJobs {
   return {
     isRelaying,
-    backlog: () => withStores('telemetry', ({ jobs }) => jobs.backlog()),
+    backlog: () => withStores('telemetry', stores => backlogBeyondKeys(stores, clock)),
     messageLagMs: () => withStores('telemetry', ({ outbox }) => outbox.lagMs()),
     problems: async () => {
       const { checks, problems = [] } = await withStores('telemetry', stores => healthOf(stores, clock));

@@ -12,19 +12,19 @@ import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
 import { isMessagingProblem } from '../../core/events/messaging-problems.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { groupsOf, type DeadLetterGroups } from '../dead-letters/dead-letter-groups.ts';
 import { messageProblems, stuckCriteria, type MessageFacts, type MessageLimits } from './message-problems.ts';
 import { countOf, maxCounted, type Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
-import type { Store } from '../../core/contracts/store.ts';
+import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
+import { isStalled, justFinishedIn, stalledQueues, type StallFacts } from './stalled-queues.ts';
 
 /** The thresholds of `admin.overview()`. */
 export interface OverviewOptions {
   /**
    * How long the first due job of a queue may wait: one duration for all queues, or durations by queue name. Paused
-   * queues are ignored.
+   * queues are ignored, and so is the time for which the limits of a key hold a job back.
    * @default any lag is accepted while the queue's executors are working
    */
   readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
@@ -42,6 +42,8 @@ export interface Overview {
   readonly executors: readonly ExecutorSnapshot[];
   readonly lanes: readonly Lane[];
   readonly settings: readonly QueueSettings[];
+  /** Absent while no limit key is full or paused. */
+  readonly limitKeys?: LimitKeyCounts;
 }
 
 /** An overview plus the lag of each queue and of the outbox, which `health()` also reports. */
@@ -56,14 +58,9 @@ export interface Limits extends MessageLimits {
   readonly failedJobs: number;
 }
 
-interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts {
-  readonly nowMs: number;
+interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts, StallFacts {
+  readonly keys: KeyFacts;
   readonly orphans: number;
-  /**
-   * The jobs that finished last. They show that an executor isn't idle, and are read only if a lane (the queued jobs of
-   * one queue and definition) would otherwise count as stalled.
-   */
-  readonly justFinished: readonly JobSnapshot[];
   readonly firstDueRecurring: RecurringJob | undefined;
   readonly failed: DeadLetterGroups;
 }
@@ -71,17 +68,12 @@ interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFa
 const dayMs = 86_400_000;
 /** How late a recurring job may be before it is reported: long enough for a restart of the only executor. */
 const recurringGraceMs = 60_000;
-const stalledAfterMs = 300_000;
-/**
- * A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long.
- */
-const idleAfterMs = 60_000;
 
 export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
   checkKnown(options, ['maxLag', 'maxMessageLag', 'failedSince'] satisfies Array<keyof OverviewOptions>);
-  const { problems, executors, lanes, settings } = await assess(stores, limitsOf(options, clock), clock);
+  const { problems, executors, lanes, settings, limitKeys } = await assess(stores, limitsOf(options, clock), clock);
 
-  return Object.freeze({ problems, executors, lanes, settings });
+  return Object.freeze({ problems, executors, lanes, settings, ...(limitKeys && { limitKeys }) });
 }
 
 /** @throws InvalidOptionError */
@@ -120,10 +112,10 @@ export async function assess(
   }
 
   const facts = await readFacts(stores, unreadable, limits, clock, late);
-  const { executors, lanes, settings, lag, outbox } = facts;
+  const { executors, lanes, settings, lag, outbox, keys } = facts;
   const problems = rules.flatMap(rule => rule(facts, limits));
 
-  return { problems, executors, lanes, settings, lag, messageLagMs: outbox.lagMs };
+  return { problems, executors, lanes, settings, lag, limitKeys: keys.counts, messageLagMs: outbox.lagMs };
 }
 
 /**
@@ -133,7 +125,7 @@ export async function assess(
  *   recurring jobs or messages may grant nothing on their tables
  */
 async function readFacts(
-  { jobs, queues, recurring, outbox, inbox, messagingProblems }: ControlStores,
+  { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems }: ControlStores,
   unreadable: readonly string[],
   limits: Limits,
   clock: Clock,
@@ -151,9 +143,12 @@ async function readFacts(
   const executors = await read(() => jobs.executors({ onlyActive: true }));
   const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
   const settings = await read(() => queues.queueSettings());
-  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(lanes, nowMs);
+  const withoutKeys: KeyFacts = { startable: lanes, problems: [] };
+  const keys = (await readIfGranted('limitKey', () => readKeyFacts(limitKeys, lanes, clock, late))) ?? withoutKeys;
+  const { startable } = keys;
+  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(startable, nowMs);
   const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
-  const mayBeStalled = lanes.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
+  const mayBeStalled = startable.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
   const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
   const firstDueRecurring = await readIfGranted('recurring', () => mostOverdue(recurring, executors));
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
@@ -165,6 +160,8 @@ async function readFacts(
     nowMs,
     executors,
     lanes,
+    startable,
+    keys,
     settings,
     lag: lagOf(backlog, settings),
     orphans,
@@ -178,13 +175,6 @@ async function readFacts(
   };
 }
 
-async function justFinishedIn(jobs: Store, nowMs: number): Promise<readonly JobSnapshot[]> {
-  const filter = { states: ['succeeded', 'failed'], finishedFrom: new Date(nowMs - idleAfterMs) } as const;
-  const found = await jobs.search(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
-
-  return found.jobs;
-}
-
 const deadStates = ['failed', 'interrupted'] as const;
 
 /** Each rule finds one kind of problem. Their order, most serious first, is the order of `Overview.problems`. */
@@ -194,6 +184,7 @@ const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
   orphanedJobs,
   unservedJobs,
   overdueRecurring,
+  ({ keys }) => [...keys.problems],
   lateQueues,
   stalledQueues,
   failedJobs,
@@ -244,34 +235,6 @@ function lateQueues({ lag }: Facts, { maxLagMsOf }: Limits): Problem[] {
   return lag
     .filter(({ queue, lagMs, isPaused }) => !isPaused && lagMs > (maxLagMsOf(queue) ?? Infinity))
     .map(({ queue, lagMs }) => ({ code: 'queue_late', queue, lagMs, affectsHealth: true }));
-}
-
-/**
- * Reports queues whose jobs are long overdue although their executors are idle. This reveals executors that can't
- * report their own failure: a killed one without a lease, or one that runs an earlier release of this library.
- */
-function stalledQueues(facts: Facts, { maxLagMsOf }: Limits): Problem[] {
-  const { lag, lanes, executors, justFinished } = facts;
-  const queues = new Set(lanes.filter(lane => isStalled(lane, facts)).map(({ queue }) => queue));
-  // A queue at its concurrency limit isn't stalled, and the jobs that fill the limit may run on any executor.
-  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !areIdle(executors, justFinished);
-
-  return lag
-    .filter(each => queues.has(each.queue) && !each.isPaused && !mayBeAtLimit(each) && maxLagMsOf(each.queue) === null)
-    .map(({ queue, lagMs }) => ({ code: 'queue_stalled', queue, lagMs, affectsHealth: true }));
-}
-
-function isStalled(lane: Lane, facts: Pick<Facts, 'executors' | 'justFinished' | 'nowMs'>): boolean {
-  if (facts.nowMs - lane.firstDueAt.getTime() <= stalledAfterMs) {
-    return false;
-  }
-
-  const candidates = facts.executors.filter(executor => serves(executor, lane));
-  return candidates.length > 0 && areIdle(candidates, facts.justFinished);
-}
-
-function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly JobSnapshot[]): boolean {
-  return executors.every(executor => executor.running === 0 && !justFinished.some(job => serves(executor, job)));
 }
 
 /**

@@ -9,7 +9,10 @@ export interface QueueLag {
   readonly due: number;
   /** True if counting stopped early because there are thousands of jobs. Otherwise absent, and `due` is exact. */
   readonly isMore?: boolean;
-  /** How long the oldest due job has been due, in milliseconds. Jobs scheduled for later don't count. */
+  /**
+   * How long the oldest due job has been due, in milliseconds. Jobs scheduled for later don't count, nor does the time
+   * for which the limits of a key hold a job back.
+   */
   readonly lagMs: number;
   readonly isPaused: boolean;
   readonly maxRunning: number | null;

@@ -8,6 +8,7 @@ import type { FailureReason } from '../../core/job/failure-reason.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { microsOf, type Micros } from '../../core/basics/time.ts';
+import type { KeyReason } from '../limits/key-reason.ts';
 
 /**
  * Why a job isn't running, with details. If several reasons apply, the first in this order is reported. Later versions
@@ -37,7 +38,9 @@ export type WaitingReason =
       readonly changedBy: string | null;
       readonly changedAt: Date;
     }
+  | Extract<KeyReason, { reason: 'key_paused' }>
   | NotServed
+  | Exclude<KeyReason, { reason: 'key_paused' }>
   /** Its queue has reached its concurrency limit. */
   | {
       readonly reason: 'cap_reached';
@@ -45,7 +48,10 @@ export type WaitingReason =
       readonly maxRunning: number;
       readonly running: number;
     }
-  /** At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted. */
+  /**
+   * At least `count` due jobs are ahead of it. Jobs of other queues with a concurrency limit aren't counted, nor are
+   * those of other limit keys, because keys take turns.
+   */
   | ({ readonly reason: 'others_first' } & BoundedCount & Hindrances)
   /**
    * No executor that handles it has a free concurrency slot, and either it is next or all of them report that their
@@ -87,6 +93,8 @@ export interface WaitingFacts {
   readonly settings: QueueSettings | undefined;
   /** The number of running jobs in the queue; counted only if it has a concurrency limit. */
   readonly running: number;
+  /** What its limit key holds it back for, if anything. */
+  readonly byKey?: KeyReason | null;
   /** The active executors. */
   readonly executors: readonly ExecutorSnapshot[];
   readonly now: Micros;
@@ -95,7 +103,7 @@ export interface WaitingFacts {
 /** Returns the reason that blocks a job regardless of the backlog; null if it only waits for its turn. */
 export function blockingReason(
   job: JobSnapshot,
-  { parents, holderId, settings, running, executors, now }: WaitingFacts,
+  { parents, holderId, settings, running, byKey, executors, now }: WaitingFacts,
 ): WaitingReason | null {
   if (holderId !== undefined) {
     return { reason: 'dedupe', holderId };
@@ -119,8 +127,11 @@ export function blockingReason(
     const { changedBy, updatedAt: changedAt } = settings;
     return { reason: 'queue_paused', queue: job.queue, changedBy, changedAt };
   }
-  if (executorsFor(job, executors, now).length === 0) {
+  if (byKey?.reason !== 'key_paused' && executorsFor(job, executors, now).length === 0) {
     return notServed(job, executors, now);
+  }
+  if (byKey) {
+    return byKey;
   }
 
   const maxRunning = settings?.maxRunning ?? Infinity;

@@ -1,6 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
+import type { KeyReason } from '../limits/key-reason.ts';
 
 /** Explains in a few sentences why a job isn't running, and what to do about it. */
 export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
@@ -42,6 +43,11 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     }
     case 'not_served':
       return notServedText(found, job);
+    case 'key_paused':
+    case 'key_ordered':
+    case 'key_concurrency':
+    case 'key_rate':
+      return keyText(found, job);
     case 'cap_reached':
       return (
         `The queue "${found.queue}" has reached its concurrency limit of ${numberOf(found.maxRunning)} (${numberOf(found.running)} running). ` +
@@ -50,17 +56,47 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     case 'others_first':
       return (
         `${found.isMore ? 'More than ' : ''}${numberOf(found.count)} due ${found.count === 1 ? 'job is' : 'jobs are'} ahead ` +
-        'of it. Wait for them, or run more executors.'
+        `of it${job.limitKey === undefined ? '' : ', and its key takes turns with the others'}. Wait for them, or run more executors.`
       );
     case 'executors_busy':
       return (
-        `It is next, but the executors that handle it (${found.executors}) have no free slot ` +
+        `It is next${job.limitKey === undefined ? '' : ' when its key has its turn'}, but the executors that handle it (${found.executors}) have no free slot ` +
         `(${numberOf(found.running)} running). Wait for a job to finish, or run more executors.`
       );
     case 'about_to_start':
       return (
         'Nothing is blocking it: an executor will start it on its next poll. If it is still waiting in a minute, check that the ' +
         "executor's process is running, and read its log."
+      );
+  }
+}
+
+function keyText(found: KeyReason, job: JobSnapshot): string {
+  const key = `The key "${found.key}"`;
+
+  switch (found.reason) {
+    case 'key_paused': {
+      const by = found.changedBy === null ? '' : ` by ${found.changedBy}`;
+      return `${key} is paused; it was last changed${by} at ${found.changedAt.toISOString()}. To resume it, call \`jobs.limits.resume()\`.`;
+    }
+    case 'key_ordered': {
+      const { scope, id, state } = found.holder;
+      const holder = `"${id}" (${state})${scope === job.scope ? '' : ` of the scope "${scope}"`}`;
+      const advice =
+        state === 'interrupted'
+          ? 'Resolve that job with `retry()`, `markSucceeded()` or `cancel()`.'
+          : 'This one starts when all earlier jobs of the key have finished.';
+      return `${key} is ordered, and the earlier job ${holder} holds it. ${advice}`;
+    }
+    case 'key_concurrency':
+      return (
+        `${key} has reached its concurrency limit of ${numberOf(found.concurrency)} (${numberOf(found.running)} running). ` +
+        'Wait for a job to finish, or raise the limit with `jobs.limits.set()`.'
+      );
+    case 'key_rate':
+      return (
+        `${key} has reached its rate limit of ${numberOf(found.rate.max)} per ${numberOf(found.rate.perMs / 1000)} s. ` +
+        `Its next job can start at ${found.nextStartAt.toISOString()}. To raise the limit, call \`jobs.limits.set()\`.`
       );
   }
 }

@@ -2,6 +2,7 @@ import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { finishedStates, type FinishedState } from '../job/states.ts';
+import type { Limit } from '../job/limit.ts';
 
 /**
  * How long finished jobs are kept, by state: at least one minute, or `false` for forever. A deleted job no longer
@@ -46,6 +47,17 @@ export function resolveRetention(retention: Retention | false = {}): ResolvedRet
   });
 
   return Object.freeze(Object.fromEntries(kept) as Record<FinishedState | 'audit', number | null>);
+}
+
+/** @throws InvalidOptionError if jobs would be deleted while one of these rate limits counts their attempts */
+export function checkRetentionCovers(retention: ResolvedRetention, limits: readonly Limit[] = []): void {
+  const longestMs = Math.max(0, ...limits.map(({ rate }) => rate?.perMs ?? 0));
+  const state = finishedStates.find(each => (retention[each] ?? Infinity) < longestMs);
+
+  if (state !== undefined) {
+    const rule = `be at least the longest \`limit.rate.per\` of the handlers (${longestMs} ms), because a rate limit counts stored attempts`;
+    throw new InvalidOptionError(`retention.${state}`, rule, retention[state]);
+  }
 }
 
 function keptMs(duration: Duration, option: string): number {

@@ -1,6 +1,6 @@
 import type { Micros } from '../basics/time.ts';
 
-/** The operator actions in the audit trail: on jobs, queues, recurring jobs and messages. */
+/** The operator actions in the audit trail: on jobs, queues, limit keys, recurring jobs and messages. */
 export const auditActions = [
   'cancel',
   'retry',
@@ -12,6 +12,9 @@ export const auditActions = [
   'pause_queue',
   'resume_queue',
   'limit_queue',
+  'pause_key',
+  'resume_key',
+  'limit_key',
   'pause_recurring',
   'resume_recurring',
   'remove_recurring',
@@ -29,10 +32,10 @@ export interface AuditEntry {
   readonly at: Date;
   readonly actor: string;
   readonly action: AuditAction;
-  /** Null for an action on a queue or a message, or a bulk call across all scopes. */
+  /** Null for an action on a queue, a limit key or a message, or a bulk call across all scopes. */
   readonly scope: string | null;
   /**
-   * The id of the job, recurring job or message, or the queue name. Null for a bulk call, whose jobs have their own
+   * The id of the job, recurring job or message, the queue name or the limit key. Null for a bulk call, whose jobs have their own
    * entries.
    */
   readonly target: string | null;
@@ -50,7 +53,7 @@ export interface AuditFilter {
   readonly actions?: readonly AuditAction[];
   /** Omit it to select all scopes, and entries without a scope. */
   readonly scope?: string;
-  /** Ids of jobs, recurring jobs and messages, and names of queues. */
+  /** Ids of jobs, recurring jobs and messages, names of queues, and limit keys. */
   readonly targets?: readonly string[];
   /** Selects the changes of this bulk call. */
   readonly callId?: string;

@@ -59,6 +59,10 @@ function alertsForProblem(
       const text = html`Recurring job ${untrustedText(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
       return [alert('bad', text, linkTo({ page: 'recurring' }))];
     }
+    case 'key_blocked': {
+      const text = html`An interrupted job holds the ordered key ${untrustedText(problem.key)}.`;
+      return [alert('bad', text, linkTo({ page: 'job', scope: problem.scope, id: problem.id }))];
+    }
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;

@@ -7,34 +7,44 @@ import { nextTurn } from '../../core/loops/next-turn.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
+import type { PrunesLimitKeys } from '../../core/contracts/queries/limit-queries.ts';
+import type { ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
 const statisticsKeptMs = 7 * 86_400_000;
 
 export interface AuxiliaryPrunerParts {
-  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'>;
+  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'> & Partial<PrunesLimitKeys>;
+  readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'> };
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
-/** Prunes idempotency keys, statistics and the audit trail. */
+/** Prunes idempotency keys, unused limit keys, statistics and the audit trail. */
 export class AuxiliaryPruner {
   readonly #parts: AuxiliaryPrunerParts;
   readonly #keys = new PruneBatches();
+  readonly #limitKeys = new PruneBatches();
   readonly #statistics = new PruneBatches();
   readonly #audit = new PruneBatches();
+  #lastLimitKey = '';
 
   constructor(parts: AuxiliaryPrunerParts) {
     this.#parts = parts;
   }
 
   /**
-   * Prunes expired `job.once()` keys. The store reads the clock itself, so this does nothing until `ClockCheck` has
+   * Prunes expired `job.once()` keys and unused limit keys. The store reads the clock itself, so the former stay until `ClockCheck` has
    * confirmed that the clock isn't ahead (`isNow`).
    */
-  pruneKeys(mayContinue: () => boolean): Promise<TaskProgress> {
+  async pruneKeys(mayContinue: () => boolean): Promise<TaskProgress> {
     const { idempotency } = this.#parts;
-    return this.#prune(this.#keys, mayContinue, async ({ isNow }, limit) => (isNow ? idempotency.pruneKeys(limit) : 0));
+    const ofOnce = await this.#prune(this.#keys, mayContinue, async ({ isNow }, limit) =>
+      isNow ? idempotency.pruneKeys(limit) : 0,
+    );
+    const ofLimits = await this.#pruneLimitKeys(mayContinue);
+
+    return ofOnce === 'done' ? ofLimits : ofOnce;
   }
 
   /** Prunes statistics after a week, and the audit trail after its retention period. */
@@ -50,6 +60,19 @@ export class AuxiliaryPruner {
     });
 
     return ofStatistics === 'done' ? ofAudit : ofStatistics;
+  }
+
+  /** Only executors with a `limit` create rows for keys, so the others needn't look for any. */
+  async #pruneLimitKeys(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { store, handlers } = this.#parts;
+    if (handlers.metadata.limits === undefined) {
+      return 'done';
+    }
+
+    return this.#prune(this.#limitKeys, mayContinue, async (_, limit) => {
+      this.#lastLimitKey = (await store.pruneLimitKeys?.(this.#lastLimitKey, limit)) ?? '';
+      return this.#lastLimitKey === '' ? 0 : limit;
+    });
   }
 
   async #prune(

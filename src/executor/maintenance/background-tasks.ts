@@ -22,7 +22,7 @@ import { recoverLapsed } from './recover-lapsed.ts';
 import { resolveAwaiting, turnsPerSweep } from './resolve-awaiting.ts';
 import { Scheduler } from './scheduler.ts';
 import { ScheduleRepair } from './schedule-repair.ts';
-import { AuxiliaryPruner } from './auxiliary-pruner.ts';
+import { AuxiliaryPruner, type AuxiliaryPrunerParts } from './auxiliary-pruner.ts';
 import type { UnknownAttempts } from './unknown-attempts.ts';
 import { UnservedWarning } from './unserved-warning.ts';
 
@@ -35,7 +35,7 @@ export interface BackgroundTasksParts {
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
   readonly lease: Pick<LeaseKeeper, 'isOverdue' | 'executorId'>;
-  readonly handlers: { readonly schedules: readonly DeclaredSchedule[] };
+  readonly handlers: { readonly schedules: readonly DeclaredSchedule[] } & AuxiliaryPrunerParts['handlers'];
   readonly unknown: Pick<UnknownAttempts, 'poll'>;
   readonly statistics: Pick<AttemptStatistics, 'flushIfDue'>;
   readonly clock: Clock;

@@ -26,6 +26,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
         select j.scope_hash, j.id, j.state
         from ${t.job} j
         where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
+          ${prunable.condition ?? sql``}
         order by j.finished_at
         limit ${prunable.limit}
       `;

@@ -40,6 +40,11 @@ export function stateExplanation(
       return html`Queue ${queue} was
       paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
+    case 'key_paused':
+    case 'key_ordered':
+    case 'key_concurrency':
+    case 'key_rate':
+      return 'The limits of its key hold the job back.';
     case 'cap_reached':
       return html`Queue ${queue} has reached its concurrency limit: ${found.running} of ${found.maxRunning} running.`;
     case 'others_first':

@@ -1,0 +1,63 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { KeyChange } from '../../../core/contracts/queries/limit-queries.ts';
+import { Raw, list, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/** The predicate of the index `durable_job_key_set`. */
+export const isConfigured = new Raw('(paused or max_running is not null or max_starts is not null)');
+
+export function changeKey(t: Tables, key: string, change: KeyChange, actor: string | null, now: Micros): Statement {
+  const { isPaused, concurrency, rate } = { isPaused: false, concurrency: null, rate: null, ...change };
+  const changed =
+    'isPaused' in change
+      ? sql`paused = excluded.paused`
+      : sql`max_running = excluded.max_running, max_starts = excluded.max_starts, period_ms = excluded.period_ms`;
+
+  return sql`
+    insert into ${t.limitKey} (limit_key, paused, max_running, max_starts, period_ms, changed_by, updated_at)
+    values (${key}, ${isPaused}, ${concurrency}, ${rate?.max ?? null}, ${rate?.perMs ?? null}, ${actor}, ${now})
+    on conflict (limit_key) do update
+    set ${changed}, changed_by = excluded.changed_by, updated_at = excluded.updated_at
+    returning limit_key
+  `;
+}
+
+/** The metadata of the executors that declare limits, most recently started first. */
+export function limitMetadata(t: Tables, onlyActive: boolean): Statement {
+  return sql`
+    select metadata from ${t.executor}
+    where ${onlyActive ? sql`state = 'active' and` : sql``} metadata like '%"limits"%'
+    group by metadata
+    order by max(started_at) desc, metadata
+  `;
+}
+
+export function longestOverriddenPeriod(t: Tables): Statement {
+  return sql`select max(period_ms) as period_ms from ${t.limitKey} where ${isConfigured}`;
+}
+
+export function pageOfKeys(t: Tables, after: string, limit: Statement): Statement {
+  return sql`select limit_key from ${t.limitKey} where limit_key > ${after} order by limit_key limit ${limit}`;
+}
+
+/**
+ * Deletes the rows of those keys that have neither settings nor a job that is unfinished or interrupted. Starts with a
+ * CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
+ *
+ * @param lock skips the rows that a claim has locked, and rechecks the settings of the others
+ */
+export function deleteUnusedKeys(t: Tables, keys: readonly string[], lock: Statement): Statement {
+  return sql`
+    with unused as materialized (
+      select k.limit_key from ${t.limitKey} k
+      where k.limit_key in (${list(keys)}) and not ${isConfigured} and k.limit_key <> coalesce((
+        select j.limit_key from ${t.job} j
+        where j.limit_key >= k.limit_key and (j.finished_at is null or j.state = 'interrupted')
+        order by j.limit_key limit 1
+      ), '')
+      ${lock}
+    )
+    delete from ${t.limitKey} where limit_key in (${list(keys)}) and limit_key in (select limit_key from unused)
+    returning limit_key
+  `;
+}

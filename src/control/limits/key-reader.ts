@@ -1,0 +1,164 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { dateOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { LimitKeyStatus } from '../../core/contracts/limit-store.ts';
+import type { DefinedLimit, DueKey, KeyState, LimitKeyStore } from '../../core/contracts/queries/limit-queries.ts';
+import { effectiveLimit, type Limit } from '../../core/job/limit.ts';
+import { keyCapacity, rateWindowStart, type KeyCapacity } from '../../core/stores/key-capacity.ts';
+import { isConfigured } from '../../core/stores/limit-keys.ts';
+
+export const maxListed = 1000;
+/** Keys per statement. On SQLite a statement blocks the event loop. */
+const batchSize = 200;
+const noLimit: Limit = Object.freeze({ concurrency: null, rate: null, ordered: false });
+
+/** A key's state, with the limits that apply to it. */
+export interface KeyReading extends KeyState, Pick<KeyCapacity, 'full' | 'nextStartAt'> {
+  readonly limit: Limit;
+  /** When the rate limit allowed or will allow the next start; null if it has done so for a whole period. */
+  readonly rateOpensAt: Micros | null;
+}
+
+type Definition = Pick<DefinedLimit, 'name' | 'version'>;
+
+interface KeyQuestion {
+  readonly key: string;
+  /** Whose limits to apply. @default those of the key's oldest unfinished job, otherwise of its newest attempt */
+  readonly definition?: Definition;
+}
+
+interface Page {
+  readonly after: string;
+  readonly limit: number;
+}
+
+/** Combines what is stored of keys with the limits that active executors declare. Use one for each admin call. */
+export class KeyReader {
+  readonly definitions: readonly DefinedLimit[];
+  readonly #store: LimitKeyStore;
+  readonly #clock: Clock;
+  readonly #late: AbortSignal | undefined;
+  #dueKeys: Promise<DueKey[]> | undefined;
+
+  /** @param late once it is aborted, the store isn't called again */
+  static async open(store: LimitKeyStore, clock: Clock, late?: AbortSignal): Promise<KeyReader> {
+    late?.throwIfAborted();
+    return new KeyReader(store, await store.definitions(), clock, late);
+  }
+
+  constructor(store: LimitKeyStore, definitions: readonly DefinedLimit[], clock: Clock, late?: AbortSignal) {
+    this.definitions = definitions;
+    this.#store = store;
+    this.#clock = clock;
+    this.#late = late;
+  }
+
+  limitOf(definition: Definition | null | undefined): Limit | undefined {
+    return this.definitions.find(({ name, version }) => name === definition?.name && version === definition.version)
+      ?.limit;
+  }
+
+  /** Returns one reading for each question, in the same order. */
+  async read(questions: readonly KeyQuestion[]): Promise<KeyReading[]> {
+    const readings: KeyReading[] = [];
+    for (const batch of slicesOf(questions, batchSize)) {
+      readings.push(...(await this.#readBatch(batch)));
+    }
+
+    return readings;
+  }
+
+  async given(keys: readonly string[], { after, limit }: Page): Promise<KeyReading[]> {
+    const sorted = await this.#inTime().findKeys({ after, keys });
+    return this.read(sorted.slice(0, limit).map(key => ({ key })));
+  }
+
+  /** The keys that are full, paused or overridden. Only keys with settings, running jobs or recent starts can be. */
+  async notable({ after, limit }: Page): Promise<KeyReading[]> {
+    const limits = this.definitions.map(definition => definition.limit);
+    const concurrencies = limits.flatMap(({ concurrency }) => concurrency ?? []);
+    const windows = limits.flatMap(({ rate }) => (rate === null ? [] : rateWindowStart(rate, this.#clock.now())));
+    // With a long period, a key's starts may be far from the newest. Its waiting jobs reveal it.
+    const waiting = windows.length === 0 ? [] : await this.dueKeys();
+    const candidates = await this.#inTime().findKeys({
+      after,
+      keys: waiting.flatMap(due => (due.key !== null && this.limitOf(due)?.rate ? due.key : [])),
+      configured: limit,
+      ...(concurrencies.length > 0 && { minRunning: Math.min(...concurrencies) }),
+      ...(windows.length > 0 && { startedAfter: Math.min(...windows) }),
+    });
+
+    const found: KeyReading[] = [];
+    for (const batch of slicesOf(candidates, batchSize)) {
+      found.push(...(await this.#readBatch(batch.map(key => ({ key })))).filter(isNotable));
+      if (found.length >= limit) {
+        break;
+      }
+    }
+    return found.slice(0, limit);
+  }
+
+  /** The ordered keys that an interrupted job holds. */
+  async blocked(limit: number): Promise<KeyReading[]> {
+    const names = this.definitions.filter(definition => definition.limit.ordered).map(({ name }) => name);
+    const keys = names.length === 0 ? [] : await this.#inTime().interruptedKeys(names, limit);
+
+    return (await this.read(keys.map(key => ({ key })))).filter(({ first }) => first?.state === 'interrupted');
+  }
+
+  /** The keys with due jobs of definitions with a `limit`. */
+  async dueKeys(): Promise<DueKey[]> {
+    return (this.#dueKeys ??= this.#inTime().dueKeys(lane => this.limitOf(lane) !== undefined));
+  }
+
+  async #readBatch(questions: readonly KeyQuestion[]): Promise<KeyReading[]> {
+    const now = this.#clock.now();
+    const states = await this.#inTime().states(questions.map(({ key }) => key));
+    const limited = states.map((state, index) => {
+      const defined = [questions[index]!.definition, state.first, state.last].map(each => this.limitOf(each));
+      return { ...state, limit: effectiveLimit(defined.find(Boolean) ?? noLimit, state.settings) };
+    });
+
+    const rated = limited.filter(({ limit, last }) => limit.rate !== null && last !== null);
+    const starts = await this.#inTime().nthNewestStarts(
+      rated.map(({ key, limit: { rate } }) => ({ key, n: rate!.max, after: now - 2 * microsOfMs(rate!.perMs) })),
+    );
+
+    return limited.map(state => readingOf(state, starts[rated.indexOf(state)] ?? null, now));
+  }
+
+  #inTime(): LimitKeyStore {
+    this.#late?.throwIfAborted();
+    return this.#store;
+  }
+}
+
+/** @param decisiveStartAt the `rate.max`-th newest start: the rate is used up while that is within the period */
+function readingOf(state: KeyState & { limit: Limit }, decisiveStartAt: Micros | null, now: Micros): KeyReading {
+  const { limit, running } = state;
+  const rateOpensAt = decisiveStartAt === null ? null : decisiveStartAt + microsOfMs(limit.rate!.perMs);
+  const starts = rateOpensAt !== null && rateOpensAt > now ? limit.rate!.max : 0;
+  const { full, nextStartAt } = keyCapacity(limit, { running, starts, oldestStartAt: decisiveStartAt });
+
+  return { ...state, full, nextStartAt, rateOpensAt };
+}
+
+function isNotable({ full, settings }: KeyReading): boolean {
+  return full !== null || isConfigured(settings);
+}
+
+export function statusOf({ key, settings, limit, running, full, nextStartAt }: KeyReading): LimitKeyStatus {
+  const { isPaused, concurrency, rate, changedBy, updatedAt } = settings;
+
+  return Object.freeze({
+    key,
+    isPaused,
+    limit,
+    override: concurrency === null && rate === null ? null : { concurrency, rate },
+    running,
+    full,
+    nextStartAt: nextStartAt === null ? null : dateOf(nextStartAt),
+    changedBy,
+    updatedAt: updatedAt === null ? null : dateOf(updatedAt),
+  });
+}

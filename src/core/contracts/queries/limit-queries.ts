@@ -1,0 +1,80 @@
+import type { JobKey } from '../../basics/job-key.ts';
+import type { Micros } from '../../basics/time.ts';
+import type { LimitOverride } from '../../job/limit.ts';
+import type { JobState } from '../../job/states.ts';
+import type { LimitedDefinition } from '../limit-store.ts';
+import type { Lane } from './lane-queries.ts';
+
+/** What the admin API reads and changes of limit keys. No method reads more rows with more keys or waiting jobs. */
+export interface LimitKeyStore {
+  /** Changes a key's settings, writes the audit entry in the same transaction, and notifies executors. */
+  change(key: string, change: KeyChange, actor: string | null): Promise<void>;
+  /** The definitions with a `limit` that active executors handle. */
+  definitions(): Promise<DefinedLimit[]>;
+  /** Returns the selected keys, each once, in the store's order of texts. */
+  findKeys(search: KeySearch): Promise<string[]>;
+  /** Returns one state for each key, in the same order. */
+  states(keys: readonly string[]): Promise<KeyState[]>;
+  /** For each question, the time of the key's `n`-th newest start, if that is later than `after`. */
+  nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Micros | null>>;
+  /** The keys with due jobs in the lanes of these definitions. A sample if there are hundreds, oldest jobs first. */
+  dueKeys(isAsked: (lane: LaneName) => boolean): Promise<DueKey[]>;
+  /** Counts the due jobs that are claimed before a queued job and have its key, lane and priority. */
+  countBeforeInKey(job: JobKey, upTo: number): Promise<number>;
+  /** The keys of recently interrupted jobs of these definitions. */
+  interruptedKeys(names: readonly string[], limit: number): Promise<string[]>;
+}
+
+/** A store whose executors create a row for each key that they meet. */
+export interface PrunesLimitKeys {
+  /**
+   * Examines up to `limit` rows, and deletes those of keys without settings and without unfinished jobs.
+   *
+   * @param after `''`, or the result of the previous call
+   * @returns the last key examined; null after the last page
+   */
+  pruneLimitKeys(after: string, limit: number): Promise<string | null>;
+}
+
+export type DefinedLimit = Required<LimitedDefinition>;
+export type LaneName = Pick<Lane, 'queue' | 'name' | 'version'>;
+export type KeyChange = Pick<LimitOverride, 'isPaused'> | Pick<LimitOverride, 'concurrency' | 'rate'>;
+
+/** The union of several sets of keys, without those up to `after`. */
+export interface KeySearch {
+  readonly after: string;
+  readonly keys: readonly string[];
+  /** Adds this many of the first keys that are paused or overridden. */
+  readonly configured?: number;
+  /** Adds the keys with at least this many running jobs. */
+  readonly minRunning?: number;
+  /** Adds the keys that have most of the newest starts after this time. */
+  readonly startedAfter?: Micros;
+}
+
+export interface KeyState {
+  readonly key: string;
+  readonly settings: KeySettings;
+  readonly running: number;
+  /** Its oldest unfinished or interrupted job, which holds the key if that is ordered. */
+  readonly first: (JobKey & LaneName & { readonly state: JobState; readonly nextRunAt: Micros }) | null;
+  /** The definition of its newest attempt, and when that ended or, if it is running, started. */
+  readonly last: { readonly name: string; readonly version: string; readonly at: Micros } | null;
+}
+
+export interface KeySettings extends LimitOverride {
+  readonly changedBy: string | null;
+  readonly updatedAt: Micros | null;
+}
+
+export interface StartQuestion {
+  readonly key: string;
+  readonly n: number;
+  readonly after: Micros;
+}
+
+export interface DueKey extends LaneName {
+  /** Null for jobs to which no limit applies. */
+  readonly key: string | null;
+  readonly firstDueAt: Micros;
+}
