@@ -173,7 +173,7 @@ export class Executor<Em = any> {
   }
 
   async #start(stopped: Promise<void>, idleRun: IdleRun | null): Promise<StartedExecutor<Em>> {
-    const { connections } = await this.#host.environment.check();
+    const { connections } = await this.#host.environment.check({ hasLimits: 'limits' in this.#handlers.metadata });
     await stopped;
     const concurrency = this.#concurrencyWith(connections);
     const options = { ...this.#options, concurrency };

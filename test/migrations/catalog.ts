@@ -34,6 +34,8 @@ const onSqlite = [
     'durable_job_attempt_progress',
     'durable_executor_state',
     'durable_job_queue_cap',
+    'durable_job_key_running',
+    'durable_job_key_rate',
     'durable_recurring_job_interrupt',
     'durable_recurring_job_missed',
     'durable_recurring_job_limit',

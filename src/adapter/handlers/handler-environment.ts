@@ -51,9 +51,9 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     this.#context = context;
   }
 
-  async check(): Promise<{ readonly connections: number | null }> {
+  async check({ hasLimits = false } = {}): Promise<{ readonly connections: number | null }> {
     assertNoAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
-    await this.#schema.beforeStart(this.#session, 'executor');
+    await this.#schema.beforeStart(this.#session, 'executor', ...(hasLimits ? (['limits'] as const) : []));
     if (this.#dialect.hasOneWriter) {
       yieldToTimers(this.#em);
     } else {

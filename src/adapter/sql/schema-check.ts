@@ -5,7 +5,8 @@ import type { Session } from './session.ts';
 import { definitionsOf, type TableDefinition, type Tables } from './tables.ts';
 
 type Privilege = 'select' | 'insert' | 'update';
-type Worker = 'executor' | 'relay';
+/** `limits`: an executor that has a definition with `limit`. */
+type Worker = 'executor' | 'limits' | 'relay';
 
 /**
  * The privileges without which a worker (a job executor or an outbox relay) makes no progress. Others may be withheld
@@ -21,6 +22,7 @@ const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, r
     queue: ['select'],
     idempotency: ['select'],
   },
+  limits: { limitKey: ['select', 'insert', 'update'] },
   relay: { outbox: ['select', 'update'] },
 };
 
@@ -39,9 +41,9 @@ export class SchemaCheck {
   }
 
   /** @throws SchemaMissingError */
-  async beforeStart(session: Session, worker: Worker): Promise<void> {
-    this.#workers.add(worker);
-    await this.#check(session, [worker]);
+  async beforeStart(session: Session, ...workers: Worker[]): Promise<void> {
+    workers.forEach(worker => this.#workers.add(worker));
+    await this.#check(session, workers);
   }
 
   /** Returns the tables that the database role may not read. @throws SchemaMissingError */
