@@ -17,7 +17,7 @@ export class MemoryTestBench implements TestBench<undefined> {
 
   constructor(
     database: MemoryDatabase,
-    stores: MemoryStores,
+    stores: MemoryStores & Pick<TestStores, 'limits'>,
     environment: ExecutorEnvironment<unknown>,
     clock: SettableClock,
     logger: Logger,
@@ -27,6 +27,7 @@ export class MemoryTestBench implements TestBench<undefined> {
     this.#database = database;
     this.#place = {
       store: () => stores.jobs,
+      limits: stores.limits,
       recurring: stores.recurring,
       idempotency: stores.idempotency,
       environment,

@@ -1,3 +1,4 @@
+import type { KeyReason } from '../control/limits/key-reason.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { Micros } from '../core/basics/time.ts';
 
@@ -27,7 +28,9 @@ export interface DrainResult {
   readonly lost: number;
   /** The errors of failed and rescheduled attempts, in the order in which they ran. */
   readonly errors: readonly DrainError[];
-  /** When the next job for these handlers is due, or null if none is queued. Never enumerable. */
+  /** For each limit key whose due jobs were left queued, the reason as `whyWaiting()` gives it. Sorted by key. */
+  readonly heldBack: readonly KeyReason[];
+  /** When the next job for these handlers is due and its rate limit allows it, or null if there is none. Never enumerable. */
   readonly nextDueAt: Date | null;
 }
 
@@ -36,6 +39,7 @@ export type Ending = 'succeeded' | 'failed' | 'rescheduled' | 'snoozed' | 'cance
 export function drainResult(
   endings: readonly Ending[],
   errors: readonly DrainError[],
+  heldBack: readonly KeyReason[],
   nextDueAt: Micros | null,
 ): DrainResult {
   const count = (ending: Ending) => endings.filter(each => each === ending).length;
@@ -48,6 +52,7 @@ export function drainResult(
       cancelled: unusual('cancelled'),
       lost: unusual('lost'),
       errors: { value: Object.freeze([...errors]), enumerable: errors.length > 0 },
+      heldBack: { value: Object.freeze([...heldBack]), enumerable: heldBack.length > 0 },
       // Rounded up, so that the job is due when the clock is set to this date.
       nextDueAt: { value: nextDueAt === null ? null : new Date(Math.ceil(nextDueAt / 1000)) },
     }),

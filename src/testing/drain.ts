@@ -15,6 +15,7 @@ import { sweepMerges } from '../executor/maintenance/merge-sweep.ts';
 import { resolveAwaiting } from '../executor/maintenance/resolve-awaiting.ts';
 import { DrainLimitError } from './drain-limit-error.ts';
 import { drainResult, type DrainError, type DrainResult, type Ending } from './drain-result.ts';
+import { heldBackKeys } from './held-back-keys.ts';
 import { runAttempt } from './run-attempt.ts';
 
 /** The options of `drain()`. */
@@ -66,7 +67,8 @@ export class Drain<Em> {
     await store.retire(this.#executorId);
     this.#check(nextDueAt);
 
-    return drainResult(this.#endings, this.#errors, nextDueAt);
+    const heldBack = await heldBackKeys(stores, this.#handlers.definitions, this.#bench.clock);
+    return drainResult(this.#endings, this.#errors, heldBack, nextDueAt);
   }
 
   /** Registers without a lease, because a test may advance the clock by years while a handler runs. */

@@ -21,8 +21,8 @@ export interface TestKit<Em> {
   staged(em: Em): Promise<Array<StagedJob<unknown>>>;
   /**
    * Runs due jobs one at a time, in the order an executor would, until none is due. This includes jobs staged by
-   * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, advance the
-   * clock and drain again. Handlers behave as in an executor.
+   * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, or a job that
+   * waits for a rate limit, advance the clock and drain again. Handlers behave as in an executor.
    *
    * @throws DrainLimitError if jobs are still due after `limit` attempts
    * @throws AmbientTransactionError inside a transaction, if `em` wasn't passed

@@ -96,7 +96,11 @@ export const layers: readonly Layer[] = [
 
   // Kits for testing custom stores and application jobs.
   room('conformance', ['core'], ['node:assert/strict', 'node:util']),
-  room('testing', ['core', 'executor/attempts', 'executor/maintenance', 'executor'], ['node:crypto', 'node:os']),
+  room(
+    'testing',
+    ['core', 'control/limits', 'executor/attempts', 'executor/maintenance', 'executor'],
+    ['node:crypto', 'node:os'],
+  ),
 
   // Transports: each is its own subpath, which nothing imports.
   file('transports/message-handler.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),

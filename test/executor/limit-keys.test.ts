@@ -83,6 +83,37 @@ forEachStore(app => {
     expect(held.ids).toHaveLength(started);
   });
 
+  test('the executor does not poll while a key is paused, and starts its jobs when it is resumed', async () => {
+    const held = new HeldJobs(app, one);
+    const claims = claimsOf(app);
+    await app.jobs.limits.pause('a');
+    await submit(one, 'a1 a2');
+    await app.executor([held.handler]).start();
+    await quiet(claims);
+    expect(claims.at(-1)!.answer).toMatchObject({ attempts: [], nextDueAt: null, isHeldBack: false });
+    expect(claims.length).toBeLessThan(8);
+
+    await app.jobs.limits.resume('a');
+
+    await until(() => held.ids.length === 1);
+  });
+
+  test.each([
+    ['concurrency', one, 1, { concurrency: 3 }],
+    ['rate', hourly, 2, { rate: { max: 3, per: '1h' } }],
+  ] as const)('a raised %s starts waiting jobs at once', async (_, definition, started, raised) => {
+    const held = new HeldJobs(app, definition);
+    const claims = claimsOf(app);
+    await submit(definition, 'a1 a2 a3');
+    await app.executor([held.handler]).start();
+    await until(() => held.ids.length === started);
+    await quiet(claims);
+
+    await app.jobs.limits.set('a', raised);
+
+    await until(() => held.ids.length === 3);
+  });
+
   test('a job starts when the rate allows it, without a notification or a poll interval', async () => {
     const rapid = keyed({ rate: { max: 1, per: 20 } });
     const held = new HeldJobs(app, rapid);

@@ -9,6 +9,7 @@ import { jobNotificationsOnly, type NotificationChannel } from '../../core/store
 import { toSnapshot } from '../sql/job-row.ts';
 import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.ts';
 import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
+import { MikroOrmLimitKeyStore } from '../store/limit-keys/mikro-orm-limit-key-store.ts';
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { hasOpenTransaction } from '../transactions/open-transaction.ts';
 import { stagedJobs } from '../sql/jobs/staged-jobs.ts';
@@ -101,6 +102,7 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
 function placeOf(parts: StoreDeps, environment: ExecutorEnvironment<unknown>): TestStores {
   return {
     store: () => new MikroOrmJobStore(parts),
+    limits: new MikroOrmLimitKeyStore(parts),
     recurring: new MikroOrmRecurringStore(parts),
     idempotency: new MikroOrmIdempotencyStore(parts),
     environment,

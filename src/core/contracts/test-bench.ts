@@ -5,6 +5,8 @@ import type { RecurringStore } from './recurring-store.ts';
 import type { SettableClock } from '../basics/settable-clock.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobStore } from './job-store.ts';
+import type { JobQueries } from './queries/job-queries.ts';
+import type { LimitKeyStore } from './queries/limit-queries.ts';
 import type { MergingStore } from './store.ts';
 import type { StoreHint } from './store-hint.ts';
 
@@ -37,7 +39,8 @@ export interface TestStores {
    * Creates a new store each time: a store briefly caches where its last claim found due jobs, and under a frozen clock
    * that cache would never expire.
    */
-  store(): JobStore & Partial<MergingStore>;
+  store(): JobStore & Pick<JobQueries, 'list'> & Partial<MergingStore>;
+  readonly limits: LimitKeyStore;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly environment: ExecutorEnvironment<unknown>;
