@@ -9,8 +9,8 @@ export function addLimits(schema?: string): string[] {
   return [
     ...tables.map(table => `alter table ${prefix}"${table}" add column "limit_key" varchar(128) null`),
     ...withFailureKey.map(table => `alter table ${prefix}"${table}" add column "failure_limit_key" varchar(128) null`),
-    `create index "durable_job_key_claim" on ${prefix}"durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
-    `create index "durable_job_key_running" on ${prefix}"durable_job" (limit_key) where state = 'running' and limit_key is not null`,
+    `create index "durable_job_key_claim" on ${prefix}"durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where (state in ('queued')) is true and limit_key is not null`,
+    `create index "durable_job_key_running" on ${prefix}"durable_job" (limit_key) where (state in ('running')) is true and limit_key is not null`,
     `create index "durable_job_key_order" on ${prefix}"durable_job" (limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
     `create index "durable_job_attempt_key" on ${prefix}"durable_job_attempt" (limit_key, started_at) where limit_key is not null`,
     `create index "durable_job_attempt_keyed" on ${prefix}"durable_job_attempt" (started_at) where length(limit_key) > 0`,

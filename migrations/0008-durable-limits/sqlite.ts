@@ -16,8 +16,8 @@ export function addLimits(): string[] {
   return [
     ...tables.map(table => `alter table "${table}" add column "limit_key" text null`),
     ...withFailureKey.map(table => `alter table "${table}" add column "failure_limit_key" text null`),
-    `create index "durable_job_key_claim" on "durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
-    `create index "durable_job_key_running" on "durable_job" (limit_key) where state = 'running' and limit_key is not null`,
+    `create index "durable_job_key_claim" on "durable_job" (queue, name, version, priority desc, limit_key, next_run_at, created_at) where (state in ('queued')) is true and limit_key is not null`,
+    `create index "durable_job_key_running" on "durable_job" (limit_key) where (state in ('running')) is true and limit_key is not null`,
     `create index "durable_job_key_order" on "durable_job" (limit_key, created_at, scope_hash, id) where limit_key is not null and (finished_at is null or state = 'interrupted')`,
     `create index "durable_job_attempt_key" on "durable_job_attempt" (limit_key, started_at) where limit_key is not null`,
     `create index "durable_job_attempt_keyed" on "durable_job_attempt" (started_at) where length(limit_key) > 0`,

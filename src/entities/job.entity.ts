@@ -222,13 +222,17 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     ),
     // Concurrency limits: a queue's running jobs. Recovery, lease renewal and shutdown scan all of this small index.
     createIndex('durable_job_running', `(queue, executor_id) where state = 'running'`),
-    // Limits per key: the next key of a lane, and that key's jobs by due time.
+    // Limits per key: the next key of a lane, and that key's jobs by due time. With `is true` (see `hasState`), a query
+    // for this index or the next can't be planned with one that has the jobs of all keys.
     createIndex(
       'durable_job_key_claim',
-      `(queue, name, version, priority desc, limit_key, next_run_at, created_at) where state = 'queued' and limit_key is not null`,
+      `(queue, name, version, priority desc, limit_key, next_run_at, created_at) where (state in ('queued')) is true and limit_key is not null`,
     ),
     // Limits per key: a key's running jobs.
-    createIndex('durable_job_key_running', `(limit_key) where state = 'running' and limit_key is not null`),
+    createIndex(
+      'durable_job_key_running',
+      `(limit_key) where (state in ('running')) is true and limit_key is not null`,
+    ),
     // Ordered keys: the oldest job that holds a key.
     createIndex(
       'durable_job_key_order',

@@ -83,7 +83,12 @@ export class OwnSession implements Session {
     await freeLostConnections(em);
     const send = await batchSenderOf(em);
 
-    return send && (statements => this.#withRetry(onAcquired => send(statements, onAcquired)));
+    if (send === null) {
+      return null;
+    }
+
+    const run = (build: Parameters<RunBatch>[0]) => this.#withRetry(onAcquired => send.run(build, onAcquired));
+    return Object.assign(run, { buildsOnConnection: send.buildsOnConnection });
   }
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {

@@ -57,24 +57,29 @@ export function isUnchangedByOnQuery(em: EntityManager, { sql, params }: Stateme
   return onQuery(sql, params) === sql;
 }
 
-/** Runs `work` on a connection, with the ORM's query logging and exception conversion. */
+/**
+ * Runs `work` on a connection, with the ORM's query logging and exception conversion.
+ *
+ * @param statement if it is a function, it is called once the connection is acquired
+ */
 export async function onConnection<T>(
   em: EntityManager,
   connection: KyselyConnection,
-  { sql, params }: Statement,
+  statement: Statement | (() => Statement),
   { on, onAcquired = () => {} }: Pick<SendOptions, 'on' | 'onAcquired'>,
-  work: (connection: RawConnection) => Promise<T>,
+  work: (connection: RawConnection, statement: Statement) => Promise<T>,
 ): Promise<T> {
   await connection.ensureConnection();
   const executor = (on ?? connection.getClient()).getExecutor();
   const showsValues = em.config.getLogger().isEnabled('query-params');
-  const query = showsValues ? em.getPlatform().formatQuery(sql, params) : sql;
 
   try {
     return await executor.provideConnection(raw => {
       // `onAcquired` throws if the wait for the connection timed out. The statement is then neither sent nor logged.
       onAcquired();
-      return connection.executeQuery(query, () => work(raw), { query: sql, params });
+      const { sql, params } = typeof statement === 'function' ? statement() : statement;
+      const query = showsValues ? em.getPlatform().formatQuery(sql, params) : sql;
+      return connection.executeQuery(query, () => work(raw, { sql, params }), { query: sql, params });
     });
   } catch (error) {
     throw em.getDriver().convertException(error as Error);

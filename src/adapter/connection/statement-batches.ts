@@ -2,11 +2,13 @@ import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
 import { kyselyConnectionOf, onConnection } from './prepared-statements.ts';
 import { runOn, withErrorMapping } from './run.ts';
-import type { Row } from '../sql/session.ts';
+import type { Row, RunBatch } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
 
-/** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
-export type SendBatch = (statements: readonly Statement[], onAcquired?: () => void) => Promise<Row[]>;
+export interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
+  /** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
+  run(build: () => readonly Statement[], onAcquired?: () => void): Promise<Row[]>;
+}
 
 type QueryCallback = (error: Error | null, results: ReadonlyArray<{ readonly rows: Row[] }>) => void;
 
@@ -16,18 +18,19 @@ interface Pool {
 }
 
 /**
- * A function that sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
+ * Sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
  * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
  * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
  */
 export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null> {
   if (!('getClient' in em.getConnection('write'))) {
     // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
-    return (statements, onAcquired) => {
+    const run: SendBatch['run'] = (build, onAcquired) => {
       onAcquired?.();
-      const run = runOn(em, undefined, null);
-      return withErrorMapping(async () => (await run(joined(statements))).at(-1) as unknown as Row[]);
+      const send = runOn(em, undefined, null);
+      return withErrorMapping(async () => (await send(joined(build()))).at(-1) as unknown as Row[]);
     };
+    return { run, buildsOnConnection: false };
   }
 
   const connection = kyselyConnectionOf(em);
@@ -37,12 +40,12 @@ export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null
   }
 
   // Kysely drops the rows of a query with several statements, so they are taken from `pg`'s callback.
-  return (statements, onAcquired = () => {}) => {
-    const batch = afterOnQuery(em, joined(statements));
-    const text = em.getPlatform().formatQuery(batch.sql, batch.params);
+  const run: SendBatch['run'] = (build, onAcquired) => {
+    const batch = () => afterOnQuery(em, joined(build()));
 
     return withErrorMapping(() =>
-      onConnection(em, connection, batch, { onAcquired }, raw => {
+      onConnection(em, connection, batch, { onAcquired }, (raw, { sql, params }) => {
+        const text = em.getPlatform().formatQuery(sql, params);
         return new Promise<Row[]>((resolve, reject) => {
           const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
           raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
@@ -50,6 +53,7 @@ export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null
       }),
     );
   };
+  return { run, buildsOnConnection: true };
 }
 
 function joined(statements: readonly Statement[]): Statement {

@@ -9,7 +9,11 @@ export type Row = Readonly<Record<string, unknown>>;
 export type Run = (statement: Statement) => Promise<Row[]>;
 
 /** Executes several statements in one transaction and one round trip. Returns the rows of the last. */
-export type RunBatch = (statements: readonly Statement[]) => Promise<Row[]>;
+export interface RunBatch {
+  (build: () => readonly Statement[]): Promise<Row[]>;
+  /** Whether `build` is called after the wait for a pooled connection, so that a time in a statement is current. */
+  readonly buildsOnConnection: boolean;
+}
 
 /** Executes the store's statements, either on connections of its own or in an already open transaction. */
 export interface Session {

@@ -1,8 +1,10 @@
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import { resultIn } from '../../core/contracts/store.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import type { Keep } from '../../core/job/keep.ts';
 import type { Successes, ResultRow } from '../sql/dialect.ts';
-import { attemptKey } from '../sql/job-row.ts';
+import { attemptKey, toAttempt } from '../sql/job-row.ts';
 import type { Row } from '../sql/session.ts';
 
 /** An attempt that an executor of this process has started. */
@@ -14,40 +16,74 @@ export interface HeldAttempt {
   readonly keep: Keep;
   /** Whether the queue has a concurrency limit, so that ending the attempt frees capacity. */
   readonly hasConcurrencyLimit: boolean;
+  /** The limit key in which ending the attempt makes room. */
+  readonly limitKey: string | null;
   /**
    * Whether a settlement (the write of the attempt's outcome) failed with an error and may have been committed anyway.
    */
   readonly isInDoubt?: true;
 }
 
+const maxEndedKeys = 50;
+
 /** An in-memory record of the attempts that this process has started, kept until they end. */
 export class HeldAttempts {
   readonly #byToken = new Map<string, HeldAttempt>();
+  readonly #endedKeys = new Set<string>();
+
+  /** The limit keys of the attempts that ended last. */
+  get endedKeys(): ReadonlySet<string> {
+    return this.#endedKeys;
+  }
 
   get size(): number {
     return this.#byToken.size;
   }
 
-  /** Call this after the attempt's start is committed. */
-  add(held: HeldAttempt): void {
-    this.#byToken.set(held.attempt.token, held);
+  /** Records the attempt of a started job's row. Call this after the start is committed. */
+  start(row: Row, { executorId, now }: { executorId: string; now: Micros }, hasConcurrencyLimit: boolean): Attempt {
+    const attempt = toAttempt(row, now);
+    const keep = (row.keep as Keep | null) ?? 'everything';
+    const limitKey = isRealKey(row.limit_key) ? row.limit_key : null;
+    this.#byToken.set(attempt.token, {
+      attempt,
+      executorId,
+      rowId: String(row.row_id),
+      keep,
+      hasConcurrencyLimit,
+      limitKey,
+    });
+
+    return attempt;
   }
 
-  /** @returns whether this freed capacity in a queue with a concurrency limit */
+  /** @returns whether this freed capacity in a queue with a concurrency limit, or in a limit key */
   remove(attempts: readonly AttemptRef[]): boolean {
     let isFreed = false;
     for (const { token } of attempts) {
-      isFreed = this.#byToken.get(token)?.hasConcurrencyLimit || isFreed;
+      const held = this.#byToken.get(token);
       this.#byToken.delete(token);
+      if (held?.limitKey) {
+        this.#ended(held.limitKey);
+      }
+      isFreed ||= held !== undefined && (held.hasConcurrencyLimit || held.limitKey !== null);
     }
 
     return isFreed;
   }
 
+  #ended(key: string): void {
+    this.#endedKeys.delete(key);
+    if (this.#endedKeys.add(key).size > maxEndedKeys) {
+      const [oldest] = this.#endedKeys;
+      this.#endedKeys.delete(oldest!);
+    }
+  }
+
   doubt(attempts: readonly AttemptRef[]): void {
     for (const { token } of attempts) {
       const held = this.#byToken.get(token);
-      if (held !== undefined) this.add({ ...held, isInDoubt: true });
+      if (held !== undefined) this.#byToken.set(token, { ...held, isInDoubt: true });
     }
   }
 
@@ -115,11 +151,6 @@ interface GrowingSuccesses extends Successes {
 /** A job with an earlier failed or interrupted attempt keeps all its rows. */
 function rowsToKeep({ attempt, keep }: HeldAttempt): Keep {
   return attempt.attempt === 1 ? keep : 'everything';
-}
-
-export function heldAttempt(attempt: Attempt, row: Row, executorId: string, hasConcurrencyLimit: boolean): HeldAttempt {
-  const rowId = String(row.row_id);
-  return { attempt, executorId, rowId, keep: (row.keep as Keep | null) ?? 'everything', hasConcurrencyLimit };
 }
 
 type Success = Extract<Settlement, { outcome: 'succeeded' }>;

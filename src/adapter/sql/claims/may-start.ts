@@ -1,3 +1,4 @@
+import type { Micros } from '../../../core/basics/time.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
@@ -22,4 +23,9 @@ export function executorMayStart(t: Tables, executorId: string): Statement {
 export function isStartable(job?: string): Raw {
   const prefix = job === undefined ? '' : `${job}.`;
   return new Raw(`(${prefix}cancel_requested_at is null and ${prefix}attempt_count < ${prefix}attempt_limit)`);
+}
+
+/** An `and` condition for the jobs `j` that have no limit key and became due at `since` or later. Empty without `since`. */
+export function andUnkeyed(since: Micros | undefined): Statement {
+  return since === undefined ? sql`` : sql` and j.next_run_at >= ${since} and (j.limit_key is null) is true`;
 }

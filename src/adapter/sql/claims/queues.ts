@@ -1,7 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
 import { sql, values, type Statement } from '../statement.ts';
-import { hasState } from '../has-state.ts';
 
 export function pauseQueue(t: Tables, name: string, isPaused: boolean, actor: string | null, now: Micros): Statement {
   return sql`
@@ -31,15 +30,6 @@ export function limitQueue(
 
 export function readQueues(t: Tables): Statement {
   return sql`select name, paused, max_running, changed_by, updated_at from ${t.queue} order by name`;
-}
-
-/** The queue of a queued job, if it has a concurrency limit and isn't paused. */
-export function limitedQueueOf(t: Tables, scopeHash: string, id: string): Statement {
-  return sql`
-    select q.name
-    from ${t.job} j join ${t.queue} q on q.name = j.queue
-    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'queued')} and q.max_running is not null and not q.paused
-  `;
 }
 
 /** Counts the running jobs of queues with a concurrency limit. Uses the index `durable_job_running`. */

@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeySearch } from '../../../core/contracts/queries/limit-queries.ts';
 import type { LaneKey } from '../dialect.ts';
+import { hasState } from '../has-state.ts';
 import { opaqueLimit } from '../opaque-limit.ts';
 import { list, sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -23,7 +24,7 @@ export function findKeys(t: Tables, { after, keys, configured, minRunning, start
     minRunning !== undefined &&
       sql`
         select limit_key from (
-          select j.limit_key from ${t.job} j where j.state = 'running' and j.limit_key > ${after}
+          select j.limit_key from ${t.job} j where ${hasState('j.state', 'running')} and j.limit_key > ${after}
           order by j.limit_key limit ${opaqueLimit(examined)}
         ) as running
         group by limit_key having count(*) >= ${minRunning}
@@ -55,15 +56,15 @@ export function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit
   return unionOf(
     lanes.flatMap(({ queue, name, version, priority }, index) => {
       const lane = sql`cast(${index} as integer) as lane`;
-      const jobs = sql`
+      const inLane = sql`
         ${t.job} j where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-          and j.state = 'queued'
       `;
+      const jobs = sql`${inLane} and ${hasState('j.state', 'queued')}`;
 
       return [
         sql`
           select ${lane}, limit_key, min(next_run_at) as first_due_at from (
-            select j.limit_key, j.next_run_at from ${jobs} and j.next_run_at <= ${now}
+            select j.limit_key, j.next_run_at from ${inLane} and j.state = 'queued' and j.next_run_at <= ${now}
             order by j.next_run_at limit ${opaqueLimit(limit)}
           ) as oldest
           group by limit_key

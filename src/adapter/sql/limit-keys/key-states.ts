@@ -22,7 +22,7 @@ export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): S
       (
         select count(*) from (
           select 1 from ${t.job} j
-          where j.state = 'running' and j.limit_key >= asked.limit_key and j.limit_key <= asked.limit_key
+          where ${hasState('j.state', 'running')} and j.limit_key >= asked.limit_key and j.limit_key <= asked.limit_key
           order by j.limit_key
         ) as counted
       ) as running,
@@ -66,7 +66,7 @@ export function countBeforeInKey(t: Tables, scopeHash: string, id: string, now: 
       select count(*) from (
         select 1 from ${t.job} j
         where j.queue = own.queue and j.name = own.name and j.version = own.version and j.priority = own.priority
-          and j.state = 'queued' and j.limit_key = own.limit_key
+          and ${hasState('j.state', 'queued')} and j.limit_key = own.limit_key
           and (j.limit_key, j.next_run_at, j.created_at) < (own.limit_key, own.next_run_at, own.created_at)
         limit ${opaqueLimit(upTo)}
       ) as counted

@@ -1,11 +1,9 @@
-import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { Clock } from '../../../core/basics/clock.ts';
 import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import type { NotifiedClaimAnswer, PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import { byClaimOrder, toAttempt } from '../../sql/job-row.ts';
 import {
   cacheAfter,
   cacheExpiry,
@@ -16,35 +14,23 @@ import {
   maxLanes,
   type LaneCache,
 } from './lane-cache.ts';
-import {
-  byFirstJob,
-  dueInOrder,
-  earliest,
-  hasCapacity,
-  positionOf,
-  toLane,
-  type FirstJob,
-  type PolledLane,
-} from './polled-lane.ts';
-import type { Row, Session } from '../../sql/session.ts';
-import type { Lane, LanePosition, SqlDialect, Start } from '../../sql/dialect.ts';
+import { dueInOrder, earliest, hasCapacity, toLane, type PolledLane } from './polled-lane.ts';
+import type { Session } from '../../sql/session.ts';
+import type { SqlDialect } from '../../sql/dialect.ts';
 import { pollLanes } from '../../sql/claims/poll-lanes.ts';
-import { limitedQueueOf } from '../../sql/claims/queues.ts';
 import { prepared } from '../../sql/statement.ts';
-import { heldAttempt } from '../held-attempts.ts';
+import { DefinedLimits } from '../limits/defined-limits.ts';
+import { KeyedClaims } from '../limits/keyed-claims.ts';
+import { soonest } from '../limits/lane-keys.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import type { Continuations } from '../continuations.ts';
 import { claimFromOneQueue } from './from-one-queue.ts';
+import { LaneClaims, type Claimed } from './lane-claims.ts';
 import { LimitedQueues } from './limited-queues.ts';
 import { QueueLaneCache } from './queue-lane-cache.ts';
 import { unblockLanes } from './unblock-lanes.ts';
-import { claimWithinLimits, startWithinLimit } from './within-limits.ts';
 
-interface Claimed {
-  readonly attempts: Attempt[];
-  /** The priority and position of the claimed job that sorts last. Null if there is none. */
-  readonly last: FirstJob | null;
-}
+type QueueLimits = Pick<PollAnswer, 'isHeldBack' | 'limitedDueAt'>;
 
 const nothing: Claimed = { attempts: [], last: null };
 
@@ -57,24 +43,28 @@ const sparePriorities = 50;
  * batches, later claims reuse those lanes and resume from the last position, for 50 ms or as long as the poll query
  * took, if that is longer. A claim reads only the lanes whose jobs come first: by highest priority, then earliest due
  * time, then oldest. Queues with a concurrency limit (cap) are claimed under a lock on their queue row; other queues
- * don't pay for that.
+ * don't pay for that. Neither do definitions without `limit` pay for limits per key (`KeyedClaims`).
  */
 export class DueJobs {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
   readonly #clock: Clock;
-  readonly #held: StoreDeps['held'];
+  readonly #deps: StoreDeps;
+  readonly #lanes: LaneClaims;
+  readonly #limits = new DefinedLimits();
+  readonly #keyed = new Map<string, KeyedClaims>();
   readonly #limited: LimitedQueues;
   readonly #unblock: (lanes: readonly PolledLane[], now: Micros) => Promise<boolean>;
   readonly #laneCaches = new Map<string, LaneCache>();
   readonly #queueCaches = new Map<string, QueueLaneCache>();
 
   constructor(deps: StoreDeps, continuations: Continuations) {
-    const { session, dialect, clock, held } = deps;
+    const { session, dialect, clock } = deps;
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
-    this.#held = held;
+    this.#deps = deps;
+    this.#lanes = new LaneClaims(deps);
     this.#limited = new LimitedQueues(session);
     this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
@@ -94,34 +84,16 @@ export class DueJobs {
   forget(executorId: string): void {
     this.#laneCaches.delete(executorId);
     this.#queueCaches.delete(executorId);
-    this.#held.forget(executorId);
+    this.#keyed.delete(executorId);
+    this.#deps.held.forget(executorId);
   }
 
   /** Call with each notification, before executors react to it. */
   notified(hint: StoreHint): void {
     this.#limited.notified(hint);
-  }
-
-  /** Starts one job by key. Like a claim, it locks the queue if that has a concurrency limit. */
-  async start(job: Omit<Start, 'lockedQueue'>): Promise<Attempt | null> {
-    const row = await this.#dialect.startJob(this.#session, { ...job, lockedQueue: null });
-    if (row !== undefined) {
-      return this.#hold(row, job, false);
+    if (hint.kind !== 'due' || hint.lanes === undefined) {
+      this.#keyed.forEach(claims => claims.changed());
     }
-
-    const [capped] = await this.#session.read(limitedQueueOf(this.#session.tables, job.scopeHash, job.id));
-    if (capped === undefined) {
-      return null;
-    }
-
-    const started = await startWithinLimit(this.#session, this.#dialect, job, capped.name as string);
-    return started === undefined ? null : this.#hold(started, job, true);
-  }
-
-  #hold(row: Row, { executorId, now }: Pick<Start, 'executorId' | 'now'>, isBelowCap: boolean): Attempt {
-    const attempt = toAttempt(row, now);
-    this.#held.add(heldAttempt(attempt, row, executorId, isBelowCap));
-    return attempt;
   }
 
   async #claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {
@@ -131,7 +103,7 @@ export class DueJobs {
     }
     if (request.slotsByQueue !== undefined) {
       const cache = this.#queueCaches.get(executorId);
-      const answer = await cache?.claim(request, now, (one, due) => this.#claimFrom(one, due, now));
+      const answer = await cache?.claim(request, now, (one, due) => this.#claimDue(one, due, now, true));
       return answer ?? this.#pollAndClaim(request, now);
     }
 
@@ -140,13 +112,12 @@ export class DueJobs {
       return this.#pollAndClaim(request, now);
     }
 
-    const lanes = lanesOfNext(cache, limit);
-    const { attempts, last } = lanes === null ? nothing : await this.#claimFrom(request, lanes, now, cache.from);
+    const { attempts, last } = await this.#claimCached(request, cache, now);
     if (attempts.length === 0) {
       return this.#pollAndClaim(request, now);
     }
     if (attempts.length === limit) {
-      this.#laneCaches.set(executorId, cacheAfter(cache, last!));
+      this.#laneCaches.set(executorId, cacheAfter(cache, last));
     } else {
       this.#laneCaches.delete(executorId);
     }
@@ -154,16 +125,26 @@ export class DueJobs {
     return { attempts, nextDueAt: now, isHeldBack: cache.isHeldBack };
   }
 
+  async #claimCached(request: ClaimRequest, cache: LaneCache, now: Micros): Promise<Claimed> {
+    if (this.#limits.includeAny(request.definitions, cache.lanes)) {
+      return this.#claimDue(request, cache.lanes, now, true);
+    }
+
+    const lanes = lanesOfNext(cache, request.limit);
+    return lanes === null ? nothing : this.#lanes.from(request, lanes, now, { from: cache.from });
+  }
+
   /**
-   * Claims from the lanes that a notification has named, skipping the poll query. Queues with a concurrency limit yield
-   * no jobs here. Jobs that were due before a lane's `since` are left to the next poll.
+   * Claims from the lanes that a notification has named, skipping the poll query. Queues with a concurrency limit and
+   * definitions with `limit` yield no jobs here. Jobs that were due before a lane's `since` are left to the next poll.
    */
   async #claimNotified(
     request: ClaimRequest,
     notified: readonly NotifiedLane[],
     now: Micros,
   ): Promise<NotifiedClaimAnswer> {
-    if (notified.length === 0 || request.limit < 1 || this.#limited.includeAny(notified)) {
+    const isLimited = this.#limited.includeAny(notified) || this.#limits.includeAny(request.definitions, notified);
+    if (notified.length === 0 || request.limit < 1 || isLimited) {
       return { attempts: [], nextDueAt: null, isHeldBack: false };
     }
 
@@ -172,7 +153,7 @@ export class DueJobs {
       hasConcurrencyLimit: false,
       first: { nextRunAt: lane.since ?? 0, createdAt: 0 },
     }));
-    const { attempts } = await this.#claimFrom(request, lanes, now);
+    const { attempts } = await this.#lanes.from(request, lanes, now);
     if (attempts.length === 0) {
       await this.#limited.refresh(now);
     }
@@ -207,6 +188,10 @@ export class DueJobs {
     const isHeldBack = limitedDueAt !== null && limitedDueAt <= now;
     const due = dueInOrder(lanes, now, limit);
     const limits = limitedDueAt === null || isHeldBack ? { isHeldBack } : { isHeldBack, limitedDueAt };
+    if (limit < 1 && this.#limits.includeAny(definitions, due)) {
+      await this.#keyedClaimsOf(request).peek(request, due, now);
+      return this.#nothingStarted(request, lanes, now, limits);
+    }
     if (due.length === 0 || limit < 1) {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), ...limits };
     }
@@ -214,79 +199,69 @@ export class DueJobs {
       const cache = this.#queueCaches.get(executorId) ?? new QueueLaneCache();
       this.#queueCaches.set(executorId, cache);
       cache.polled(queues!, seen, now, until);
-      const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimInSteps(one, due, now));
-      return answer === null ? this.#pollAndClaim(request, this.#clock.now(), 8 * depth) : { ...answer, ...limits };
+      const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimDue(one, due, now, false));
+      if (answer === null) {
+        return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
+      }
+      return answer.attempts.length > 0 ? { ...answer, ...limits } : this.#nothingStarted(request, lanes, now, limits);
     }
 
-    const { attempts, last } = await this.#claimInSteps(request, due, now);
+    const { attempts, last } = await this.#claimDue(request, due, now, false);
     if (attempts.length === 0 && due.some(lane => lane.isCutoff)) {
       // Other callers hold or took all that the poll query listed, but it left out lower priorities.
       return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
     }
-    if (attempts.length === limit && isCacheable(due)) {
+    if (attempts.length === limit && (last === null || isCacheable(due))) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
-      this.#laneCaches.set(executorId, cacheAfter(cache, last!));
+      this.#laneCaches.set(executorId, cacheAfter(cache, last));
     }
 
     // A lane that yielded jobs may have more than the poll query saw, so poll again immediately. A due job that wasn't
     // claimed is locked by another caller, which may release it.
-    return { attempts, nextDueAt: attempts.length > 0 ? now : earliest(lanes), isHeldBack };
+    return attempts.length > 0
+      ? { attempts, nextDueAt: now, isHeldBack }
+      : this.#nothingStarted(request, lanes, now, limits);
   }
 
-  /**
-   * Claims from `due`, which is sorted by each lane's next job. For n jobs it starts with the first n lanes, because
-   * their n next jobs precede all jobs of later lanes. Moves on to later lanes only if jobs are locked by other callers
-   * or held back by a concurrency limit.
-   */
-  async #claimInSteps(request: ClaimRequest, due: readonly PolledLane[], now: Micros): Promise<Claimed> {
-    // If the lanes don't fit one statement, reduce the batch size. The next claim gets the rest.
-    const limit = due.length > maxLanes ? Math.min(request.limit, maxLanes) : request.limit;
-    const claimed: Attempt[] = [];
-    let last: FirstJob | null = null;
-    let begun = 0;
-
-    for (let count = limit; begun < due.length && claimed.length < limit; count *= 2) {
-      const lanes = due.slice(begun, begun + Math.min(count, maxLanes));
-      const step = await this.#claimFrom({ ...request, limit: limit - claimed.length }, lanes, now);
-      claimed.push(...step.attempts);
-      last = later(last, step.last);
-      begun += lanes.length;
+  /** Claims from lanes in `byFirstJob` order, with limits per key if their definitions have any. */
+  async #claimDue(
+    request: QueueClaimRequest,
+    due: readonly PolledLane[],
+    now: Micros,
+    isCached: boolean,
+  ): Promise<Claimed> {
+    if (this.#limits.includeAny(request.definitions, due)) {
+      return { attempts: await this.#keyedClaimsOf(request).claim(request, due, now, isCached), last: null };
     }
 
-    return { attempts: claimed.sort(byDueTime), last };
+    return isCached ? this.#lanes.from(request, due, now) : this.#lanes.inSteps(request, due, now);
   }
 
-  /** Claims from the given lanes, in one statement unless some have a concurrency limit. */
-  async #claimFrom(
-    request: ClaimRequest,
-    lanes: readonly Lane[],
+  /** The answer to a poll that started no job. `limits` is what it says about queues at their concurrency limits. */
+  #nothingStarted(
+    request: QueueClaimRequest,
+    lanes: readonly PolledLane[],
     now: Micros,
-    from: LanePosition | null = null,
-  ): Promise<Claimed> {
-    const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
-    const { executorId, limit, maxSuspicion } = request;
-    const claim = { lanes, from, executorId, limit, maxSuspicion, now };
-    const rows =
-      capped.size > 0
-        ? await claimWithinLimits(this.#session, this.#dialect, claim)
-        : (await this.#dialect.claimJobs(this.#session, claim)).sort(byClaimOrder);
-    const last = rows.at(-1);
+    limits: QueueLimits,
+  ): PollAnswer {
+    if (!this.#limits.includeAny(request.definitions, lanes)) {
+      return { attempts: [], nextDueAt: earliest(lanes), ...limits };
+    }
 
+    const waits = this.#keyedClaimsOf(request).waitsOf(request, lanes, now);
+    const limitedDueAt = soonest([waits.limitedDueAt ?? null, limits.limitedDueAt ?? null]);
     return {
-      attempts: rows.map(row => this.#hold(row, { executorId, now }, capped.has(row.queue as string))),
-      last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
+      attempts: [],
+      ...waits,
+      isHeldBack: waits.isHeldBack || limits.isHeldBack,
+      ...(limitedDueAt !== null && { limitedDueAt }),
     };
   }
-}
 
-/**
- * Orders the attempts of several claim statements by highest priority, then earliest due time. The sort is stable, so
- * ties keep their order.
- */
-function byDueTime(a: Attempt, b: Attempt): number {
-  return b.priority - a.priority || a.scheduledFor - b.scheduledFor;
-}
+  #keyedClaimsOf({ executorId }: ClaimRequest): KeyedClaims {
+    const claims = this.#keyed.get(executorId) ?? new KeyedClaims(this.#deps, this.#lanes, this.#limits);
+    this.#keyed.set(executorId, claims);
 
-function later(a: FirstJob | null, b: FirstJob | null): FirstJob | null {
-  return a === null || (b !== null && byFirstJob(a, b) < 0) ? b : a;
+    return claims;
+  }
 }

@@ -70,8 +70,14 @@ export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonl
 /**
  * Updates the cache after a claim that got all the jobs it asked for. Lanes with a higher priority than its last job
  * must be empty, so they are dropped. Lanes whose first job comes after its last job are untouched.
+ *
+ * @param last null if the jobs weren't claimed in the order of their due times
  */
-export function cacheAfter(cache: LaneCache, last: FirstJob): LaneCache {
+export function cacheAfter(cache: LaneCache, last: FirstJob | null): LaneCache {
+  if (last === null) {
+    return cache;
+  }
+
   const lanes = cache.lanes.filter(({ priority }) => priority <= last.priority);
   const begun = lanes.findLastIndex(lane => byFirstJob(lane, last) <= 0) + 1;
   const stillBegun = cache.begun - (cache.lanes.length - lanes.length);

@@ -3,7 +3,7 @@ import { byClaimOrder } from '../../sql/job-row.ts';
 import { freeCapacities } from './free-capacities.ts';
 import { groupsByUrgency, type LaneGroup } from './polled-lane.ts';
 import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
-import type { Claim, Lane, SqlDialect, Start } from '../../sql/dialect.ts';
+import type { Claim, Lane, SqlDialect } from '../../sql/dialect.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
 
 /**
@@ -21,7 +21,7 @@ export async function claimWithinLimits(session: Session, dialect: SqlDialect, c
 
   if (runBatch) {
     try {
-      const rows = await runBatch(claimWithinLimit(session.tables, { ...claim, from: null }, groups[0]!.queue!));
+      const rows = await runBatch(() => claimWithinLimit(session.tables, { ...claim, from: null }, groups[0]!.queue!));
       return rows.sort(byClaimOrder);
     } catch (error) {
       if (!isLockTimeout(error)) {
@@ -31,20 +31,6 @@ export async function claimWithinLimits(session: Session, dialect: SqlDialect, c
   }
 
   return claimInTransaction(session, dialect, claim, groups);
-}
-
-/** Starts one job of `queue`, if the queue is below its concurrency limit. */
-export function startWithinLimit(
-  session: Session,
-  dialect: SqlDialect,
-  job: Omit<Start, 'lockedQueue'>,
-  queue: string,
-): Promise<Row | undefined> {
-  return withIdleTimeout(session, dialect, async run => {
-    const within = sessionWithin(session, run);
-    const room = (await freeCapacities(within, dialect, [queue])).get(queue) ?? Infinity;
-    return room > 0 ? dialect.startJob(within, { ...job, lockedQueue: queue }) : undefined;
-  });
 }
 
 /** Merges consecutive groups of the same queue, because one statement can claim several priorities in order. */

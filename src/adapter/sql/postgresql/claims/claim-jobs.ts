@@ -23,21 +23,39 @@ const plannedFor = [100, 500];
  */
 export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
-  const { executorId, now } = claim;
-  const update = sql`
-    update ${t.job} j
-    set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
-        started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
-    where j.ctid = any(array(select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}))
-      and ${hasState('j.state', 'queued')} and ${isStartable('j')}
-      and ${executorMayStart(t, executorId)}
-  `;
+  const update = startDueJobs(
+    t,
+    claim,
+    sql`select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`,
+  );
   const statement = sql`
     with due as (${lockDueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))}),
     ${startedJobs(t, update)}
   `;
 
   return planned === undefined ? statement : prepared(statement);
+}
+
+/**
+ * The update that starts locked jobs.
+ *
+ * @param due a query for their `ctid`
+ * @param also further assignments, each beginning with a comma
+ */
+export function startDueJobs(
+  t: Tables,
+  { executorId, now }: Pick<Claim, 'executorId' | 'now'>,
+  due: Statement,
+  also = sql``,
+): Statement {
+  return sql`
+    update ${t.job} j
+    set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
+        started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1${also}
+    where j.ctid = any(array(${due}))
+      and ${hasState('j.state', 'queued')} and ${isStartable('j')}
+      and ${executorMayStart(t, executorId)}
+  `;
 }
 
 /**

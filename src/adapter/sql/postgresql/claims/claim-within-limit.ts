@@ -13,17 +13,19 @@ import { lockQueues } from './lock-queues.ts';
  * never began. So a long wait for the lock fails with a lock timeout.
  */
 export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
-  // Null, which is no limit, if the concurrency limit has been removed.
-  const freeCapacity = sql`
+  return [...batchSettings, lockQueues(t, [queue]), claimJobs(t, claim, freeCapacityOf(t, queue))];
+}
+
+export const batchSettings = [
+  sql`set transaction isolation level read committed`,
+  sql`set local lock_timeout = '500ms'`,
+];
+
+/** How many more jobs of a locked queue may run. Null, which is no limit, if the concurrency limit has been removed. */
+export function freeCapacityOf(t: Tables, queue: string): Statement {
+  return sql`
     select greatest(0, q.max_running - (select count(*) from ${t.job} j where j.queue = q.name and j.state = 'running'))
     from ${t.queue} q
     where q.name = ${queue} and q.max_running is not null
   `;
-
-  return [
-    sql`set transaction isolation level read committed`,
-    sql`set local lock_timeout = '500ms'`,
-    lockQueues(t, [queue]),
-    claimJobs(t, claim, freeCapacity),
-  ];
 }

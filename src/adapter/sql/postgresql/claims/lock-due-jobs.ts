@@ -3,7 +3,7 @@ import type { Tables } from '../../tables.ts';
 import type { Claim, Lane, LanePosition } from '../../dialect.ts';
 import { Raw, sql, type Statement } from '../../statement.ts';
 import { hasState } from '../../has-state.ts';
-import { queueMayStart } from '../../claims/may-start.ts';
+import { andUnkeyed, queueMayStart } from '../../claims/may-start.ts';
 import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
 
 /**
@@ -105,8 +105,8 @@ function hidden(value: number): Statement {
   return sql`(select ${value}::bigint)`;
 }
 
-function isDue(now: Micros | Statement, { maxSuspicion }: Claim): Statement {
-  return sql`j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}`;
+function isDue(now: Micros | Statement, { maxSuspicion, unkeyedSince }: Claim): Statement {
+  return sql`j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}${andUnkeyed(unkeyedSince)}`;
 }
 
 /**

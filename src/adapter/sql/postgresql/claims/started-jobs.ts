@@ -12,6 +12,6 @@ export function startedJobs(t: Tables, update: Statement): Statement {
   return sql`
     started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, limit_key, ctid as row_id),
     attempts as (${recordStarts(t, sql`started j where true`)})
-    select ${attemptColumnNames}, row_id from started
+    select ${attemptColumnNames}, limit_key, row_id from started
   `;
 }

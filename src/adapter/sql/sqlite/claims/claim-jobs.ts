@@ -3,7 +3,7 @@ import type { Tables } from '../../tables.ts';
 import type { Claim, Lane } from '../../dialect.ts';
 import { opaqueLimit } from '../../opaque-limit.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
-import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
+import { andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
 import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
 
 /** A random UUIDv4, evaluated per row. */
@@ -23,19 +23,34 @@ const newToken = new Raw(
  * limit: sorting all due jobs would make draining a backlog quadratic.
  */
 export function claimJobs(t: Tables, claim: Claim): Statement {
-  const { lanes, executorId, now } = claim;
+  const { lanes } = claim;
   const limit = opaqueLimit(claim.limit);
   const due = lanes.length === 1 ? sql`${dueInLane(t, lanes[0]!, claim)} limit ${limit}` : dueInLanes(t, claim);
 
-  return prepared(sql`
+  return prepared(startDueJobs(t, claim, due));
+}
+
+/**
+ * The update that starts jobs and returns them.
+ *
+ * @param due a query for their `rowid`
+ * @param also further assignments, each beginning with a comma
+ */
+export function startDueJobs(
+  t: Tables,
+  { executorId, now }: Pick<Claim, 'executorId' | 'now'>,
+  due: Statement,
+  also = sql``,
+): Statement {
+  return sql`
     update ${t.job}
     set state = 'running', attempt_token = ${newToken}, executor_id = ${executorId}, attempt_count = attempt_count + 1,
-        started_at = ${now}, progress = 0, progress_message = null, revision = revision + 1
+        started_at = ${now}, progress = 0, progress_message = null, revision = revision + 1${also}
     where rowid in (${due})
       and ${isStartable()}
       and ${executorMayStart(t, executorId)}
-    returning ${attemptColumns}, rowid as row_id
-  `);
+    returning ${attemptColumns}, limit_key, rowid as row_id
+  `;
 }
 
 /** The first `limit` jobs of several lanes. Only the `limit` lanes whose first jobs come first can have any of them. */
@@ -76,14 +91,14 @@ const listed: LaneInSql = {
 function dueInLane(
   t: Tables,
   { queue, name, version, priority, hasConcurrencyLimit }: LaneInSql,
-  { now, maxSuspicion }: Claim,
+  { now, maxSuspicion, unkeyedSince }: Claim,
 ): Statement {
   return sql`
     select j.rowid
     from ${t.job} j
     where j.queue = case when ${queueMayStart(t, queue, hasConcurrencyLimit)} then ${queue} end
       and j.name = +${name} and j.version = +${version} and j.priority = +${priority}
-      and j.state = 'queued' and j.next_run_at <= +${now} ${andSuspicionAtMost(maxSuspicion)}
+      and j.state = 'queued' and j.next_run_at <= +${now} ${andSuspicionAtMost(maxSuspicion)}${andUnkeyed(unkeyedSince)}
     order by j.next_run_at, j.created_at
   `;
 }

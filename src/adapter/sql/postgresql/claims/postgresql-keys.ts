@@ -1,0 +1,85 @@
+import { isRealKey } from '../../../../core/job/limit.ts';
+import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
+import type { KeyClaim, KeyStatements, ProposedKey } from '../../claims/key-statements.ts';
+import { prepared, Raw, sql, type Statement } from '../../statement.ts';
+import type { Tables } from '../../tables.ts';
+import { startDueJobs } from './claim-jobs.ts';
+import { batchSettings, freeCapacityOf } from './claim-within-limit.ts';
+import { lockQueues } from './lock-queues.ts';
+import { startedJobs } from './started-jobs.ts';
+
+export const postgresqlKeys: KeyStatements = {
+  rowId: new Raw('ctid'),
+  least: new Raw('least'),
+
+  // The range is always true. It makes the planner expect one row instead of 100, and so look each one up by index.
+  rows: (rows, types) => {
+    const columns = new Raw(
+      Object.entries<string>(types)
+        .map(([name, type]) => `${name} ${type}`)
+        .join(', '),
+    );
+    return sql`(
+      select * from rows from (json_to_recordset(${JSON.stringify(rows)}::json) as (${columns})) with ordinality as x
+      where x.ordinality between 0 and 2147483647
+    )`;
+  },
+
+  // The inner limit is hidden from the planner (see `opaqueLimit`), and the outer one gives it a row estimate.
+  joinJobs: (t, { where, orderBy, limit, atMost, locks }) => sql`cross join lateral (
+    select * from (
+      select j.ctid, j.limit_key, j.next_run_at, j.created_at from ${t.job} j where ${where}
+      order by ${orderBy} limit (select ${limit}::bigint) ${new Raw(locks ? 'for update of j skip locked' : '')}
+    ) j limit ${new Raw(String(atMost))}
+  ) j`,
+
+  lockKeys,
+  claimJobs: ({ write, tables }, claim) => write(prepared(claimJobs(tables, claim))),
+  claimInBatch: (t, claim, queue) => [
+    ...batchSettings,
+    ...(queue === null ? [] : [lockQueues(t, [queue])]),
+    ...lockKeys(t, claim.keys),
+    claimJobs(t, claim, queue === null ? undefined : freeCapacityOf(t, queue)),
+  ],
+};
+
+/** A transaction-local setting, which tells the next statement of a batch which keys are locked. */
+const lockedKeys = new Raw(`'mikro_orm_jobs.locked_keys'`);
+
+/**
+ * Inserts the missing rows, in key order so that two claims can't deadlock, and locks the rows. A row that was pruned
+ * in the meantime isn't locked, so the claim skips its key.
+ */
+function lockKeys(t: Tables, keys: readonly ProposedKey[]): Statement[] {
+  const real = keys.filter(({ key }) => isRealKey(key));
+  const missing = real.filter(({ hasRow }) => !hasRow);
+  const names = (some: readonly ProposedKey[]) => {
+    return postgresqlKeys.rows(
+      [...new Set(some.map(({ key }) => key))].map(key => ({ limit_key: key })),
+      { limit_key: 'varchar' },
+    );
+  };
+  const insert = sql`
+    insert into ${t.limitKey} (limit_key, paused) select limit_key, false from ${names(missing)} k order by limit_key
+    on conflict do nothing
+  `;
+  const lock = sql`
+    select set_config(${lockedKeys}, array(
+      select o.limit_key from ${names(real)} k
+      cross join lateral (select o.limit_key from ${t.limitKey} o where o.limit_key = k.limit_key for update skip locked) o
+    )::text, true), set_config('jit', 'off', true)
+  `;
+
+  return missing.length === 0 ? [prepared(lock)] : [insert, prepared(lock)];
+}
+
+/** @param freeCapacity a query for a further limit on the number of jobs */
+function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement): Statement {
+  const isLocked = sql`(l.limit_key = '' or l.limit_key = any((select current_setting(${lockedKeys})::text[])::text[]))`;
+  const due = sql`select row_id from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`;
+
+  return sql`
+    with ${jobsInTurns(t, postgresqlKeys, claim, isLocked)},
+    ${startedJobs(t, startDueJobs(t, claim, due, sql`, keep = ${keepOfStarted}`))}
+  `;
+}

@@ -1,0 +1,166 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import type { KeyedLane } from '../../sql/claims/key-statements.ts';
+import { maxEndJobs, maxSweptJobs, scanKeys, sweepLanes, type KeyScan } from '../../sql/claims/scan-keys.ts';
+import type { Row } from '../../sql/session.ts';
+import { prepared } from '../../sql/statement.ts';
+import { cacheExpiry, isFresh, maxLanes } from '../claims/lane-cache.ts';
+import type { StoreDeps } from '../store-deps.ts';
+import { LaneKeys } from './lane-keys.ts';
+
+/** The shortest time between two sweeps. */
+export const sweepInterval: Micros = 1_000_000;
+/** How many keys a statement reads, unless it has so many lanes that each gets only `minSteps`. */
+const maxSteps = 1000;
+const minSteps = 8;
+/** The scan of a backlog finds enough keys for several claims. */
+const usualSteps = 100;
+/** How long a lane is remembered after a claim last asked for it. */
+const retention: Micros = 120_000_000;
+
+interface Entry {
+  readonly keys: LaneKeys;
+  usedAt: Micros;
+  sweptAt: Micros;
+  /** `version` is that of the finder when the scan was sent. */
+  scan: { readonly since: Micros; readonly until: Micros; readonly version: number } | null;
+}
+
+/**
+ * Finds the keys that one executor may claim from, with a bounded number of rows per statement. A scan reads the next
+ * keys of each lane. What scans can miss, a sweep finds: it reads the lane's due jobs in order, a part at a time.
+ */
+export class KeyFinder {
+  readonly #deps: StoreDeps;
+  readonly #entries = new Map<string, Entry>();
+  #version = 0;
+  #prunedAt: Micros = 0;
+  #sweptAt: Micros | null = null;
+
+  constructor(deps: StoreDeps) {
+    this.#deps = deps;
+  }
+
+  /** When the next sweep is allowed. Not later than in a second, even if the clock was set back. */
+  nextSweepAt(now: Micros): Micros {
+    return this.#sweptAt === null || this.#sweptAt > now ? now : this.#sweptAt + sweepInterval;
+  }
+
+  /** Call when a key may have got room. */
+  changed(): void {
+    this.#version++;
+  }
+
+  keysOf(lane: KeyedLane, now: Micros): LaneKeys {
+    const entry = this.#entries.get(idOf(lane)) ?? { keys: new LaneKeys(lane), usedAt: now, sweptAt: 0, scan: null };
+    this.#entries.set(idOf(lane), entry);
+    entry.usedAt = now;
+    entry.keys.lane = lane;
+
+    return entry.keys;
+  }
+
+  /** Forgets the lanes that have had no due job for a while. */
+  prune(now: Micros): void {
+    if (Math.abs(now - this.#prunedAt) < sweepInterval) {
+      return;
+    }
+
+    this.#prunedAt = now;
+    for (const [id, { usedAt }] of this.#entries) {
+      if (Math.abs(now - usedAt) > retention) this.#entries.delete(id);
+    }
+  }
+
+  /** Whether a lane's last scan is recent enough to claim from its proposals. */
+  isFresh(keys: LaneKeys, now: Micros): boolean {
+    const { scan } = this.#entryOf(keys);
+    return scan !== null && isFresh(scan, now);
+  }
+
+  /** Whether a lane's last scan is recent and found nothing to start, and there is no sign that this has changed. */
+  isBlocked(keys: LaneKeys, now: Micros): boolean {
+    const hasChanged = keys.isHeldBack && this.#entryOf(keys).scan?.version !== this.#version;
+    return this.isFresh(keys, now) && !hasChanged && !keys.hadProposals(now) && (keys.nextDueAt ?? Infinity) > now;
+  }
+
+  /** Scans up to `maxLanes` lanes, for a claim of `limit` jobs. */
+  async scan(lanes: readonly LaneKeys[], limit: number, now: Micros): Promise<void> {
+    const ended = this.#deps.held.endedKeys;
+    const scans = lanes.map(keys => keys.nextScan(lanes.length > minSteps ? [] : ended, limit, now));
+
+    await this.#scan(lanes, scans, Math.max(usualSteps, 2 * limit + 10), limit, now);
+  }
+
+  /**
+   * Reads the next part of the lanes that have more due jobs than a scan reads, unless the last sweep was less than a
+   * second ago. Then it scans the keys that it found, in the lanes that seem to have no job to start.
+   *
+   * @returns the lanes that it read
+   */
+  async sweep(lanes: readonly LaneKeys[], limit: number, now: Micros): Promise<LaneKeys[]> {
+    const { session, dialect } = this.#deps;
+    const long = this.nextSweepAt(now) > now ? [] : lanes.filter(keys => !keys.hasAllJobs);
+    const [swept = []] = slicesOf(
+      long.sort((a, b) => this.#entryOf(a).sweptAt - this.#entryOf(b).sweptAt),
+      maxLanes,
+    );
+    if (swept.length === 0) {
+      return [];
+    }
+
+    this.#sweptAt = now;
+    swept.forEach(keys => (this.#entryOf(keys).sweptAt = now));
+    const jobs = Math.floor(maxSweptJobs / swept.length);
+    const positions = swept.map(keys => ({ lane: keys.lane, from: keys.nextSweep(now) }));
+    const rows = byLane(swept, await session.read(sweepLanes(session.tables, dialect.keys, positions, jobs, now)));
+    const found = new Map(swept.map((keys, index) => [keys, keys.swept(rows[index]!, jobs)]));
+
+    const unknown = swept.filter(keys => !keys.hasAllKeys && !keys.hadProposals(now));
+    const scans = unknown.map(keys => {
+      const next = keys.nextScan([], limit, now);
+      return { ...next, keys: [...next.keys, ...found.get(keys)!.slice(0, maxSteps / unknown.length)] };
+    });
+    if (unknown.length > 0) {
+      await this.#scan(unknown, scans, maxSteps, limit, now);
+    }
+
+    return swept;
+  }
+
+  async #scan(
+    lanes: readonly LaneKeys[],
+    scans: KeyScan['lanes'],
+    wanted: number,
+    limit: number,
+    now: Micros,
+  ): Promise<void> {
+    const { session, dialect, clock } = this.#deps;
+    const steps = Math.max(minSteps, Math.min(wanted, Math.floor(maxSteps / lanes.length)));
+    const endJobs = Math.min(Math.max(20, limit), maxEndJobs, Math.ceil(steps / 2));
+    const version = this.#version;
+    const statement = scanKeys(session.tables, dialect.keys, { lanes: scans, steps, endJobs, now });
+
+    const rows = byLane(lanes, await session.read(prepared(statement)));
+    const scan = { since: now, until: cacheExpiry(now, clock.now()), version };
+    lanes.forEach((keys, index) => {
+      keys.scanned(scans[index]!.after, rows[index]!, now);
+      this.#entryOf(keys).scan = scan;
+    });
+  }
+
+  #entryOf({ lane }: LaneKeys): Entry {
+    return this.#entries.get(idOf(lane))!;
+  }
+}
+
+export function idOf({ queue, name, version, priority }: KeyedLane): string {
+  return `${priority}\0${queue}\0${name}\0${version}`;
+}
+
+function byLane(lanes: readonly LaneKeys[], rows: readonly Row[]): Row[][] {
+  const grouped = lanes.map((): Row[] => []);
+  rows.forEach(row => grouped[Number(row.lane)]!.push(row));
+
+  return grouped;
+}

@@ -1,0 +1,177 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
+import type { KeyScan } from '../../sql/claims/scan-keys.ts';
+import type { LanePosition } from '../../sql/dialect.ts';
+import { numberOrNull } from '../../sql/job-row.ts';
+import type { Row } from '../../sql/session.ts';
+import { positionOf } from '../claims/polled-lane.ts';
+
+/** Due jobs that have no limit key, because they are older than the definition's `limit` or come from an older release. */
+export interface UnkeyedJobs {
+  readonly since: Micros;
+  readonly count: number;
+}
+
+/** A key with a due job. */
+interface DueKey extends ProposedKey {
+  readonly dueAt: Micros;
+  /** When a job may start. Null if that depends on another job or on an operator. */
+  readonly startsAt: Micros | null;
+  readonly isHeldBack: boolean;
+}
+
+/** How many keys outside the skip scan's next steps are carried from one scan to the next. */
+const maxCarriedKeys = 50;
+/** How often a sweep returns to the head of a lane whose keys are all known, for jobs that were committed late. */
+const sweepCycle: Micros = 60_000_000;
+
+/**
+ * What an executor knows about the keys of one lane: the result of the last `scanKeys`, and where the next scan and the
+ * next sweep continue. Only latency and fairness depend on it, because claims check the limits under a lock.
+ */
+export class LaneKeys {
+  lane: KeyedLane;
+  /** The keys that had a job to start, and that no claim has tried since. */
+  proposed: readonly ProposedKey[] = [];
+  unkeyed: UnkeyedJobs | null = null;
+  /** When the next job that is scheduled, or blocked by a rate limit, may start. */
+  nextDueAt: Micros | null = null;
+  /** When the next scheduled job is due, if its key is blocked. The jobs that follow it may have other keys. */
+  blockedDueAt: Micros | null = null;
+  /** Whether the last scan saw every key with a due job. */
+  hasAllKeys = true;
+  /** Whether the last scan saw every due job. */
+  hasAllJobs = true;
+  /** Whether the last sweep reached the last due job. */
+  isSwept = false;
+  #due: readonly DueKey[] = [];
+  /** The start of the last skip scan, and the keys that it found. */
+  #steps: ReadonlyArray<string | null> = [];
+  #carried: readonly string[] = [];
+  #sweep: { readonly from: LanePosition | undefined; readonly since: Micros } | null = null;
+
+  constructor(lane: KeyedLane) {
+    this.lane = lane;
+  }
+
+  get dueKeys(): ReadonlyArray<Pick<DueKey, 'key' | 'dueAt'>> {
+    return this.#due;
+  }
+
+  get isHeldBack(): boolean {
+    return this.#due.some(({ isHeldBack }) => isHeldBack);
+  }
+
+  /** Whether the last scan found a key with a job to start. */
+  hadProposals(now: Micros): boolean {
+    return this.#due.some(key => mayStart(key, now));
+  }
+
+  /**
+   * The next scan continues at the first key that still waits for its turn. If the scans find few jobs among many keys,
+   * it also reads the keys that are likely to be next.
+   *
+   * @param ended keys of which a job has ended recently
+   */
+  nextScan(ended: Iterable<string>, limit: number, now: Micros): KeyScan['lanes'][number] {
+    const waiting = new Set<string | null>(this.proposed.map(({ key }) => key));
+    const next = this.#steps.findIndex((key, step) => step > 0 && waiting.has(key));
+    const isSparse = !this.hasAllKeys && this.#due.filter(key => mayStart(key, now)).length < limit;
+
+    return {
+      lane: this.lane,
+      after: this.#steps.at(next < 0 ? -1 : next - 1) ?? null,
+      keys: isSparse ? [...this.#carried, ...ended] : [],
+    };
+  }
+
+  /** @param rows this lane's rows of `scanKeys` */
+  scanned(after: string | null, rows: readonly Row[], now: Micros): void {
+    const ofKind = (kind: string) => rows.filter(row => row.kind === kind);
+    const keys = ofKind('key').filter(row => row.due_at !== null);
+    const steps = keys.filter(row => row.n !== null).sort((a, b) => Number(a.n) - Number(b.n));
+    const isUnfinished = ofKind('unfinished').length > 0;
+
+    this.#due = keys.filter(row => Number(row.due_at) <= now).map(row => toDueKey(row, this.lane));
+    this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
+    this.proposed = this.#due.filter(key => mayStart(key, now));
+    this.hasAllJobs = ofKind('more').length === 0;
+    this.hasAllKeys = this.hasAllJobs || !isUnfinished;
+    this.unkeyed ??= unkeyedOf(ofKind('unkeyed'));
+    this.#carried = this.#due
+      .filter(({ startsAt }) => startsAt !== null)
+      .sort((a, b) => a.startsAt! - b.startsAt!)
+      .slice(0, maxCarriedKeys)
+      .map(({ key }) => key);
+
+    const [scheduled] = ofKind('scheduled');
+    const isBlocked = this.#due.some(due => due.key === scheduled?.limit_key && !mayStart(due, now));
+    const times = [
+      ...this.#due.map(({ startsAt }) => startsAt),
+      ...keys.map(row => Number(row.due_at)),
+      isBlocked ? null : numberOrNull(scheduled?.due_at),
+    ];
+    this.nextDueAt = soonest(times.filter(time => time !== null && time > now));
+    this.blockedDueAt = isBlocked ? Number(scheduled!.due_at) : null;
+  }
+
+  /** Where the next sweep begins. At the end of a lane whose keys are all known, it reads only the newly due jobs. */
+  nextSweep(now: Micros): LanePosition | undefined {
+    const sweep = this.#sweep;
+    if (sweep === null || (this.isSwept && (!this.hasAllKeys || Math.abs(now - sweep.since) >= sweepCycle))) {
+      this.#sweep = { from: this.lane.first, since: now };
+    }
+
+    return this.#sweep!.from;
+  }
+
+  /**
+   * @param rows this lane's rows of `sweepLanes`, which read at most `jobs` jobs
+   * @returns the keys that it found, of the oldest job first
+   */
+  swept(rows: readonly Row[], jobs: number): string[] {
+    const last = rows.find(row => row.next_run_at !== null);
+    this.#sweep = { since: this.#sweep!.since, from: last === undefined ? this.#sweep!.from : positionOf(last) };
+    this.isSwept = rows.reduce((sum, row) => sum + Number(row.n), 0) < jobs;
+    this.unkeyed ??= unkeyedOf(rows.filter(row => row.limit_key === null));
+
+    return rows
+      .filter(row => row.limit_key !== null)
+      .sort(byDueAt)
+      .map(row => row.limit_key as string);
+  }
+}
+
+export function soonest(times: ReadonlyArray<Micros | null>): Micros | null {
+  return times.reduce((first, time) => (first === null || (time !== null && time < first) ? time : first), null);
+}
+
+function toDueKey(row: Row, lane: KeyedLane): DueKey {
+  const readyAt = numberOrNull(row.ready_at);
+  const isPaused = row.is_full === null;
+  const isHeldBack = !isPaused && (Boolean(row.is_full) || readyAt === null);
+
+  return {
+    key: row.limit_key as string,
+    lane,
+    room: Number(row.room),
+    hasRow: Boolean(row.has_row),
+    hasRate: Boolean(row.has_rate),
+    dueAt: Number(row.due_at),
+    startsAt: isPaused || isHeldBack ? null : Math.max(readyAt!, Number(row.next_start_at ?? 0)),
+    isHeldBack,
+  };
+}
+
+function mayStart({ room, startsAt }: DueKey, now: Micros): boolean {
+  return room > 0 && startsAt !== null && startsAt <= now;
+}
+
+function unkeyedOf(rows: Row[]): UnkeyedJobs | null {
+  const [first] = rows.sort(byDueAt);
+  return first === undefined ? null : { since: Number(first.due_at), count: Number(first.n) };
+}
+
+function byDueAt(a: Row, b: Row): number {
+  return Number(a.due_at) - Number(b.due_at);
+}

@@ -1,0 +1,52 @@
+/** Each priority has its own order, and an application may use any number of priorities. */
+const maxOrders = 1000;
+
+/**
+ * The order in which names take turns, such as the limit keys of a priority: first in, first out. A name that has had its
+ * turn rejoins after those that have appeared meanwhile. The order is stored in a map, so that it can outlive the store
+ * (see `TurnsRequest`).
+ */
+export class Turns {
+  readonly #stored: Map<string, string>;
+  readonly #id: string;
+
+  constructor(stored: Map<string, string>, id: string) {
+    this.#stored = stored;
+    this.#id = id;
+  }
+
+  /** Sorts `names`, and forgets all others. New names join in the given order. */
+  orderOf(names: readonly string[]): string[] {
+    const [waiting, served] = this.#read();
+    const present = new Set(names);
+    const isServed = new Set(served);
+    const all = new Set([...waiting, ...names.filter(name => !isServed.has(name)), ...served]);
+    const order = [...all].filter(name => present.has(name));
+
+    this.#write(order, []);
+    return order;
+  }
+
+  /** Moves names to the end, each to the place of its last occurrence. */
+  served(names: readonly string[]): void {
+    const [waiting, served] = this.#read();
+    const last = new Set([...served, ...names].reverse());
+
+    this.#write(
+      waiting.filter(name => !last.has(name)),
+      [...last].reverse(),
+    );
+  }
+
+  #read(): [waiting: string[], served: string[]] {
+    return JSON.parse(this.#stored.get(this.#id) ?? '[[],[]]') as [string[], string[]];
+  }
+
+  #write(waiting: readonly string[], served: readonly string[]): void {
+    this.#stored.delete(this.#id);
+    if (this.#stored.set(this.#id, JSON.stringify([waiting, served])).size > maxOrders) {
+      const [oldest] = this.#stored.keys();
+      this.#stored.delete(oldest!);
+    }
+  }
+}
