@@ -23,6 +23,7 @@ export const auditActions = [
   'discard_message',
   'replay_message',
 ] as const;
+/** Later versions may add actions. */
 export type AuditAction = (typeof auditActions)[number];
 
 /** An operator action that was called with an `actor`. It never contains a payload. */
