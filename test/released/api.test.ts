@@ -19,7 +19,8 @@ const pairs = releases.flatMap(release =>
 const breaks = { released: here('breaks/released.ts'), today: here('breaks/today.ts') };
 const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
   madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin', 'Control'],
-  mayGrow: ['EventName', 'JobsEvent', 'Ability', 'WaitingReason', 'WhyWaiting'],
+  // `'limit_queue'` stands for `AuditAction`.
+  mayGrow: ['EventName', 'JobsEvent', 'Ability', 'WaitingReason', 'WhyWaiting', `'limit_queue'`],
 });
 
 describe.each(releases)('after %s', release => {

@@ -15,7 +15,7 @@ export interface Rules {
   isInternal(type: ts.Symbol): boolean;
   /** Only the library creates these, so they may gain members, although programs pass them back. */
   readonly madeByUs: readonly string[];
-  /** Unions that may gain members in later versions. */
+  /** Unions that may gain members in later versions. One that has lost its alias is named by a member, in quotes. */
   readonly mayGrow: readonly string[];
 }
 
@@ -69,7 +69,8 @@ export class TypeComparison {
     const [before, now] = [this.#membersOf(old), this.#membersOf(today)] as const;
     if (before.length === 1 && now.length === 1) return this.#ofMembers(before[0]!, now[0]!, way, where);
 
-    const mayGrow = way === 'gives' || this.#rules.mayGrow.includes(old.aliasSymbol?.name ?? where);
+    const names = [old.aliasSymbol?.name ?? where, ...before.flatMap(type => (type.isStringLiteral() ? `'${type.value}'` : []))];
+    const mayGrow = way === 'gives' || names.some(name => this.#rules.mayGrow.includes(name));
     const differences = (old: ts.Type, today: ts.Type) => this.#ofMembers(old, today, way, where);
     // A program that no longer gets `null` has nothing to change; one that compares with a text that is gone doesn't compile.
     const isGone = (type: ts.Type) => way === 'gives' || type.isStringLiteral() || isObject(type);
