@@ -98,7 +98,7 @@ export const layers: readonly Layer[] = [
   room('conformance', ['core'], ['node:assert/strict', 'node:util']),
   room(
     'testing',
-    ['core', 'control/limits', 'executor/attempts', 'executor/maintenance', 'executor'],
+    ['core', 'control', 'executor/attempts', 'executor/maintenance', 'executor'],
     ['node:crypto', 'node:os'],
   ),
 
