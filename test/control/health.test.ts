@@ -141,7 +141,12 @@ forEachDriver(driver => {
 
   test('without any one table, or a column of any migration, nothing starts and health is down, naming it', async () => {
     const tables = jobEntities.map(({ meta }) => meta.tableName);
-    const columns = ['durable_job.initial_queue', 'durable_outbox_message.ordering_key', 'durable_job.keep'];
+    const columns = [
+      'durable_job.initial_queue',
+      'durable_outbox_message.ordering_key',
+      'durable_job.keep',
+      'durable_job_attempt.limit_key',
+    ];
 
     for (const missing of [...tables, ...columns]) {
       const [table, column] = missing.split('.');
@@ -218,6 +223,17 @@ forEachDriver(driver => {
 
         await jobs.submit(work.create({}));
         expect((await jobs.health({ timeout: '1m' })).problems).toEqual(['jobs_unserved']);
+      });
+    });
+
+    test('only an executor with a limit needs access to the table of keys', () => {
+      return withRole('all on durable_job_key', async jobs => {
+        const limited = defineJob<null>()({ name: 'limited', limit: { concurrency: 1 } });
+        expect(await startAll(jobs)).toMatchObject({ executor: 'started', status: 'ok' });
+
+        await expect(jobs.executor({ handlers: [jobs.handler(limited, () => {})] }).start()).rejects.toThrow(
+          /Grant it select, insert, update on "?durable_job_key/,
+        );
       });
     });
 

@@ -29,6 +29,49 @@ const indexes = [
     ],
   },
   {
+    name: 'durable_job_key_claim',
+    columns: 'queue, name, version, priority desc, limit_key, next_run_at, created_at',
+    predicate: `(state in ('queued')) is true and limit_key is not null`,
+    serves: [
+      `select limit_key from durable_job
+       where queue = 'mail' and name = 'send' and version = '1' and priority = 0 and (state in ('queued')) is true and limit_key > 'key-1'
+       order by limit_key limit 1`,
+    ],
+  },
+  {
+    name: 'durable_job_key_running',
+    columns: 'limit_key',
+    predicate: `(state in ('running')) is true and limit_key is not null`,
+    serves: [`select count(*) from durable_job where limit_key = 'key-2' and (state in ('running')) is true`],
+  },
+  {
+    name: 'durable_job_key_order',
+    columns: 'limit_key, created_at, scope_hash, id',
+    predicate: `limit_key is not null and (finished_at is null or state = 'interrupted')`,
+    serves: [
+      `select id from durable_job where limit_key = 'key-1' and (finished_at is null or state = 'interrupted')
+       order by created_at, scope_hash, id limit 1`,
+    ],
+  },
+  {
+    name: 'durable_job_attempt_key',
+    columns: 'limit_key, started_at',
+    predicate: 'limit_key is not null',
+    serves: [`select started_at from durable_job_attempt where limit_key = 'key-1' order by started_at desc limit 5`],
+  },
+  {
+    name: 'durable_job_attempt_keyed',
+    columns: 'started_at',
+    predicate: 'length(limit_key) > 0',
+    serves: [`select limit_key from durable_job_attempt where length(limit_key) > 0 order by started_at desc limit 10`],
+  },
+  {
+    name: 'durable_job_key_set',
+    columns: 'limit_key',
+    predicate: 'paused or max_running is not null or max_starts is not null',
+    serves: [`select limit_key from durable_job_key where paused or max_running is not null or max_starts is not null`],
+  },
+  {
     name: 'durable_job_awaiting',
     columns: 'scope_hash, id',
     predicate: `state = 'awaiting'`,
@@ -260,6 +303,7 @@ function normalised(definition: string): string {
     .replaceAll('"', '')
     .replaceAll('public.', '')
     .replaceAll(/::(text|character varying)/g, '')
+    .replaceAll(/ in \(('\w+')\)/g, ' = $1')
     .replaceAll(/where (.*)/g, (_, predicate: string) => `where ${predicate.replaceAll(/[()]/g, '')}`);
 }
 
@@ -275,14 +319,22 @@ async function fill(orm: TestOrm): Promise<void> {
   const columns =
     'scope_hash, id, scope, name, version, payload, queue, priority, max_attempts, attempt_limit, next_run_at, state, ' +
     'attempt_count, failure_count, attempt_token, executor_id, on_interrupt, progress, unique_hash, revision, created_at, ' +
-    'finished_at';
+    'finished_at, limit_key';
   const state = `case when i % 10 = 1 then 'queued' when i % 10 = 2 then 'running' when i % 10 = 3 then 'failed' when i % 100 = 4 then 'awaiting' else 'succeeded' end`;
 
   await orm.em.execute(
     `insert into durable_job (${columns}) ${numbers} select 'hash', 'job-' || i, '', case when i % 3 = 0 then 'send' else 'print' end,
        '1', '{}', case when i % 7 = 0 then 'mail' else 'default' end, 0, 10, 10, i, ${state}, 1, 0,
        case when i % 10 = 2 then 'token' end, case when i % 10 = 2 then 'executor-' || (i % 40) end, 'hold', 0,
-       case when i % 10 = 1 then 'hash-' || i end, 0, i, case when i % 10 not in (1, 2) and i % 100 <> 4 then i end from n`,
+       case when i % 10 = 1 then 'hash-' || i end, 0, i, case when i % 10 not in (1, 2) and i % 100 <> 4 then i end,
+       case when i % 4 > 0 then 'key-' || (i % 50) end from n`,
+  );
+  await orm.em.execute(
+    `insert into durable_job_attempt (scope_hash, job_id, ordinal, token, executor_id, state, progress, started_at, ended_at, limit_key)
+       ${numbers} select 'hash', 'job-' || i, 1, 'token', 'executor', 'succeeded', 0, i, i, 'key-' || (i % 50) from n`,
+  );
+  await orm.em.execute(
+    `insert into durable_job_key (limit_key, paused) ${numbers} select 'key-' || i, i % 500 = 0 from n`,
   );
   await orm.em.execute(
     `insert into durable_job_dependency (scope_hash, job_id, parent_id)

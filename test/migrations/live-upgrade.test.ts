@@ -1,10 +1,21 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { Migration, Migrator } from '@mikro-orm/migrations';
+import fs from 'node:fs';
 import { jobMigrations, lockJobTables } from '../../migrations/index.ts';
 import { InvalidOptionError, jobEntities } from '../../src/index.ts';
 import { schemaDiff } from '../entities/schema-diff.ts';
-import { dbNameOf, drivers, dropOrm, openOrm, type Driver, type OrmOptions, type TestOrm } from '../support/orm.ts';
+import {
+  createOrm,
+  dbNameOf,
+  drivers,
+  dropOrm,
+  openOrm,
+  type Driver,
+  type OrmOptions,
+  type TestOrm,
+} from '../support/orm.ts';
 import { until } from '../support/until.ts';
+import { catalogOf } from './catalog.ts';
 import { hostOn, hostWithList } from './host.ts';
 
 type Em = TestOrm['em'];
@@ -69,6 +80,7 @@ describe('on postgresql', () => {
     test.each([
       ['durable_job', 'durable_outbox_message'],
       ['durable_outbox_message', 'durable_job'],
+      ['durable_recurring_job', 'durable_job'],
     ])('no deadlock with a transaction that writes %s and then %s', async (first, second) => {
       await startApplication('postgresql');
       const orm = await migrating();
@@ -121,6 +133,24 @@ describe('on postgresql', () => {
 
     expect(await indexes()).toEqual(before);
     expect(await schemaDiff(orm)).toBe('');
+  });
+
+  test('the statements of the upgrade guide leave the migrations no index to build on jobs and attempts', async () => {
+    await startApplication('postgresql');
+    const orm = await shipped();
+    await orm.migrator.up({ to: jobMigrations[5]!.name });
+    const guide = fs.readFileSync(new URL('../../docs/upgrading.md', import.meta.url), 'utf8');
+    const [, statements] = /## From 0\.2 to 0\.3.*?```sql(.*?)```/s.exec(guide)!;
+    const indexes = `select indexrelid, pg_get_indexdef(indexrelid) from pg_index where indrelid in ('durable_job'::regclass, 'durable_job_attempt'::regclass) order by 1`;
+    for (const sql of statements!.match(/^(alter|create) [^;]+/gm)!) await live.em.execute(sql);
+    const before = await live.em.execute(indexes);
+
+    await orm.migrator.up();
+
+    expect(await live.em.execute(indexes)).toEqual(before);
+    const generated = await createOrm('postgresql', jobEntities);
+    const [, , expected] = (await catalogOf(generated, 'postgresql').finally(() => dropOrm(generated))) as unknown[];
+    expect(((await catalogOf(orm, 'postgresql')) as unknown[])[2]).toEqual(expected);
   });
 
   test('with `allOrNothing: false`, a migration locks only the tables that it alters', async () => {

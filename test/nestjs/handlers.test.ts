@@ -121,6 +121,28 @@ test('a failure job is handled by a decorated method, with the injected EntityMa
   expect(await payments()).toContain('failed');
 });
 
+test("a decorated method and its schedule obey the definition's limit", async () => {
+  const sync = defineJob<{ shop: string }>()({ name: 'shop.sync', limit: { key: ({ shop }) => shop } });
+  class Shops {
+    sync(): void {}
+  }
+  decorate(Shops, 'sync', HandleJob(sync, { cron: '@yearly', payload: { shop: 'paused' } }));
+  const module = await shop.compile({ providers: [Shops] });
+  const jobs = module.get(Jobs);
+  const drain = () => testJobs(jobs).drain({ handlers: handlersOf(module) });
+  await jobs.limits.pause('paused');
+  await drain();
+
+  const scheduled = await jobs.recurring.runNow('declared:shop.sync');
+  await jobs.submit(sync.create({ shop: 'open' }));
+
+  expect(await drain()).toMatchObject({ succeeded: 1 });
+  expect(await jobs.get(scheduled!.id)).toMatchObject({ state: 'queued', limitKey: 'paused' });
+  await jobs.limits.resume('paused');
+  expect(await drain()).toMatchObject({ succeeded: 1 });
+  await jobs.recurring.remove('declared:shop.sync');
+});
+
 test('a request-scoped provider is created for each attempt, and its request is the job', async () => {
   class Receipts {
     static readonly made: Receipts[] = [];
