@@ -269,7 +269,7 @@ forEachDriver(driver => {
       { status: 'down', problem: 'not checked', active: [] },
     ]);
     // The first call sends no further statements.
-    expect(statements.filter(statement => statement.includes('max_running'))).toHaveLength(1);
+    expect(statements.filter(statement => statement.includes('name, paused, max_running'))).toHaveLength(1);
   });
 
   test('health is down for a closed ORM, and recovers when it is reopened', async () => {
