@@ -114,7 +114,7 @@ export function addMessages(orm: TestOrm, prefix: string, count: number, columns
   });
 }
 
-function insert(orm: TestOrm, table: string, count: number, columns: Columns): Promise<unknown> {
+export function insert(orm: TestOrm, table: string, count: number, columns: Columns): Promise<unknown> {
   return orm.em.fork().execute(
     `insert into ${table} (${Object.keys(columns).join(', ')})
      with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count})
