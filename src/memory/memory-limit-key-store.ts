@@ -86,12 +86,14 @@ export class MemoryLimitKeyStore implements LimitKeyStore {
     });
   }
 
-  async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Micros | null>> {
+  async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {
     const attempts = this.#newestAttempts();
 
-    return questions.map(({ key, n, after }) => {
-      const startedAt = attempts.get(key)?.[n - 1]?.startedAt ?? after;
-      return startedAt > after ? startedAt : null;
+    return questions.map(({ keys, n, after, until }) => {
+      const nthOf = (key: string) => {
+        return attempts.get(key)?.filter(({ startedAt }) => startedAt > after && startedAt <= until)[n - 1];
+      };
+      return new Map(keys.flatMap(key => nthOf(key) ?? []).map(({ limitKey, startedAt }) => [limitKey!, startedAt]));
     });
   }
 

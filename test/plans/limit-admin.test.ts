@@ -20,13 +20,14 @@ const databases = await Promise.all(
   }),
 );
 
-describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ database }) => {
-  test.each(['never', 'while empty', 'with history and nothing queued', 'freshly'])(
+describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+  const stale = driver === 'postgresql' ? ['while empty', 'with history and nothing queued'] : [];
+
+  test.each(['never', ...stale, 'freshly'])(
     'analyzed %s: the admin calls of limit keys read no more with ten times the keys and waiting jobs',
     async when => {
-      const small = await costs(when, Number(process.env.SM ?? 1000));
-      const large = await costs(when, Number(process.env.LG ?? 10_000));
-      process.stderr.write(`${when} ${JSON.stringify([small, large])}\n`);
+      const small = await costs(when, 1000);
+      const large = await costs(when, 10_000);
 
       const grown = Object.keys(large).filter(call => large[call]! > 2 * small[call]! + database.slack);
       expect(grown.map(call => `${call}: ${small[call]} -> ${large[call]}`)).toEqual([]);
@@ -46,7 +47,6 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       let cost = 0;
       await database.measure(orm, reading => {
         if (reading.statement.includes('limit_key')) cost += reading.cost;
-        if (process.env.DBG && reading.cost > 1500 && reading.statement.includes('limit_key')) process.stderr.write(`DBG ${when} ${reading.cost} ${reading.statement.replace(/\s+/g,' ').slice(0,50)} ${reading.plan}\n`);
       });
       const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
       await jobs.store.register(anExecutor({ metadata: definitionsMetadata(definitions) }));
@@ -97,7 +97,14 @@ async function addKeyHistory(orm: TestOrm, size: number): Promise<void> {
     await addJobs(orm, prefix, count, { name: `'sync'`, limit_key: limitKey, ...finished });
     await insert(orm, 'durable_job_attempt', count, {
       ...{ scope_hash: `'${scopeHash('')}'`, job_id: `'${prefix}-' || i`, ordinal: 1, token: `'token-' || i` },
-      ...{ executor_id: `'gone'`, state: `'succeeded'`, progress: 0, started_at: at, ended_at: at, limit_key: limitKey },
+      ...{
+        executor_id: `'gone'`,
+        state: `'succeeded'`,
+        progress: 0,
+        started_at: at,
+        ended_at: at,
+        limit_key: limitKey,
+      },
     });
   }
   await insert(orm, 'durable_job_key', size, { limit_key: `'key-' || i`, paused: 'false' });

@@ -2,9 +2,15 @@ import type { Clock } from '../../core/basics/clock.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { dateOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { LimitKeyStatus } from '../../core/contracts/limit-store.ts';
-import type { DefinedLimit, DueKey, KeyState, LimitKeyStore } from '../../core/contracts/queries/limit-queries.ts';
+import type {
+  DefinedLimit,
+  DueKey,
+  KeyState,
+  LimitKeyStore,
+  StartQuestion,
+} from '../../core/contracts/queries/limit-queries.ts';
 import { effectiveLimit, type Limit } from '../../core/job/limit.ts';
-import { keyCapacity, rateWindowStart, type KeyCapacity } from '../../core/stores/key-capacity.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../core/stores/key-capacity.ts';
 import { isConfigured } from '../../core/stores/limit-keys.ts';
 
 export const maxListed = 1000;
@@ -119,18 +125,32 @@ export class KeyReader {
       return { ...state, limit: effectiveLimit(defined.find(Boolean) ?? noLimit, state.settings) };
     });
 
-    const rated = limited.filter(({ limit, last }) => limit.rate !== null && last !== null);
-    const starts = await this.#inTime().nthNewestStarts(
-      rated.map(({ key, limit: { rate } }) => ({ key, n: rate!.max, after: now - 2 * microsOfMs(rate!.perMs) })),
-    );
+    const questionsByRate = new Map<string, StartQuestion>();
+    for (const { key, limit, last } of limited) {
+      if (limit.rate !== null && last !== null) {
+        const question = questionsByRate.get(rateIdOf(limit)) ?? { keys: [], ...startsOf(limit.rate, now) };
+        questionsByRate.set(rateIdOf(limit), { ...question, keys: [...question.keys, key] });
+      }
+    }
+    const answers = await this.#inTime().nthNewestStarts([...questionsByRate.values()]);
+    const starts = new Map([...questionsByRate.keys()].map((id, index) => [id, answers[index]!]));
 
-    return limited.map(state => readingOf(state, starts[rated.indexOf(state)] ?? null, now));
+    return limited.map(state => readingOf(state, starts.get(rateIdOf(state.limit))?.get(state.key) ?? null, now));
   }
 
   #inTime(): LimitKeyStore {
     this.#late?.throwIfAborted();
     return this.#store;
   }
+}
+
+function rateIdOf({ rate }: Limit): string {
+  return `${rate?.max}/${rate?.perMs}`;
+}
+
+/** Reaches back a second period, to find when a rate that is no longer used up allowed the next start. */
+function startsOf(rate: NonNullable<Limit['rate']>, now: Micros): Omit<StartQuestion, 'keys'> {
+  return { n: rate.max, after: rateWindowStart(rate, rateWindowStart(rate, now)), until: rateWindowEnd(rate, now) };
 }
 
 /** @param decisiveStartAt the `rate.max`-th newest start: the rate is used up while that is within the period */

@@ -36,7 +36,12 @@ export function keyCapacity({ concurrency, rate }: Limit, { running, starts, old
   };
 }
 
-/** Starts later than this count for the rate. There is no upper bound, because another process's clock may be ahead. */
+/** Starts later than this count for the rate. */
 export function rateWindowStart({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
   return now - microsOfMs(perMs);
+}
+
+/** Starts up to this time count, because another process's clock may be ahead. One that was far ahead mustn't block a key. */
+export function rateWindowEnd({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
+  return now + microsOfMs(Math.max(perMs, 60_000));
 }

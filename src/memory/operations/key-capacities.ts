@@ -2,7 +2,7 @@ import type { Micros } from '../../core/basics/time.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import { effectiveLimit, isRealKey, type Limit } from '../../core/job/limit.ts';
 import { holdingStates } from '../../core/job/states.ts';
-import { keyCapacity, rateWindowStart, type KeyLoad } from '../../core/stores/key-capacity.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyLoad } from '../../core/stores/key-capacity.ts';
 import { keyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
@@ -91,7 +91,7 @@ export class KeyCapacities {
 
     const starts = this.#database.starts
       .of(key)
-      .filter(startedAt => startedAt > rateWindowStart(rate, this.#now))
+      .filter(startedAt => startedAt > rateWindowStart(rate, this.#now) && startedAt <= rateWindowEnd(rate, this.#now))
       .sort((a, b) => b - a)
       .slice(0, rate.max);
     return { running, starts: starts.length, oldestStartAt: starts.at(-1) ?? null };

@@ -23,18 +23,24 @@ export function findKeys(t: Tables, { after, keys, configured, minRunning, start
       `,
     minRunning !== undefined &&
       sql`
-        select limit_key from (
+        select limit_key from ${firstRows(
+          examined,
+          sql`
           select j.limit_key from ${t.job} j where ${hasState('j.state', 'running')} and j.limit_key > ${after}
-          order by j.limit_key limit ${opaqueLimit(examined)}
-        ) as running
+          order by j.limit_key
+        `,
+        )} as running
         group by limit_key having count(*) >= ${minRunning}
       `,
     startedAfter !== undefined &&
       sql`
-        select limit_key from (
+        select limit_key from ${firstRows(
+          examined,
+          sql`
           select limit_key from ${t.attempt} where length(limit_key) > 0 and started_at > ${startedAfter}
-          order by started_at desc limit ${opaqueLimit(examined)}
-        ) as newest
+          order by started_at desc
+        `,
+        )} as newest
         where limit_key > ${after}
         group by limit_key order by count(*) desc, limit_key limit ${maxStartedKeys}
       `,
@@ -63,10 +69,13 @@ export function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit
 
       return [
         sql`
-          select ${lane}, limit_key, min(next_run_at) as first_due_at from (
+          select ${lane}, limit_key, min(next_run_at) as first_due_at from ${firstRows(
+            limit,
+            sql`
             select j.limit_key, j.next_run_at from ${inLane} and j.state = 'queued' and j.next_run_at <= ${now}
-            order by j.next_run_at limit ${opaqueLimit(limit)}
-          ) as oldest
+            order by j.next_run_at
+          `,
+          )} as oldest
           group by limit_key
         `,
         sql`
@@ -100,6 +109,14 @@ export function interruptedKeys(t: Tables, names: readonly string[], limit: numb
     order by limit_key
     limit ${limit}
   `;
+}
+
+/**
+ * The inner limit keeps the index scan under any statistics. The outer one keeps the estimated cost, which is otherwise
+ * a tenth of the table's, below the threshold of JIT compilation.
+ */
+function firstRows(count: number, ordered: Statement): Statement {
+  return sql`(select * from (${ordered} limit ${opaqueLimit(count)}) as scanned limit ${count})`;
 }
 
 /** Wraps each query, because SQLite allows `order by`, `limit` and `with` only for a whole union. */

@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeyChange } from '../../../core/contracts/queries/limit-queries.ts';
-import { Raw, list, sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The predicate of the index `durable_job_key_set`. */
@@ -41,23 +41,25 @@ export function pageOfKeys(t: Tables, after: string, limit: Statement): Statemen
 }
 
 /**
- * Deletes the rows of those keys that have neither settings nor a job that is unfinished or interrupted. Starts with a
+ * Deletes the rows of a page of keys that have neither settings nor a job that is unfinished or interrupted. Starts with a
  * CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
  *
  * @param lock skips the rows that a claim has locked, and rechecks the settings of the others
  */
-export function deleteUnusedKeys(t: Tables, keys: readonly string[], lock: Statement): Statement {
+export function deleteUnusedKeys(t: Tables, after: string, last: string, lock: Statement): Statement {
+  const isInPage = sql`limit_key > ${after} and limit_key <= ${last}`;
+
   return sql`
     with unused as materialized (
       select k.limit_key from ${t.limitKey} k
-      where k.limit_key in (${list(keys)}) and not ${isConfigured} and k.limit_key <> coalesce((
+      where ${isInPage} and not ${isConfigured} and k.limit_key <> coalesce((
         select j.limit_key from ${t.job} j
         where j.limit_key >= k.limit_key and (j.finished_at is null or j.state = 'interrupted')
         order by j.limit_key limit 1
       ), '')
       ${lock}
     )
-    delete from ${t.limitKey} where limit_key in (${list(keys)}) and limit_key in (select limit_key from unused)
+    delete from ${t.limitKey} where ${isInPage} and limit_key in (select limit_key from unused)
     returning limit_key
   `;
 }

@@ -8,8 +8,8 @@ import { unionOf } from './find-keys.ts';
 
 /**
  * One row for each key, with its settings, its oldest job and its newest attempt as JSON arrays. Scalar subqueries keep
- * each a lookup under any statistics. The oldest job is found with `>=`, which leaves the planner no order but that of
- * `durable_job_key_order`: with `=` it may walk all jobs by creation time.
+ * each a lookup under any statistics. Keys are compared with `>=`, so that only the key's index has the order: with `=`,
+ * PostgreSQL may walk all jobs by creation time, or scan a table of keys that was empty when it was analyzed.
  */
 export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): Statement {
   return sql`
@@ -17,7 +17,8 @@ export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): S
     select asked.limit_key,
       (
         select cast(${jsonArray}(k.paused, k.max_running, k.max_starts, k.period_ms, k.changed_by, k.updated_at) as text)
-        from ${t.limitKey} k where k.limit_key = asked.limit_key
+        from (select * from ${t.limitKey} k where k.limit_key >= asked.limit_key order by k.limit_key limit 1) as k
+        where k.limit_key = asked.limit_key
       ) as settings,
       (
         select count(*) from (
@@ -46,14 +47,17 @@ export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): S
   `;
 }
 
-/** A row for each question that has an answer; `question` is its position. Uses `durable_job_attempt_key`. */
+/** One row for each key, with a null `started_at` if it has no such start. Uses `durable_job_attempt_key`. */
 export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement {
   return unionOf(
-    questions.map(({ key, n, after }, index) => {
+    questions.map(({ keys, n, after, until }, index) => {
       return sql`
-        select cast(${index} as integer) as question, started_at from ${t.attempt}
-        where limit_key = ${key} and started_at > ${after}
-        order by started_at desc limit 1 offset ${opaqueLimit(n - 1)}
+        select cast(${index} as integer) as question, asked.column1 as limit_key, (
+          select a.started_at from ${t.attempt} a
+          where a.limit_key = asked.column1 and a.started_at > ${after} and a.started_at <= ${until}
+          order by a.started_at desc limit 1 offset ${n - 1}
+        ) as started_at
+        from (${values(keys.map(key => [key]))}) as asked
       `;
     }),
   );

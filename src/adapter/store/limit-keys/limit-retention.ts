@@ -38,7 +38,9 @@ export async function pruneLimitKeys(
 ): Promise<string | null> {
   const keys = (await read(pageOfKeys(tables, after, opaqueLimit(limit)))).map(row => row.limit_key as string);
   if (keys.length > 0) {
-    await write(deleteUnusedKeys(tables, keys, dialect.hasOneWriter ? sql`` : sql`for update of k skip locked`));
+    await write(
+      deleteUnusedKeys(tables, after, keys.at(-1)!, dialect.hasOneWriter ? sql`` : sql`for update of k skip locked`),
+    );
   }
 
   return keys.length < limit ? null : keys.at(-1)!;

@@ -70,12 +70,15 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     return keys.map(key => byKey.get(key)!);
   }
 
-  async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Micros | null>> {
+  async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {
     const { read, tables } = this.#reads;
     const rows = questions.length === 0 ? [] : await read(nthNewestStarts(tables, questions));
-    const starts = new Map(rows.map(row => [Number(row.question), Number(row.started_at)]));
+    const answers = questions.map(() => new Map<string, Micros>());
+    for (const row of rows.filter(({ started_at }) => started_at !== null)) {
+      answers[Number(row.question)]!.set(row.limit_key as string, Number(row.started_at));
+    }
 
-    return questions.map((_, index) => starts.get(index) ?? null);
+    return answers;
   }
 
   async dueKeys(isAsked: (lane: LaneName) => boolean): Promise<DueKey[]> {

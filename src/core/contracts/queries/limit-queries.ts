@@ -15,8 +15,8 @@ export interface LimitKeyStore {
   findKeys(search: KeySearch): Promise<string[]>;
   /** Returns one state for each key, in the same order. */
   states(keys: readonly string[]): Promise<KeyState[]>;
-  /** For each question, the time of the key's `n`-th newest start, if that is later than `after`. */
-  nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Micros | null>>;
+  /** For each question, by key: the time of the `n`-th newest start in the range, if there is one. */
+  nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>>;
   /** The keys with due jobs in the lanes of these definitions. A sample if there are hundreds, oldest jobs first. */
   dueKeys(isAsked: (lane: LaneName) => boolean): Promise<DueKey[]>;
   /** Counts the due jobs that are claimed before a queued job and have its key, lane and priority. */
@@ -68,9 +68,10 @@ export interface KeySettings extends LimitOverride {
 }
 
 export interface StartQuestion {
-  readonly key: string;
+  readonly keys: readonly string[];
   readonly n: number;
   readonly after: Micros;
+  readonly until: Micros;
 }
 
 export interface DueKey extends LaneName {
