@@ -23,8 +23,13 @@ export const syncStock = defineJob<{ warehouse: string }>()({
 });
 export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', retry: { base: '10m' } });
 export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.print', queue: 'printing' });
+export const importCatalog = defineJob<{ supplier: string }>()({
+  name: 'catalog.import',
+  queue: 'stock',
+  limit: { key: ({ supplier }) => `supplier:${supplier}`, concurrency: 1, rate: { max: 2, per: '1h' } },
+});
 
-export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice]; // prettier-ignore
+export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice, importCatalog]; // prettier-ignore
 
 /** `printInvoice` deliberately has no handler. */
 export function handlersOf(jobs: Jobs) {
@@ -34,6 +39,7 @@ export function handlersOf(jobs: Jobs) {
     jobs.handler(remindCustomer, () => wait(3)),
     jobs.handler(buildReport, () => wait(2000)),
     jobs.handler(syncStock, () => wait(1000)),
+    jobs.handler(importCatalog, () => wait(3)),
     jobs.handler(recountStock, () => wait(3)),
     jobs.handler(bookPickup, () => Promise.reject(new Error('The carrier answered 503 Service Unavailable'))),
     jobs.handler(exportOrders, async job => {

@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { jobMigrations } from '../../migrations/index.ts';
 import { jobEntities, Jobs, PermanentError, type Transport } from '../../src/index.ts';
 import { ShopClock } from './clock.ts';
-import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
+import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, importCatalog, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
 
 /** The number of orders in each five-minute period of the last three hours. */
 const earlierOrders = [2, 2, 3, 3, 4, 5, 5, 6, 5, 4, 4, 3, 3, 4, 5, 6, 7, 7, 6, 5, 5, 4, 4, 5, 6, 6, 5, 4, 4, 3, 3, 4, 5, 6, 5, 4]; // prettier-ignore
@@ -80,10 +80,12 @@ async function idle(jobs: Jobs): Promise<void> {
   }
 }
 
-/** Adds jobs that wait for a delay, a retry, a paused queue, a concurrency limit, another job or a missing handler. */
+/** Adds jobs that wait for a delay, a retry, a paused queue, a limit, another job or a missing handler. */
 async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   await jobs.queues.pause('reports', { actor: 'ben@example.org' });
   await jobs.queues.limit('exports', 1, { actor: 'ann@example.org' });
+  await jobs.limits.pause('supplier:globex', { actor: 'ben@example.org' });
+  await jobs.limits.set('supplier:initech', { concurrency: 3 }, { actor: 'ann@example.org' });
 
   const inThreeDays = new Date(clock.now() / 1000 + 3 * 86_400_000);
   const thisYear = exportOrders.create({ year: 2026 }, { id: 'export-2026' });
@@ -92,6 +94,8 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
     exportOrders.create({ year: 2025 }, { id: 'export-2025' }),
     buildReport.create({ month: '2026' }, { id: 'report-2026', after: [thisYear] }),
     ...['10', '11', '12'].map(month => buildReport.create({ month: `2026-${month}` }, { id: `report-2026-${month}` })),
+    ...[1, 2, 3].map(part => importCatalog.create({ supplier: 'acme' }, { id: `catalog-acme-${part}` })),
+    importCatalog.create({ supplier: 'globex' }, { id: 'catalog-globex' }),
     bookPickup.create({ orderId: '8' }, { id: 'order-8:pickup', metadata: { orderId: '8' } }),
     printInvoice.create({ orderId: '7' }, { id: 'order-7:invoice', metadata: { orderId: '7' } }),
     remindCustomer.create(

@@ -21,8 +21,9 @@ export async function run(argv: readonly string[], terminal: Terminal, connect: 
       stdout.line(packageVersion());
       return exitCodes.ok;
     }
+    // After `--`, `-h` is an argument, such as a limit key.
     const parsed = parse(
-      argv.map(arg => (arg === '-h' ? '--help' : arg)),
+      argv.map((arg, index) => (arg === '-h' && !argv.slice(0, index).includes('--') ? '--help' : arg)),
       commands,
     );
     const { command, values } = parsed;

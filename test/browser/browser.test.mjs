@@ -151,6 +151,27 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await page.getByText('The queue was resumed.').waitFor();
     await fits(page, 'the list of queues');
   });
+
+  flow('a limit key is looked up, overridden, paused and reset', async (page, open) => {
+    await open('page=limits');
+    await write(page.getByRole('textbox', { name: 'Limit key' }), `supplier:${index}`);
+    await page.keyboard.press('Enter');
+    await page.getByText('not full, paused or overridden').waitFor();
+
+    await press(page.locator('summary', { hasText: 'Set limits' }));
+    await write(page.getByLabel('Rate limit'), '40 per minute');
+    await press(page.getByRole('button', { name: 'Save limits' }));
+    await page.getByRole('cell', { name: '40/1m' }).first().waitFor();
+    await press(page.getByRole('button', { name: 'Pause' }));
+    await page.getByText('The key is paused.').waitFor();
+    await fits(page, 'the key');
+
+    await press(page.getByRole('button', { name: 'Resume' }));
+    await page.getByText('The key was resumed.').waitFor();
+    await press(page.locator('summary', { hasText: 'Set limits' }));
+    await press(page.getByRole('button', { name: 'Remove override' }));
+    await page.getByText('not full, paused or overridden').waitFor();
+  });
 });
 
 for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 360], ['dark', 360]]) {

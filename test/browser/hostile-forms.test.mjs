@@ -74,6 +74,20 @@ sendsBack('the name of a queue', async ({ page, open, jobs }) => {
   );
 });
 
+sendsBack('a limit key, also with line breaks', async ({ page, open, jobs }) => {
+  const limitKey = `../a\nb\r\u001b[2J👩‍💻${text.slice(0, 100)}.`;
+  await jobs.limits.set(limitKey, { concurrency: 1 });
+  await open('page=limits');
+  await Promise.all([page.waitForEvent('load'), page.locator('td a.id').click()]);
+
+  await send(page, 'Pause');
+
+  assert.deepEqual(
+    (await jobs.limits.list()).map(({ key, isPaused }) => [key, isPaused]),
+    [[limitKey, true]],
+  );
+});
+
 sendsBack('scope and id of a recurring job', async ({ page, open, own }) => {
   await own.recurring.upsert(id, { cron: '0 6 1 * *', job });
   await open('page=recurring');

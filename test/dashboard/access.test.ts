@@ -30,6 +30,7 @@ const addresses: Readonly<Record<PageName, Fields>> = {
   failed: {},
   messages: {},
   queues: {},
+  limits: {},
   recurring: {},
   executors: {},
   audit: {},
@@ -49,6 +50,10 @@ const needs: Readonly<Record<ActionName, { readonly permission: Permission; read
   'pause-queue': { permission: 'queues', form: { queue: 'exports' } },
   'resume-queue': { permission: 'queues', form: { queue: 'exports' } },
   'limit-queue': { permission: 'queues', form: { queue: 'exports', cap: '3' } },
+  'pause-key': { permission: 'queues', form: { key: '"shop:1"' } },
+  'resume-key': { permission: 'queues', form: { key: '"shop:1"' } },
+  'limit-key': { permission: 'queues', form: { key: '"shop:1"', concurrency: '3' } },
+  'clear-key': { permission: 'queues', form: { key: '"shop:1"' } },
   'resend-message': { permission: 'messages', form: { id: 'order-1:placed' } },
   'discard-message': { permission: 'messages', form: { id: 'order-1:placed' } },
   'replay-message': { permission: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
@@ -167,6 +172,12 @@ test('a running job cannot be retried', async () => {
 });
 
 async function rowsOf(): Promise<unknown> {
-  const tables = ['durable_job', 'durable_job_attempt', 'durable_job_dependency', 'durable_job_queue'];
+  const tables = [
+    'durable_job',
+    'durable_job_attempt',
+    'durable_job_dependency',
+    'durable_job_queue',
+    'durable_job_key',
+  ];
   return Promise.all(tables.map(table => on.orm.em.fork().execute(`select * from ${table}`)));
 }

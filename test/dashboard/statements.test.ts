@@ -13,8 +13,10 @@ forEachDriver(driver => {
 
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 20],
+    ['the overview', { page: 'overview' }, 22],
     ['queues', { page: 'queues' }, 7],
+    ['limit keys', { page: 'limits' }, 4],
+    ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
     ['executors', { page: 'executors' }, 3],
     ['all jobs', { page: 'jobs' }, 6],
     ['queued jobs', { page: 'jobs', view: 'waiting' }, driver === 'sqlite' ? 7 : 6],
@@ -24,7 +26,7 @@ forEachDriver(driver => {
     ['failed jobs', { page: 'jobs', view: 'failed' }, 6],
     ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 6],
     ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 4],
-    ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 10],
+    ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 11],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 4],
     ['a text search', { page: 'jobs', view: 'failed', text: 'route' }, 2],
     ['groups of failed jobs', { page: 'failed' }, 1],
@@ -84,7 +86,7 @@ forEachDriver(driver => {
   test('ten concurrent overviews cost as much as one', async () => {
     await openTenAtOnce('page=overview');
 
-    expect(statements.filter(text => text.includes('max_running'))).toHaveLength(1);
+    expect(statements.filter(text => text.includes('durable_job_queue'))).toHaveLength(1);
   });
 
   if (driver === 'postgresql') {
@@ -113,7 +115,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 16],
+    ['overview', 18],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));

@@ -5,6 +5,7 @@ import type { Command } from './command.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
 import { find } from './find.ts';
+import { limitCommands } from './limits.ts';
 import { list } from './list.ts';
 import { messageCommands } from './message-changes.ts';
 import { messages } from './messages.ts';
@@ -23,6 +24,7 @@ export const commands: readonly Command[] = [
   ...changes.map(commandFor),
   reschedule,
   ...queueCommands,
+  ...limitCommands,
   ...recurringCommands,
   messages,
   ...messageCommands,

@@ -74,7 +74,7 @@ const limit: Command = {
     const [queue, limitArg, ...others] = invocation.args;
     if (queue === undefined || limitArg === undefined || !/^([1-9]\d{0,8}|none)$/.test(limitArg)) {
       throw usageError(
-        `${limitArg === undefined ? 'Missing argument' : `Invalid limit "${limitArg}"`}. Specify a queue and a positive integer or \`none\`: limit reports 2. To run no jobs, use \`pause\`.`,
+        `${limitArg === undefined ? 'Missing argument' : `Invalid limit "${limitArg}"`}. Specify a queue and a positive integer or \`none\`: limit reports 2. To run no jobs, use \`pause\`. For a limit key, use \`limits set\`.`,
       );
     }
     rejectExtraArgs({ args: others });

@@ -5,6 +5,7 @@ import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily, JobSnapshot, W
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel } from '../output/database-label.ts';
+import { shellQuote } from '../output/shell-quote.ts';
 import { styled } from '../output/span.ts';
 import { formatDuration, formatTime } from '../output/format-time.ts';
 import type { Invocation, Command } from './command.ts';
@@ -27,8 +28,7 @@ export const show: Command = {
     const scoped = jobs.scope(scope);
     const stored = (await scoped.get(id, { payload: true }))!;
     const report: JobReport = {
-      ...masked(stored, await scoped.attempts(id)),
-      why: await scoped.whyWaiting(id),
+      ...masked(stored, await scoped.attempts(id), await scoped.whyWaiting(id)),
       family: graphWithoutErrors(await scoped.family(id, { limit: 20 })),
       audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries,
     };
@@ -60,10 +60,14 @@ function graphWithoutErrors({ jobs, ...others }: JobFamily): DependencyGraph {
 }
 
 /** Redacts secrets as the dashboard does, including where an error quotes them. */
-function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<JobReport, 'job' | 'attempts'> {
+function masked(
+  job: JobDetails,
+  attempts: readonly AttemptSnapshot[],
+  why: WhyWaiting,
+): Pick<JobReport, 'job' | 'attempts' | 'why'> {
   const { text: payload, hidden } = redacted(job.repairedPayload ?? job.payload, redact, job);
   const result = redactedResult(job, { text: payload, hidden }, redact);
-  const { failure, dedupe } = job;
+  const { failure, dedupe, limitKey } = job;
   const mask = (text: string | null | undefined) => {
     return text ? withoutSecrets(text, { redact }, hidden.values()) : null;
   };
@@ -78,13 +82,19 @@ function masked(job: JobDetails, attempts: readonly AttemptSnapshot[]): Pick<Job
       ...(result !== null && { result }),
       ...(failure !== undefined && { failure: { ...failure, message: mask(failure.message) } }),
       ...(dedupe !== undefined && { dedupe: { ...dedupe, key: mask(dedupe.key) ?? '' } }),
+      ...(limitKey !== undefined && { limitKey: mask(limitKey) ?? '' }),
     },
     attempts: attempts.map(attempt => ({
       ...attempt,
       error: mask(attempt.error),
       errorMessage: mask(attempt.errorMessage),
     })),
+    why: 'key' in why ? withKey(why, mask(why.key) ?? '') : why,
   };
+}
+
+function withKey(why: Extract<WhyWaiting, { key: string }>, key: string): WhyWaiting {
+  return { ...why, key, text: why.text.replaceAll(why.key, () => key) };
 }
 
 /** A payload whose indented JSON would exceed this many characters is printed as it is stored. */
@@ -152,11 +162,12 @@ function printFailure({ stdout }: Invocation, { failure }: JobDetails): void {
 }
 
 function printMetadata({ stdout }: Invocation, job: JobDetails): void {
-  const { metadata, uniqueKey, dedupe, recurringId, resultRef } = job;
+  const { metadata, uniqueKey, dedupe, limitKey, recurringId, resultRef } = job;
   const labels = Object.entries({
     ...metadata,
     ...(uniqueKey !== null && { 'unique key': uniqueKey }),
     ...(dedupe !== undefined && { 'dedupe key': `${dedupe.key} (while ${dedupe.while})` }),
+    ...(limitKey !== undefined && { 'limit key': shellQuote(limitKey) }),
     ...(recurringId !== null && { 'recurring job': recurringId }),
     ...(resultRef !== null && { result: resultRef }),
   });
@@ -185,12 +196,16 @@ function printDependencies({ stdout }: Invocation, { jobs, edges }: DependencyGr
 const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `jobs.queues.resume()`', 'use `resume`'],
   ['with `jobs.queues.limit()`', 'with `limit`'],
+  ['call `jobs.limits.resume()`', 'use `limits resume`'],
+  ['call `jobs.limits.set()`', 'use `limits set`'],
+  ['`jobs.limits.set()`', '`limits set`'],
   ['call `runNow()`', 'use `run-now`'],
   ['call `resurrect()`', 'use `resurrect`'],
   ['call `markSucceeded()`', 'use `mark-succeeded`'],
   ['call `retry()`', 'use `retry`'],
   ['`markSucceeded()`', '`mark-succeeded`'],
   ['`retry()`', '`retry`'],
+  ['`purge()`', '`purge`'],
 ];
 
 /** Replaces the method names in `whyWaiting().text` with CLI command names. */

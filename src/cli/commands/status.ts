@@ -2,7 +2,7 @@ import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
-import { formatCount } from '../output/format-count.ts';
+import { formatCount, formatNumber } from '../output/format-count.ts';
 import { databaseLabel } from '../output/database-label.ts';
 import type { Cell } from '../output/printer.ts';
 import { shellQuote } from '../output/shell-quote.ts';
@@ -82,13 +82,16 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return problem.lanes.map(unservedFinding);
     case 'recurring_overdue':
       return [[`A recurring job is ${formatDuration(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
-    case 'key_blocked':
-      return [[`An interrupted job holds the ordered key ${problem.key}`, problem.id, '']];
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;
       const detail = code === 'queue_stalled' ? 'its executors are idle' : '';
       return [[`Queue ${queue} is ${formatDuration(lagMs)} behind`, detail, `→ list --queue ${shellQuote(queue)}`]];
+    }
+    case 'key_blocked': {
+      const { key, scope, id } = problem;
+      const show = `→ show ${shellQuote(id)}${scope === '' ? '' : ` --scope ${shellQuote(scope)}`}`;
+      return [['An interrupted job blocks an ordered key', shellQuote(key), show]];
     }
     case 'jobs_failed':
       return failedFindings(problem.groups, problem.isMore, now);
@@ -145,7 +148,8 @@ function atLeast(count: string, isMore: boolean): string {
   return isMore ? `at least ${count}` : count;
 }
 
-function printStatus(invocation: Invocation, { problems, executors }: Overview, queues: readonly QueueSummary[]): void {
+function printStatus(invocation: Invocation, overview: Overview, queues: readonly QueueSummary[]): void {
+  const { problems, executors, limitKeys } = overview;
   const { stdout, terminal } = invocation;
   const now = terminal.now();
   const findings = problems.flatMap(problem => findingsOf(problem, now));
@@ -165,5 +169,9 @@ function printStatus(invocation: Invocation, { problems, executors }: Overview, 
     );
   } else if (findings.length === 0) {
     stdout.line('No problems. No jobs are waiting.');
+  }
+  if (limitKeys !== undefined) {
+    const { full, paused, isMore } = limitKeys;
+    stdout.line(`Limit keys: ${atLeast(formatNumber(full), isMore)} full, ${formatNumber(paused)} paused  → limits`);
   }
 }

@@ -49,4 +49,7 @@ export const commandSuggestions: Readonly<Record<string, string>> = {
   inbox: 'messages',
   concurrency: 'limit',
   queue: 'queues',
+  keys: 'limits',
+  'rate-limit': 'limits set',
+  throttle: 'limits set',
 };

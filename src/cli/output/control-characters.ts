@@ -2,7 +2,7 @@
  * Control characters, including bidirectional and invisible ones, and lone surrogates. A stored string may contain any
  * of them, and a terminal would interpret them.
  */
-const controlCharacters = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
+export const controlCharacters = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /** Escapes control characters (`\u001b`), so that an untrusted string prints safely on one line. */

@@ -84,7 +84,7 @@ function keyText(found: KeyReason, job: JobSnapshot): string {
       const holder = `"${id}" (${state})${scope === job.scope ? '' : ` of the scope "${scope}"`}`;
       const advice =
         state === 'interrupted'
-          ? 'Resolve that job with `retry()`, `markSucceeded()` or `cancel()`.'
+          ? 'Resolve that job with `retry()`, `markSucceeded()` or `purge()`.'
           : 'This one starts when all earlier jobs of the key have finished.';
       return `${key} is ordered, and the earlier job ${holder} holds it. ${advice}`;
     }

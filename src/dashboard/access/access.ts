@@ -15,12 +15,12 @@ export interface DashboardAccess {
   readonly actor: string;
   /**
    * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair`
-   * covers editing a job's payload, queue and priority; `retry` also covers "Run now".
+   * covers editing a job's payload, queue and priority; `retry` also covers "Run now", and `queues` limit keys.
    */
   readonly may: 'read' | 'act' | readonly Permission[];
   /**
-   * The scopes (such as tenants) whose jobs the user can access. Queues, executors and messages have no scope, so they
-   * require `'all'`.
+   * The scopes (such as tenants) whose jobs the user can access. Queues, limit keys, executors and messages have no
+   * scope, so they require `'all'`.
    */
   readonly scopes: 'all' | readonly string[];
   /** Hidden fields added to every form, such as your application's CSRF token. @default none */

@@ -11,6 +11,7 @@ import type {
   JobKey,
   JobPage,
   JobSnapshot,
+  LimitControl,
   OutboxControl,
   PageOptions,
   QueueControl,
@@ -26,6 +27,8 @@ export interface DashboardJobs {
   readonly admin: Admin;
   readonly deadLetters: DeadLetters;
   readonly inbox: InboxControl;
+  /** Without it, the Limits page is unavailable. */
+  readonly limits?: LimitControl;
   readonly outbox: OutboxControl;
   readonly queues: QueueControl;
   health(options?: HealthOptions): Promise<Health>;
@@ -69,6 +72,20 @@ export class AuthorizedJobs {
     }
 
     return this.#jobs;
+  }
+
+  /**
+   * The API for limit keys, which all scopes share.
+   *
+   * @throws ForbiddenError if the user may see only some scopes
+   */
+  limits(): LimitControl {
+    const { limits } = this.allScopes();
+    if (limits === undefined) {
+      throw new NotFoundError('The `jobs` option of this dashboard has no `limits`. Pass the `Jobs` instance.');
+    }
+
+    return limits;
   }
 
   /** @param scope null: all scopes */

@@ -1,6 +1,7 @@
 import type { ActionName } from '../access/rules.ts';
 import type { Action } from './action.ts';
 import { bulkCancel, bulkPurge, bulkRetry } from './bulk.ts';
+import { clearKey, limitKey, pauseKey, resumeKey } from './limits.ts';
 import { discardMessage, replayMessage, resendMessage } from './messages.ts';
 import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
 import { pauseRecurring, resumeRecurring, runRecurring } from './recurring.ts';
@@ -20,6 +21,10 @@ export const actions: Readonly<Record<ActionName, Action>> = {
   'pause-queue': pauseQueue,
   'resume-queue': resumeQueue,
   'limit-queue': limitQueue,
+  'pause-key': pauseKey,
+  'resume-key': resumeKey,
+  'limit-key': limitKey,
+  'clear-key': clearKey,
   'resend-message': resendMessage,
   'discard-message': discardMessage,
   'replay-message': replayMessage,

@@ -6,6 +6,7 @@ import { executorsPage } from './executors.ts';
 import { failedPage } from './failed.ts';
 import { jobPage } from './job.ts';
 import { jobsPage } from './jobs.ts';
+import { limitsPage } from './limits.ts';
 import { messagesPage } from './messages.ts';
 import { overviewPage } from './overview.ts';
 import type { Page } from './page.ts';
@@ -21,6 +22,7 @@ export const pages: Readonly<Record<PageName, Page>> = {
   bulk: bulkPage,
   failed: failedPage,
   queues: queuesPage,
+  limits: limitsPage,
   recurring: recurringPage,
   messages: messagesPage,
   executors: executorsPage,

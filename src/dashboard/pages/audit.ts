@@ -1,9 +1,11 @@
 import { auditActions, type AuditAction, type AuditEntry, type AuditFilter } from '../../index.ts';
+import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { auditLabels } from '../components/audit-labels.ts';
 import { empty } from '../components/empty-state.ts';
 import { field } from '../components/form.ts';
+import { limitKey } from '../components/limit-key.ts';
 import { table } from '../components/table.ts';
 import { time } from '../components/time.ts';
 import { jobAuditActions } from '../access/authorized-jobs.ts';
@@ -12,7 +14,7 @@ import type { Page } from './page.ts';
 export const auditPage: Page = {
   menu: 'Audit log',
   description: 'Operator actions, newest first',
-  show: async ({ query, authorized }) => {
+  show: async ({ query, authorized, access }) => {
     const cursor = query.get('cursor');
     const { entries, next, searchedTo } = await authorized
       .allScopes()
@@ -21,7 +23,7 @@ export const auditPage: Page = {
     return {
       title: 'Audit log',
       body: html`${filterForm(query)}
-        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries)}</div>
+        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries, access)}</div>
         <nav class="pager row" aria-label="Earlier entries">
           ${searchedTo !== null && html`<span>Searched back to ${time(searchedTo)}</span>`}
           ${next !== null && html`<a class="button" href="${linkWith(query, { cursor: next })}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
@@ -54,12 +56,12 @@ function filterForm(query: URLSearchParams): Html {
         ${auditActions.map(action => html`<option value="${action}" ${query.get('did') === action && html`selected`}>${auditLabels[action]}</option>`)}
       </select>`,
     })}
-    ${field({ label: 'Job, queue or message', input: input('target') })}
+    ${field({ label: 'Job, queue, key or message', input: input('target') })}
     <button class="button">Apply</button>
   </form>`; // prettier-ignore
 }
 
-function tableOf(entries: readonly AuditEntry[]): Html {
+function tableOf(entries: readonly AuditEntry[], access: Access): Html {
   return table({
     caption: 'Audit entries, newest first',
     rows: entries,
@@ -67,17 +69,22 @@ function tableOf(entries: readonly AuditEntry[]): Html {
       { label: 'Time', kind: 'small', cell: ({ at }) => time(at) },
       { label: 'Actor', kind: 'main', cell: ({ actor }) => untrustedText(actor) },
       { label: 'Action', kind: 'small', cell: ({ action }) => auditLabels[action] },
-      { label: 'Target', kind: 'wide', cell: targetOf },
+      { label: 'Target', kind: 'wide', cell: entry => targetOf(entry, access) },
       { label: 'Result', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
     ],
   }); // prettier-ignore
 }
 
-function targetOf({ id, scope, target, action, details }: AuditEntry): Content {
+const keyActions: readonly AuditAction[] = ['limit_key', 'pause_key', 'resume_key'];
+
+function targetOf({ id, scope, target, action, details }: AuditEntry, access: Access): Content {
   const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`); // prettier-ignore
   const more = about.length > 0 && html`<span class="sub cut">${untrustedText(about.join(', '))}</span>`;
   if (target === null) {
     return html`<a href="${linkTo({ page: 'audit', call: id })}">bulk action</a>${more}`;
+  }
+  if (keyActions.includes(action)) {
+    return html`${limitKey(target, access)}${more}`;
   }
 
   const isJob = scope !== null && jobAuditActions.includes(action);

@@ -49,7 +49,7 @@ export const jobPage: Page = {
         <div class="stack">
           <section class="card" data-live="state" aria-label="State">
             <p class="now">${stateBadge(state)} <span class="quiet">${timestampText(job, now)}</span></p>
-            <p>${stateExplanation(why, job, family, context)}</p>
+            <p>${stateExplanation(why, job, family, context, redactText)}</p>
             ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
@@ -63,7 +63,7 @@ export const jobPage: Page = {
           <div data-live="done">${audit.length > 0 && auditCard(audit, renderRedacted)}</div>
         </div>
         <aside class="card" data-live="facts" aria-label="Details">
-          ${jobProperties(job, executor, options, renderRedacted)} ${unavailableActions(access, job, family)}
+          ${jobProperties(job, executor, context, redactText)} ${unavailableActions(access, job, family)}
         </aside>
       </div>`,
     };

@@ -59,16 +59,18 @@ function alertsForProblem(
       const text = html`Recurring job ${untrustedText(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
       return [alert('bad', text, linkTo({ page: 'recurring' }))];
     }
-    case 'key_blocked': {
-      const text = html`An interrupted job holds the ordered key ${untrustedText(problem.key)}.`;
-      return [alert('bad', text, linkTo({ page: 'job', scope: problem.scope, id: problem.id }))];
-    }
     case 'queue_late':
     case 'queue_stalled': {
       const { code, queue, lagMs } = problem;
       const reason = code === 'queue_stalled' && ', and its executors are idle';
       const text = html`Queue ${untrustedText(queue)} is ${duration(lagMs)} behind${reason}.`;
       return [alert('warn', text, linkTo({ page: 'jobs', view: 'waiting', queue }))];
+    }
+    case 'key_blocked': {
+      const { key, scope, id } = problem;
+      const text = html`Ordered key ${untrustedText(key)} is blocked by the interrupted job ${untrustedText(id)}.
+        <span class="sub">Its later jobs wait until you retry that job, mark it as succeeded or delete it.</span>`;
+      return [alert('bad', text, linkTo({ page: 'job', scope, id }))];
     }
     case 'jobs_failed':
       return deadLetterAlerts(problem.groups, problem.isMore, options, now);

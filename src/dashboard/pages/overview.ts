@@ -1,3 +1,4 @@
+import type { Overview } from '../../index.ts';
 import { alertsFor, type Alert } from './overview-alerts.ts';
 import { html, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
@@ -42,7 +43,7 @@ export const overviewPage: Page = {
           ${
             rows !== null &&
             html`<h2 class="over">Queues</h2>
-              ${queuesOf(context, rows)}`
+              ${queuesOf(context, rows)} ${overview.limitKeys && limitKeysOf(overview.limitKeys)}`
           }
         </section>
       </div>`,
@@ -73,6 +74,11 @@ function queuesOf(context: Context, rows: readonly QueueRow[]): Html {
       Showing the queues with the most due jobs.
       <a href="${linkTo({ page: 'queues' })}">All ${numberText(rows.length)} queues</a>
     </p>`;
+}
+
+function limitKeysOf({ full, paused, isMore }: NonNullable<Overview['limitKeys']>): Html {
+  const counts = `${isMore ? 'at least ' : ''}${numberText(full)} full, ${numberText(paused)} paused`;
+  return html`<p class="pager"><a href="${linkTo({ page: 'limits' })}">Limit keys: ${counts}</a></p>`;
 }
 
 function listOf(alerts: readonly Alert[]): Html {

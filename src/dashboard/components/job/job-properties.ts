@@ -1,9 +1,9 @@
 import type { Dedupe, ExecutorSnapshot, JobDetails } from '../../../index.ts';
 import { html, untrustedText, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
-import type { CheckedOptions } from '../../options.ts';
+import type { Context } from '../../pages/page.ts';
+import { limitKey } from '../limit-key.ts';
 import { propertyList } from '../property-list.ts';
-import type { RenderRedacted } from './job-cards.ts';
 import { duration, time } from '../time.ts';
 
 /**
@@ -14,9 +14,10 @@ import { duration, time } from '../time.ts';
 export function jobProperties(
   job: JobDetails,
   executor: ExecutorSnapshot | undefined,
-  options: CheckedOptions,
-  renderRedacted: RenderRedacted,
+  { options, access }: Context,
+  redact: (text: string) => string,
 ): Html {
+  const renderRedacted = (text: string) => untrustedText(redact(text));
   const { scope, name, version, queue, recurringId, dedupe } = job;
   const labels = Object.entries(job.metadata);
   const links = options.links(job).filter(({ href }) => /^(https?:|[^:]*$|[/?#.])/i.test(href.trim()));
@@ -36,6 +37,7 @@ export function jobProperties(
       ['Recurring job', recurringId && html`<a href="${linkTo({ page: 'jobs', recurring: recurringId })}">${untrustedText(recurringId)}</a>`],
       ['Unique key', job.uniqueKey && renderRedacted(job.uniqueKey)],
       ['Dedupe key', dedupe && html`${renderRedacted(dedupe.key)} <span class="quiet">${dedupeText(dedupe)}</span>`],
+      ['Limit key', job.limitKey && limitKey(job.limitKey, access, redact)],
       ['Result', job.resultRef && renderRedacted(job.resultRef)],
       ['Executor', executor === undefined ? job.executorId && untrustedText(job.executorId) : html`${untrustedText(executor.name)} <span class="quiet">on ${untrustedText(executor.host)}</span>`],
       ['Timeout', job.timeoutMs !== null && duration(job.timeoutMs)],

@@ -1,3 +1,4 @@
+import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
 import { deadParents } from '../../queries/dead-parents.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
@@ -5,18 +6,22 @@ import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { reasonText } from './job-summary.ts';
 import { stateBadge } from '../badge.ts';
+import { limitKey } from '../limit-key.ts';
+import { numberText } from '../number.ts';
 import { age } from '../time.ts';
 
 /**
  * Explains why a job isn't running and how to fix that, with links to the relevant pages.
  *
  * @param found the result of `whyWaiting()`; null unless the job is queued or awaiting its parents
+ * @param redact masks the payload's secrets, from which a limit key may be made
  */
 export function stateExplanation(
   found: WhyWaiting | null,
   job: JobDetails,
   family: JobFamily,
   { access, now }: Context,
+  redact: (text: string) => string,
 ): Content {
   const queue = access.mayOpen('queues')
     ? html`<a href="${linkTo({ page: 'queues' })}">${untrustedText(job.queue)}</a>`
@@ -41,21 +46,35 @@ export function stateExplanation(
       paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'key_paused':
+      return html`Limit key ${limitKey(found.key, access, redact)} was
+      paused${found.changedBy !== null && access.mayOpen('limits') && html` by ${untrustedText(found.changedBy)}`}
+      ${age(found.changedAt, now)}.`;
     case 'key_ordered':
+      return html`Jobs with limit key ${limitKey(found.key, access, redact)} run in order. This one waits for
+      ${access.maySee(found.holder.scope) ? holderLink(found.holder) : 'an earlier job'}.`;
     case 'key_concurrency':
+      return html`Limit key ${limitKey(found.key, access, redact)} has reached its concurrency limit:
+      ${numberText(found.running)} of ${numberText(found.concurrency)} running.`;
     case 'key_rate':
-      return 'The limits of its key hold the job back.';
+      return html`Limit key ${limitKey(found.key, access, redact)} has reached its rate limit of
+      ${formatRate(found.rate)}. Its next job can start ${age(found.nextStartAt, now)}.`;
     case 'cap_reached':
       return html`Queue ${queue} has reached its concurrency limit: ${found.running} of ${found.maxRunning} running.`;
     case 'others_first':
       return html`${found.isMore && 'More than '}${found.count.toLocaleString('en')} due
-      ${found.count === 1 ? 'job is' : 'jobs are'} ahead of this one.`;
+      ${found.count === 1 ? 'job is' : 'jobs are'} ahead of this
+      one${job.limitKey !== undefined && ', and its limit key takes turns with the others'}.`;
     case 'executors_busy':
-      return 'The job is next in line, but all executors that handle it are at full capacity.';
+      return `The job is next in line${job.limitKey === undefined ? '' : ' for its limit key'}, but all executors that handle it are at full capacity.`;
     case 'not_served':
     case 'about_to_start':
       return untrustedText(found.text.replaceAll('`', ''));
   }
+}
+
+function holderLink({ scope, id, state }: Pick<JobDetails, 'scope' | 'id' | 'state'>): Content {
+  return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
+    (${stateBadge(state)})`;
 }
 
 /**

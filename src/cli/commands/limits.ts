@@ -1,0 +1,193 @@
+import { formatRate, parseCount, parseRate } from '../../core/input/parse-limit.ts';
+import type { LimitKeyStatus } from '../../index.ts';
+import { exitCodes, usageError } from '../cli-error.ts';
+import type { OptionValues } from '../options/option.ts';
+import { databaseLabel } from '../output/database-label.ts';
+import { formatCount, formatNumber } from '../output/format-count.ts';
+import { shellQuote } from '../output/shell-quote.ts';
+import { styled } from '../output/span.ts';
+import type { Command, Invocation } from './command.ts';
+import { confirm } from './confirm.ts';
+import { printLimitKeys } from './limit-table.ts';
+import { rejectExtraArgs, singleArg } from './positional-args.ts';
+
+const pageSize = 100;
+
+const list: Command = {
+  name: 'limits',
+  summary: `Lists the limit keys that are full, paused or overridden, ${pageSize} at a time.`,
+  options: { after: { value: 'KEY', summary: 'Continues the list after this key.' } },
+  examples: ['limits'],
+  isReadOnly: true,
+  run: async invocation => {
+    rejectExtraArgs(
+      invocation,
+      'For one key, use `limits show`, `set`, `clear`, `pause` or `resume`. For a queue, use `limit`.',
+    );
+    const { jobs, values, stdout, isJson, terminal } = invocation;
+    const after = values.text('after');
+    const found = await jobs.limits.list({ limit: pageSize + 1, ...(after !== undefined && { after }) });
+    const limits = found.slice(0, pageSize);
+    const next = found.length > pageSize ? limits.at(-1)!.key : null;
+    if (isJson) {
+      stdout.json({ limits, next });
+      return exitCodes.ok;
+    }
+
+    const count = formatCount(limits.length, 'key', next !== null);
+    stdout.line(databaseLabel(invocation), ` · ${count} full, paused or overridden`);
+    printLimitKeys(stdout, limits, terminal.now());
+    if (next !== null) {
+      stdout.line(styled('dim', `Next page: limits --after=${shellQuote(next)}`));
+    }
+    return exitCodes.ok;
+  },
+};
+
+const show: Command = {
+  name: 'limits show',
+  args: 'KEY',
+  summary: 'Shows the limits and the running jobs of any limit key.',
+  options: {},
+  examples: ['limits show shopify:42'],
+  isReadOnly: true,
+  run: async invocation => {
+    const { stdout, isJson, terminal } = invocation;
+    const status = await statusOfArg(invocation);
+    if (isJson) {
+      stdout.json(status);
+    } else {
+      stdout.line(databaseLabel(invocation));
+      printLimitKeys(stdout, [status], terminal.now());
+    }
+    return exitCodes.ok;
+  },
+};
+
+const set: Command = {
+  name: 'limits set',
+  args: 'KEY',
+  summary: 'Overrides the concurrency or rate limit of a limit key. The other one stays as it is.',
+  options: {
+    concurrency: { value: 'N', summary: "The maximum number of running jobs. `default` restores the definition's." },
+    rate: { value: 'N/PERIOD', summary: "The maximum starts per period: 40/1m. `default` restores the definition's." },
+  },
+  examples: ['limits set shopify:42 --concurrency 5 --rate 40/1m', 'limits set shopify:42 --rate default'],
+  isReadOnly: false,
+  run: async invocation => {
+    const given = overrideIn(invocation.values);
+    const before = await statusOfArg(invocation);
+    if (before.limit.ordered && typeof given.concurrency === 'number') {
+      invocation.stderr.line(styled('yellow', '! '), 'Ordered jobs run one at a time, whatever the concurrency limit.');
+    }
+
+    return setOverride(invocation, before, { concurrency: null, rate: null, ...before.override, ...given });
+  },
+};
+
+const clear: Command = {
+  name: 'limits clear',
+  args: 'KEY',
+  summary: "Removes the override of a limit key, so that the definition's limits apply. A paused key stays paused.",
+  options: {},
+  examples: ['limits clear shopify:42'],
+  isReadOnly: false,
+  run: async invocation => setOverride(invocation, await statusOfArg(invocation), { concurrency: null, rate: null }),
+};
+
+const pause = pauseCommand('pause', 'paused', 'Pauses a limit key. Running jobs continue, but no new ones start.');
+const resume = pauseCommand('resume', 'resumed', 'Resumes a paused limit key.');
+
+export const limitCommands: readonly Command[] = [list, show, set, clear, pause, resume];
+
+function pauseCommand(verb: 'pause' | 'resume', participle: string, summary: string): Command {
+  return {
+    name: `limits ${verb}`,
+    args: 'KEY',
+    summary,
+    options: {},
+    examples: [`limits ${verb} shopify:42`],
+    isReadOnly: false,
+    run: async invocation => {
+      const before = await statusOfArg(invocation);
+      return changeKey(invocation, before, `would be ${participle}`, `is ${participle}`, options =>
+        invocation.jobs.limits[verb](before.key, options),
+      );
+    },
+  };
+}
+
+async function statusOfArg(invocation: Invocation): Promise<LimitKeyStatus> {
+  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')] });
+  return status!;
+}
+
+type Override = NonNullable<LimitKeyStatus['override']>;
+
+/** The limits that the options name. Null stands for `default`. @throws CliError */
+function overrideIn(values: OptionValues): Partial<Override> {
+  const concurrency = limitIn(values, 'concurrency', parseCount, 'a positive integer');
+  const rate = limitIn(values, 'rate', parseRate, 'a number of starts and a period, such as 40/1m');
+  if (concurrency === undefined && rate === undefined) {
+    throw usageError('Missing option. Specify --concurrency, --rate or both: limits set shopify:42 --rate 40/1m');
+  }
+
+  return { ...(concurrency !== undefined && { concurrency }), ...(rate !== undefined && { rate }) };
+}
+
+function limitIn<T>(values: OptionValues, name: string, parse: (text: string) => T | null, rule: string) {
+  const text = values.text(name);
+  if (text === undefined) {
+    return undefined;
+  }
+
+  const value = parse(text);
+  if (value === null && text.trim().toLowerCase() !== 'default') {
+    throw usageError(
+      `Invalid --${name} "${text}". Use ${rule}, or \`default\` for the definition's limit. To run no jobs, use \`limits pause\`.`,
+    );
+  }
+  return value;
+}
+
+function setOverride(invocation: Invocation, before: LimitKeyStatus, { concurrency, rate }: Override) {
+  const parts = [
+    ...(concurrency === null ? [] : [`a concurrency limit of ${formatNumber(concurrency)}`]),
+    ...(rate === null ? [] : [`a rate limit of ${formatRate(rate)}`]),
+  ];
+  const what = parts.join(' and ') || 'the limits of its definition';
+  const override = {
+    ...(concurrency !== null && { concurrency }),
+    ...(rate !== null && { rate: { max: rate.max, per: rate.perMs } }),
+  };
+
+  return changeKey(invocation, before, `would have ${what}`, `has ${what}`, options =>
+    invocation.jobs.limits.set(before.key, parts.length === 0 ? null : override, options),
+  );
+}
+
+/** Changes a key's settings: prints a preview, asks for confirmation, applies the change and prints the result. */
+async function changeKey(
+  invocation: Invocation,
+  before: LimitKeyStatus,
+  previewText: string,
+  doneText: string,
+  change: (options: { readonly actor: string }) => Promise<LimitKeyStatus>,
+) {
+  const { stdout, stderr, isJson, terminal } = invocation;
+  const key = shellQuote(before.key);
+  (isJson ? stderr : stdout).line(databaseLabel(invocation), `: limit key ${key} ${previewText}.`);
+  if (before.running === 0 && before.full === null && !before.isPaused && before.override === null) {
+    stderr.line(styled('yellow', '! '), 'This key has no running jobs and no settings. Check its spelling.');
+  }
+  await confirm(invocation, 'settings');
+
+  const status = await change({ actor: terminal.actor });
+  if (isJson) {
+    stdout.json(status);
+  } else {
+    stdout.line(styled('green', '✓ '), `${key} ${doneText}. ${formatNumber(status.running)} running.`);
+  }
+
+  return exitCodes.ok;
+}

@@ -1,0 +1,45 @@
+import { parseDuration } from './parse-duration.ts';
+
+interface Rate {
+  readonly max: number;
+  readonly perMs: number;
+}
+
+/**
+ * Parses a positive integer. Separators are rejected, because `1,500` and `1.500` depend on the locale.
+ *
+ * @returns null if the string isn't one
+ */
+export function parseCount(text: string): number | null {
+  const count = /^\d+$/.test(text.trim()) ? Number(text) : 0;
+  return count > 0 && Number.isSafeInteger(count) ? count : null;
+}
+
+/**
+ * Parses a number of starts and a period, such as `40/1m`, `40/min` or `40 per 10 seconds`.
+ *
+ * @returns null if the string isn't a rate
+ */
+export function parseRate(text: string): Rate | null {
+  const [count = '', period = '', ...others] = text.split(/\/|\sper\s/i).map(part => part.trim());
+  const max = parseCount(count);
+  const perMs = parseDuration(/^[a-z]+$/i.test(period) ? `1${period}` : period);
+  // 1.1s is 1100.0000000000002 ms.
+  const rounded = Math.round(perMs);
+  const isWholeMs = Number.isSafeInteger(rounded) && rounded > 0 && Math.abs(perMs - rounded) < 1e-6;
+
+  return max !== null && isWholeMs && others.length === 0 ? { max, perMs: rounded } : null;
+}
+
+const units = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1000],
+] as const;
+
+/** Formats a rate without rounding, so that `parseRate()` reads it back: `40/1m`, `5/90s`. */
+export function formatRate({ max, perMs }: Rate): string {
+  const [unit, unitMs] = units.find(([, unitMs]) => perMs % unitMs === 0) ?? ['ms', 1];
+  return `${max}/${perMs / unitMs}${unit}`;
+}

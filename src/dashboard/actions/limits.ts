@@ -1,0 +1,85 @@
+import { parseCount, parseRate } from '../../core/input/parse-limit.ts';
+import type { LimitControl } from '../../index.ts';
+import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+import type { ActionName } from '../access/rules.ts';
+import { successNotice, type Action } from './action.ts';
+
+export const pauseKey = keyAction(
+  'pause-key',
+  'The key is paused. Running jobs continue, but no new ones start.',
+  (limits, key, options) => limits.pause(key, options),
+);
+
+export const resumeKey = keyAction('resume-key', 'The key was resumed.', (limits, key, options) =>
+  limits.resume(key, options),
+);
+
+export const limitKey = keyAction('limit-key', 'The key’s limits were updated.', (limits, key, options, form) =>
+  limits.set(key, overrideIn(form), options),
+);
+
+export const clearKey = keyAction(
+  'clear-key',
+  'The override was removed. The definition’s limits apply.',
+  (limits, key, options) => limits.set(key, null, options),
+);
+
+type Change = (
+  limits: LimitControl,
+  key: string,
+  options: { readonly actor: string },
+  form: URLSearchParams,
+) => Promise<unknown>;
+
+function keyAction(name: ActionName, done: string, change: Change): Action {
+  return {
+    notices: { done: successNotice(done) },
+    run: async ({ authorized, access, query }, form) => {
+      await change(authorized.limits(), keyIn(form), { actor: access.actor }, form);
+
+      return { to: { page: 'limits', key: query.get('key'), after: query.get('after') }, code: `${name}.done` };
+    },
+  };
+}
+
+function keyIn(form: URLSearchParams): string {
+  const key = jsonOrNull(form.get('key') ?? '');
+  if (typeof key !== 'string') {
+    throw new BadRequestError('The form field "key" must be a JSON string.');
+  }
+
+  return key;
+}
+
+function jsonOrNull(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}
+
+function overrideIn(form: URLSearchParams): Parameters<LimitControl['set']>[1] {
+  const concurrency = limitIn(form, 'concurrency', parseCount, 'a positive integer');
+  const rate = limitIn(form, 'rate', parseRate, 'a number of starts and a period, such as 40/1m');
+  if (concurrency === null && rate === null) {
+    return null;
+  }
+
+  return {
+    ...(concurrency !== null && { concurrency }),
+    ...(rate !== null && { rate: { max: rate.max, per: rate.perMs } }),
+  };
+}
+
+/** Null if the field is empty. */
+function limitIn<T>(form: URLSearchParams, name: string, parse: (text: string) => T | null, rule: string): T | null {
+  const text = form.get(name)?.trim() ?? '';
+  const value = parse(text);
+  if (value === null && text !== '') {
+    const fix = `Use ${rule}, or leave it empty for the definition’s limit. To run no jobs, pause the key.`;
+    throw invalidValue(`${name} limit`, text, fix);
+  }
+
+  return value;
+}
