@@ -18,6 +18,7 @@ const rest = [
   'test/dedupe/races.test.ts',
   'test/dedupe/random-races.test.ts',
   'test/dedupe/sweep.test.ts',
+  'test/limits/random-sequences.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',
@@ -47,6 +48,7 @@ const onOneDatabase = [
   'test/recurring/',
   'test/adapter/',
   'test/dedupe/',
+  'test/limits/',
   'test/conformance/mikro-orm.test.ts',
 ];
 
@@ -59,6 +61,7 @@ const ofMikroOrm = [
   'test/conformance/mikro-orm.test.ts',
   'test/control/',
   'test/dedupe/',
+  'test/limits/',
   'test/entities/',
   'test/executor/',
   'test/hostile/',

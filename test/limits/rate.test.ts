@@ -92,6 +92,17 @@ forEachStore(queue => {
     expect(await worker.claim()).toMatchObject({ attempts: [], nextDueAt: queue.at(1500) });
   });
 
+  test('the starts of a clock that was far ahead do not block the key', async () => {
+    const worker = await queue.worker(twoPerSecond);
+    await queue.submit(twoPerSecond, 'a1 a2 a3');
+    queue.clock.advance(61_000);
+    await worker.runInOrder();
+
+    queue.clock.advance(-61_000);
+
+    expect(await worker.runInOrder()).toEqual(['a3']);
+  });
+
   test('definitions that share a key share its starts', async () => {
     const other = keyed({ rate: { max: 2, per: '1s' } }, 'other');
     await queue.submit(twoPerSecond, 'a1 a2');

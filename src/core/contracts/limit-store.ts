@@ -9,10 +9,7 @@ export interface LimitedDefinition {
 
 /** What the built-in stores accept in a claim, from a caller that uses a new store for each claim. */
 export interface TurnsRequest {
-  /**
-   * For each lane, the key that was served last. The claim reads and updates this map instead of the store's own, and
-   * begins a lane that has no entry at its first key, so that the order is the same in every run.
-   */
+  /** Holds the order in which keys take turns (see `Turns`). The claim updates this map instead of the store's own. */
   readonly turns?: Map<string, string>;
 }
 

@@ -16,7 +16,7 @@ type Request = QueueClaimRequest & Required<TurnsRequest>;
 
 /**
  * Starts due jobs for an executor, in the order of `byClaimOrder` and within the limits of their queues and keys. Within
- * a lane of a definition with `limit`, the keys take turns. An executor that isn't `active` gets no jobs.
+ * a queue and priority, the keys take turns. An executor that isn't `active` gets no jobs.
  */
 export function claimDueJobs(database: MemoryDatabase, request: Request, now: Micros): PollAnswer {
   for (const [queue, slots] of request.slotsByQueue ?? []) {
@@ -54,6 +54,7 @@ function claimFrom(database: MemoryDatabase, request: Request, now: Micros): Pol
       left.delete(job);
     }
   }
+  turns.save();
 
   const isHeldBack = (job: StoredJob) => !queues.hasCapacity(job.queue) || blockOf(job)?.kind === 'held_back';
   const answer = { attempts, isHeldBack: [...left].some(isHeldBack) };

@@ -1,49 +1,70 @@
 import { unlimitedKey } from '../../core/job/limit.ts';
+import { byArrival, Turns } from '../../core/stores/turns.ts';
 import { groupBy } from '../tables/group-by.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
-/** Lets the keys of each lane (queue + name + version + priority) take turns, during one claim. */
+interface Level {
+  readonly turns: Turns;
+  readonly jobs: Iterator<StoredJob, undefined>;
+  readonly served: string[];
+}
+
+/** Lets the keys of each queue and priority take turns, during one claim. */
 export class KeyTurns {
-  readonly #rounds: Map<string, Iterator<StoredJob, undefined>>;
+  readonly #levels = new Map<string, Level>();
 
   /**
    * @param due jobs of definitions with `limit`, in claim order
-   * @param lastKeys the key that each lane served last; updated by `next()`
+   * @param stored the order of turns that earlier claims left
    * @param mayStart asked when a job's turn has come
    */
-  constructor(due: readonly StoredJob[], lastKeys: Map<string, string>, mayStart: (job: StoredJob) => boolean) {
-    const lanes = [...groupBy(due, laneOf)];
-    this.#rounds = new Map(lanes.map(([lane, jobs]) => [lane, inTurns(lane, jobs, lastKeys, mayStart)]));
+  constructor(due: readonly StoredJob[], stored: Map<string, string>, mayStart: (job: StoredJob) => boolean) {
+    for (const [id, jobs] of groupBy(due, levelOf)) {
+      const turns = new Turns(stored, id);
+      const byKey = groupBy(jobs, keyOf);
+      const arrived = [...byKey].map(([key, [first]]) => ({ key, dueAt: first!.nextRunAt })).sort(byArrival);
+      const queues = turns.orderOf(arrived.map(({ key }) => key)).map(key => byKey.get(key)!.values());
+      this.#levels.set(id, { turns, jobs: inTurns(queues, mayStart), served: [] });
+    }
   }
 
-  /** The job to start next in the lane of the given one; undefined if none may start. */
+  /** The job to start next in the queue and priority of the given one; undefined if none may start. */
   next(job: StoredJob): StoredJob | undefined {
-    return this.#rounds.get(laneOf(job))!.next().value;
+    const { jobs, served } = this.#levels.get(levelOf(job))!;
+    const next = jobs.next().value;
+    if (next !== undefined) {
+      served.push(keyOf(next));
+    }
+
+    return next;
+  }
+
+  /** Moves the keys that were served to the end of their order. */
+  save(): void {
+    this.#levels.forEach(({ turns, served }) => turns.served(served));
   }
 }
 
 function* inTurns(
-  lane: string,
-  jobs: readonly StoredJob[],
-  lastKeys: Map<string, string>,
+  queues: Array<IterableIterator<StoredJob>>,
   mayStart: (job: StoredJob) => boolean,
 ): Generator<StoredJob, undefined> {
-  const byKey = groupBy(jobs, ({ limitKey = unlimitedKey }) => limitKey);
-  const last = lastKeys.get(lane);
-  const isServed = (key: string) => Number(last !== undefined && key <= last);
-  const keys = [...byKey.keys()].sort((a, b) => isServed(a) - isServed(b) || (a < b ? -1 : 1));
-
-  // The loop also visits the keys that it appends.
-  for (const key of keys) {
-    const job = byKey.get(key)!.shift();
-    if (job !== undefined && mayStart(job)) {
-      lastKeys.set(lane, key);
-      keys.push(key);
-      yield job;
+  // The outer loop also visits what it appends, and the inner one continues where it stopped.
+  for (const queue of queues) {
+    for (const job of queue) {
+      if (mayStart(job)) {
+        queues.push(queue);
+        yield job;
+        break;
+      }
     }
   }
 }
 
-function laneOf({ queue, name, version, priority }: StoredJob): string {
-  return JSON.stringify([queue, name, version, priority]);
+function levelOf({ queue, priority }: StoredJob): string {
+  return `${priority} ${queue}`;
+}
+
+function keyOf({ limitKey = unlimitedKey }: StoredJob): string {
+  return limitKey;
 }

@@ -4,7 +4,7 @@ import type { ProposedKey } from '../../sql/claims/key-statements.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { claimKeys } from './claim-keys.ts';
 import type { LaneKeys } from './lane-keys.ts';
-import type { Turns } from './turns.ts';
+import { byArrival, type Turns } from '../../../core/stores/turns.ts';
 
 export interface TurnsResult {
   readonly attempts: readonly Attempt[];
@@ -28,7 +28,7 @@ export async function claimInTurns(
 ): Promise<TurnsResult> {
   const { executorId, limit, maxSuspicion } = request;
   const proposals = byKey(lanes.flatMap(({ proposed }) => proposed));
-  const due = lanes.flatMap(({ dueKeys }) => dueKeys).sort((a, b) => a.dueAt - b.dueAt);
+  const due = lanes.flatMap(({ dueKeys }) => dueKeys).sort(byArrival);
   const waiting = turns.orderOf(due.map(({ key }) => key)).filter(key => proposals.has(key));
   let misses = 0;
 

@@ -10,7 +10,7 @@ import { claimInTurns, type TurnsResult } from './claim-in-turns.ts';
 import type { DefinedLimits } from './defined-limits.ts';
 import { KeyFinder, sweepInterval } from './key-finder.ts';
 import { soonest, type LaneKeys } from './lane-keys.ts';
-import { Turns } from './turns.ts';
+import { Turns } from '../../../core/stores/turns.ts';
 
 type Request = QueueClaimRequest & TurnsRequest;
 

@@ -1,3 +1,5 @@
+import type { Micros } from '../basics/time.ts';
+
 /** Each priority has its own order, and an application may use any number of priorities. */
 const maxOrders = 1000;
 
@@ -49,4 +51,14 @@ export class Turns {
       this.#stored.delete(oldest!);
     }
   }
+}
+
+interface DueKey {
+  readonly key: string;
+  readonly dueAt: Micros;
+}
+
+/** The order in which new keys join. Ties are broken by key, so that it doesn't depend on the order of rows. */
+export function byArrival(a: DueKey, b: DueKey): number {
+  return a.dueAt - b.dueAt || Number(a.key > b.key) - Number(a.key < b.key);
 }
