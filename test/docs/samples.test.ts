@@ -62,7 +62,7 @@ function typesOfOptions(): Array<[string, ts.Symbol[]]> {
   const exported = Object.entries(entries)
     .filter(([entry]) => entry !== 'mikro-orm-jobs/conformance')
     .flatMap(([, file]) => checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!))
-    .filter(({ name }) => /(Options?|Filter)$|^(Identity|RetryPolicy|Retention|Message|Webhook)$/.test(name))
+    .filter(({ name }) => /(Options?|Filter)$|^(Identity|RateLimit|RetryPolicy|Retention|Message|Webhook)$/.test(name))
     .filter(({ name }) => name !== 'RunningFilter');
 
   return exported.map(symbol => {
