@@ -16,6 +16,17 @@ function roundsOf(ids: readonly string[], size: number): string[] {
 }
 
 forEachStore(queue => {
+  test('a job without a key starts when it arrives after keyed jobs have had a turn', async () => {
+    const single = keyed({ concurrency: 1 });
+    const worker = await queue.worker(single);
+    await queue.submit(single, 'a1 a2');
+    expect(idsOf(await worker.claim())).toEqual(['a1']);
+
+    await queue.jobs.submit([defineJob<Keyed>()({ name: single.name }).create({ key: 'a' }, { id: 'old' })]);
+
+    expect(idsOf(await worker.claim())).toEqual(['old']);
+  });
+
   test('keys take turns from one claim to the next, and jobs without a key take a turn too', async () => {
     await queue.submit(fair, 'a1 a2 a3 b1 b2 b3 free1 free2 free3');
 

@@ -9,6 +9,8 @@ export interface Reading {
   readonly rows?: number;
   /** The pairs of rows that joins compared and rejected. */
   readonly rejectedPairs?: number;
+  /** Whether PostgreSQL JIT-compiled it, which takes far longer than any statement of a claim. */
+  readonly isCompiled?: boolean;
   readonly plan?: string;
 }
 

@@ -18,10 +18,7 @@ export async function addHistory(orm: TestOrm, size: number): Promise<void> {
   await addJobs(orm, 'succeeded', size, { ...finished, state: `'succeeded'` });
   await addJobs(orm, 'failed', size, { ...finished, state: `'failed'`, failure_reason: `'permanent_error'` });
   await addJobs(orm, 'expired', 20, { ...finished, state: `'succeeded'`, created_at: 'i', finished_at: 'i' });
-  await insert(orm, 'durable_job_attempt', size, {
-    ...{ scope_hash: hash, job_id: `'succeeded-' || i`, ordinal: 1, token: `'token-' || i`, executor_id: `'gone'` },
-    ...{ state: `'succeeded'`, progress: 0, started_at: at, ended_at: at },
-  });
+  await addAttempts(orm, 'succeeded', size, {});
   await insert(orm, 'durable_job_dependency', size, {
     ...{ scope_hash: hash, job_id: `'failed-' || i`, parent_id: `'succeeded-' || i` },
   });
@@ -98,6 +95,17 @@ export function addJobs(orm: TestOrm, prefix: string, count: number, columns: Co
     ...{ scope_hash: hash, id: `'${prefix}-' || i`, scope: `''`, name: `'mail.send'`, version: `'1'`, payload: `'{}'` },
     ...{ queue: `'default'`, priority: 0, max_attempts: 3, attempt_limit: 3, next_run_at: at, state: `'queued'` },
     ...{ attempt_count: 0, failure_count: 0, on_interrupt: `'hold'`, progress: 0, revision: 1, created_at: at },
+    ...columns,
+  });
+}
+
+/** The first attempts of the jobs with this prefix, which have succeeded an hour ago. */
+export function addAttempts(orm: TestOrm, prefix: string, count: number, columns: Columns): Promise<unknown> {
+  const at = `${now() - hour} + i`;
+
+  return insert(orm, 'durable_job_attempt', count, {
+    ...{ scope_hash: hash, job_id: `'${prefix}-' || i`, ordinal: 1, token: `'token-' || i`, executor_id: `'gone'` },
+    ...{ state: `'succeeded'`, progress: 0, started_at: at, ended_at: at },
     ...columns,
   });
 }

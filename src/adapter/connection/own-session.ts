@@ -78,10 +78,10 @@ export class OwnSession implements Session {
   };
 
   async batchRunner(): Promise<RunBatch | null> {
-    const { em } = this.#connections;
+    const { em, prepared } = this.#connections;
     assertOrmOpen(em);
     await freeLostConnections(em);
-    const send = await batchSenderOf(em);
+    const send = await batchSenderOf(em, prepared);
 
     if (send === null) {
       return null;

@@ -15,7 +15,7 @@ import {
   type SendOptions,
 } from './prepared-statements.ts';
 import type { Row } from '../sql/session.ts';
-import { sql, type Statement } from '../sql/statement.ts';
+import { list, Raw, sql, type Statement } from '../sql/statement.ts';
 
 /**
  * Cached plans are discarded at an interval that doubles from `initialPlanTtl` up to `maxPlanTtl`, because a plan made
@@ -52,6 +52,8 @@ interface PlanCache {
   resetAt: Micros;
   ttl: Micros;
   usedAt: Micros;
+  /** The names of the statements that were prepared for batches. */
+  readonly batched: Set<string>;
 }
 
 interface NamedQuery {
@@ -106,22 +108,82 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     }
   }
 
+  /** A batch has no parameters, so it uses SQL's `prepare` and `execute`. Until `send` has ruled out a pooler, it doesn't. */
+  async sendBatch(
+    connection: RawConnection,
+    statements: readonly Statement[],
+    send: (statements: readonly Statement[]) => Promise<Row[]>,
+  ): Promise<Row[]> {
+    if (!this.#Query || !statements.some(({ isPrepared }) => isPrepared)) {
+      return send(statements);
+    }
+
+    const plans = this.#plansOf(connection);
+    const calls: Statement[] = [];
+    try {
+      if (this.#resetIfExpired(plans)) {
+        await connection.executeQuery({ sql: 'discard plans', parameters: [] });
+      }
+      for (const statement of statements) {
+        calls.push(await this.#callOf(connection, plans, statement));
+      }
+      return await send(calls);
+    } catch (error) {
+      if (isPreparedStatementRejected(error)) {
+        this.#Query = null;
+      }
+      throw error;
+    }
+  }
+
+  async #callOf(connection: RawConnection, { batched }: PlanCache, statement: Statement): Promise<Statement> {
+    const query = statement.isPrepared ? this.#queryFor(statement.sql) : null;
+    if (query === null) {
+      return statement;
+    }
+
+    // `pg` may have prepared the same text under the plain name.
+    const name = `${query.name}_batch`;
+    if (!batched.has(name)) {
+      await connection.executeQuery({ sql: `prepare ${name} as ${query.text}`, parameters: [] });
+      batched.add(name);
+    }
+    return sql`execute ${new Raw(name)}(${list(statement.params)})`;
+  }
+
+  #plansOf(connection: RawConnection): PlanCache {
+    const now = this.#clock.now();
+    const plans = this.#plans.get(connection) ?? { resetAt: now, ttl: initialPlanTtl, usedAt: now, batched: new Set() };
+    this.#plans.set(connection, plans);
+
+    return plans;
+  }
+
+  #hasExpired({ resetAt, ttl }: PlanCache): boolean {
+    return Math.abs(this.#clock.now() - resetAt) >= ttl;
+  }
+
+  /** @returns whether the plans had expired, so that the caller must discard them */
+  #resetIfExpired(plans: PlanCache): boolean {
+    const hasExpired = this.#hasExpired(plans);
+    if (hasExpired) {
+      plans.resetAt = this.#clock.now();
+      plans.ttl = Math.min(2 * plans.ttl, maxPlanTtl);
+    }
+
+    return hasExpired;
+  }
+
   async #execute(
     connection: RawConnection,
     Query: QueryClass,
     query: NamedQuery,
     values: Statement['params'],
   ): Promise<Row[]> {
-    const now = this.#clock.now();
-    const plans = this.#plans.get(connection) ?? { resetAt: now, ttl: initialPlanTtl, usedAt: now };
-    this.#plans.set(connection, plans);
-
-    const hasExpired = Math.abs(now - plans.resetAt) >= plans.ttl;
+    const plans = this.#plansOf(connection);
     // The server plans an unnamed statement anew, in the same round trip.
-    const name = hasExpired && now - plans.usedAt > idleAfter ? '' : query.name;
-    if (hasExpired && name !== '') {
-      plans.resetAt = now;
-      plans.ttl = Math.min(2 * plans.ttl, maxPlanTtl);
+    const name = this.#hasExpired(plans) && this.#clock.now() - plans.usedAt > idleAfter ? '' : query.name;
+    if (name !== '' && this.#resetIfExpired(plans)) {
       await connection.executeQuery({ sql: 'discard plans', parameters: [] });
     }
 

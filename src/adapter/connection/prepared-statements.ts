@@ -5,6 +5,16 @@ import type { Statement } from '../sql/statement.ts';
 /** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {
   send(statement: Statement, options: SendOptions): Promise<Row[]>;
+  /**
+   * Sends a batch of statements on a connection, those with `isPrepared` as calls of prepared statements.
+   *
+   * @param send sends the statements in one message
+   */
+  sendBatch?(
+    connection: RawConnection,
+    statements: readonly Statement[],
+    send: (statements: readonly Statement[]) => Promise<Row[]>,
+  ): Promise<Row[]>;
 }
 
 export interface SendOptions {

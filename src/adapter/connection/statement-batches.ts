@@ -1,6 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
-import { kyselyConnectionOf, onConnection } from './prepared-statements.ts';
+import {
+  kyselyConnectionOf,
+  onConnection,
+  type PreparedStatements,
+  type RawConnection,
+} from './prepared-statements.ts';
 import { runOn, withErrorMapping } from './run.ts';
 import type { Row, RunBatch } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
@@ -22,7 +27,7 @@ interface Pool {
  * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
  * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
  */
-export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null> {
+export async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
   if (!('getClient' in em.getConnection('write'))) {
     // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
     const run: SendBatch['run'] = (build, onAcquired) => {
@@ -40,16 +45,24 @@ export async function batchSenderOf(em: EntityManager): Promise<SendBatch | null
   }
 
   // Kysely drops the rows of a query with several statements, so they are taken from `pg`'s callback.
+  const send = (raw: RawConnection, { sql, params }: Statement) => {
+    const text = em.getPlatform().formatQuery(sql, params);
+    return new Promise<Row[]>((resolve, reject) => {
+      const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
+      raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
+    });
+  };
+
   const run: SendBatch['run'] = (build, onAcquired) => {
-    const batch = () => afterOnQuery(em, joined(build()));
+    let statements: readonly Statement[];
+    const batch = () => afterOnQuery(em, joined((statements = build())));
 
     return withErrorMapping(() =>
-      onConnection(em, connection, batch, { onAcquired }, (raw, { sql, params }) => {
-        const text = em.getPlatform().formatQuery(sql, params);
-        return new Promise<Row[]>((resolve, reject) => {
-          const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
-          raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
-        });
+      onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
+        // Text that the application's `onQuery` hook adds would be missing from prepared statements.
+        return prepared?.sendBatch && whole.sql === joined(statements).sql
+          ? prepared.sendBatch(raw, statements, calls => send(raw, joined(calls)))
+          : send(raw, whole);
       }),
     );
   };

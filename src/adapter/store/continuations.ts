@@ -3,6 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
@@ -90,6 +91,7 @@ export class Continuations {
     await this.afterRelease(releasedBy(changed));
     await this.afterFinish(changed);
     this.#wake(lanesToPollFor(changed.filter(isQueued)));
+    this.#notifyOfRoom(changed.filter(({ state }) => state !== 'running'));
   }
 
   /** Queues the jobs that waited for these `dedupe` keys, whose holders have finished. Never rejects. */
@@ -154,6 +156,7 @@ export class Continuations {
    * but a child may have been submitted during the deletion.
    */
   async afterDeletion(deleted: readonly JobStateRow[]): Promise<void> {
+    this.#notifyOfRoom(deleted.filter(({ state }) => state === 'interrupted'));
     await this.afterFinish(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
 
@@ -202,6 +205,7 @@ export class Continuations {
 
     this.#emitResolved?.(moved);
     this.#wake(lanesToPollFor(moved.filter(isQueued)));
+    this.#notifyOfRoom(cancelled);
     await this.afterRelease(releasedBy(cancelled));
     return { queued, cancelled: cancelled.length + (await this.#cancelDescendants(cancelled)) };
   }
@@ -215,6 +219,13 @@ export class Continuations {
   async #cancelDescendants(cancelled: readonly JobStateRow[]): Promise<number> {
     const keys = cancelled.map(row => [row.scope_hash, row.id] as const);
     return (await this.#resolveChildren(keys)).cancelled;
+  }
+
+  /** @param jobs jobs that may have given up a place in their limit key, or the first place of an ordered key */
+  #notifyOfRoom(jobs: readonly JobStateRow[]): void {
+    if (jobs.some(({ limit_key: key }) => isRealKey(key))) {
+      this.#hints.send({ kind: 'room' });
+    }
   }
 
   #wake(lanes: DueLanes): void {

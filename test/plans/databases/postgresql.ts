@@ -46,7 +46,11 @@ interface PlanNode extends Record<'Actual Rows' | 'Actual Loops' | 'Shared Hit B
 }
 
 function readingOf(message: string): Reading {
-  const explained = JSON.parse(message.slice(message.indexOf('{'))) as { 'Query Text': string; Plan: PlanNode };
+  const explained = JSON.parse(message.slice(message.indexOf('{'))) as {
+    'Query Text': string;
+    Plan: PlanNode;
+    JIT?: object;
+  };
   const scans = nodesOf(explained.Plan).filter(isScanOfTable);
   const rows = sum(scans.map(rowsOf));
   const buffers = sum(scans.map(node => node['Shared Hit Blocks'] + node['Shared Read Blocks']));
@@ -56,7 +60,14 @@ function readingOf(message: string): Reading {
 
   const rejectedPairs = sum(nodesOf(explained.Plan).map(node => node['Rows Removed by Join Filter'] ?? 0));
 
-  return { statement: explained['Query Text'], cost: rows + buffers, rows, rejectedPairs, plan: plan.join(', ') };
+  return {
+    statement: explained['Query Text'],
+    cost: rows + buffers,
+    rows,
+    rejectedPairs,
+    isCompiled: 'JIT' in explained,
+    plan: plan.join(', '),
+  };
 }
 
 function nodesOf(node: PlanNode): PlanNode[] {

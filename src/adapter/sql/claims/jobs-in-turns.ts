@@ -1,6 +1,15 @@
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { effectiveLimits, isInLane, isQueuedInLane, keyRoom, laneRow, laneTypes, ofFirstJob } from './key-room.ts';
+import {
+  effectiveLimits,
+  isInLane,
+  isQueuedInLane,
+  keyRoom,
+  laneRow,
+  laneTypes,
+  ofFirstJob,
+  opaqueTime,
+} from './key-room.ts';
 import type { KeyClaim, KeyStatements } from './key-statements.ts';
 import { isStartable, queueMayStart } from './may-start.ts';
 import { andSuspicionAtMost } from './suspicion-at-most.ts';
@@ -20,7 +29,7 @@ export function jobsInTurns(t: Tables, dialect: KeyStatements, claim: KeyClaim, 
   const rows = keys.map(({ key, lane }, turn) => {
     return { ...laneRow(lane, lane.limit), limit_key: key, turn, has_queue_limit: lane.hasConcurrencyLimit };
   });
-  const isDue = sql`j.next_run_at <= +cast(${now} as bigint) and ${isStartable('j')} ${andSuspicionAtMost(maxSuspicion)}`;
+  const isDue = sql`j.next_run_at <= ${opaqueTime(now)} and ${isStartable('j')} ${andSuspicionAtMost(maxSuspicion)}`;
   const lock = (where: Statement, limit: number) => sql`
     select j.${rowId} as row_id, j.next_run_at, j.created_at, l.limit_key, l.turn, l.room
     from keys l ${dialect.joinJobs(t, { where, orderBy: sql`j.next_run_at, j.created_at`, limit, atMost: Math.max(limit, 500), locks: true })}

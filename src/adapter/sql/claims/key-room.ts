@@ -37,6 +37,14 @@ export function laneRow({ queue, name, version, priority }: LaneKey, { concurren
   };
 }
 
+/**
+ * Hides a time from the planner. A plan for a known time looks cheaper than the generic one, so PostgreSQL would plan the
+ * prepared statement for each execution, which takes longer than running it.
+ */
+export function opaqueTime(time: Micros): Statement {
+  return sql`(select cast(${time} as bigint))`;
+}
+
 /** Whether the job `j` is in the lane of the row `l`. */
 export const isInLane = sql`j.queue = l.queue and j.name = l.name and j.version = l.version and j.priority = l.priority`;
 
@@ -86,9 +94,9 @@ export function nextStartAt(t: Tables, now: Micros): Statement {
   ) end`;
 }
 
-/** Later starts count too, because another process's clock may be ahead, but not those of a clock that was far ahead. */
+/** The SQL form of `rateWindowStart` and `rateWindowEnd`. */
 function startsInPeriod(t: Tables, now: Micros): Statement {
-  const at = sql`cast(${now} as bigint)`;
+  const at = opaqueTime(now);
 
   return sql`
     ${t.attempt} a

@@ -12,6 +12,7 @@ import {
   laneTypes,
   nextStartAt,
   ofFirstJob,
+  opaqueTime,
 } from './key-room.ts';
 import type { KeyedLane, KeyStatements } from './key-statements.ts';
 
@@ -52,7 +53,7 @@ const noStatus = new Raw('null, null, null, null, null, null');
  * - `unfinished`: the skip scan ran out of steps, so the lane may have other keys.
  */
 export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Statement {
-  const now = sql`cast(${scan.now} as bigint)`;
+  const now = opaqueTime(scan.now);
   const lanes = scan.lanes.map(({ lane, after }, index) => ({ ...positionRow(lane, index, lane.first), after }));
   const given = scan.lanes.flatMap(({ keys }, lane) => keys.map(key => ({ lane, limit_key: key })));
   const firstKey = (bound: Statement) => sql`(
@@ -133,7 +134,7 @@ export function sweepLanes(
   now: Micros,
 ): Statement {
   const rows = lanes.map(({ lane, from }, index) => positionRow(lane, index, from));
-  const where = isDueFromPosition(sql`cast(${now} as bigint)`);
+  const where = isDueFromPosition(opaqueTime(now));
 
   return sql`
     select lane, limit_key, count(*) as n, min(next_run_at) as due_at,

@@ -35,6 +35,6 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
     )
     delete from ${t.job} j using prunable x
     where ${hasKey('j', 'x')}
-    returning j.scope_hash, j.id, j.state
+    returning j.scope_hash, j.id, j.state, j.limit_key
   `;
 }

@@ -71,6 +71,6 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lock
         revision = j.revision + 1
     from locked l
     where ${hasKey('j', 'l')} and l.state = 'awaiting'
-    returning j.scope_hash, j.id, j.state, j.scope, j.name, j.version, j.queue, j.dedupe_hash
+    returning j.scope_hash, j.id, j.state, j.scope, j.name, j.version, j.queue, j.dedupe_hash, j.limit_key
   `;
 }

@@ -14,7 +14,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
     with prunable as (${prunableJobs(t, prunable, dependenciesBy)})
     delete from ${t.job}
     where (scope_hash, id) in (select scope_hash, id from prunable)
-    returning scope_hash, id, state
+    returning scope_hash, id, state, limit_key
   `;
 }
 

@@ -49,7 +49,7 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Sta
         revision = revision + 1
     from decided
     where scope_hash = +decided.new_scope_hash and id = +decided.new_id
-    returning scope_hash, id, state, scope, name, version, queue, dedupe_hash
+    returning scope_hash, id, state, scope, name, version, queue, dedupe_hash, limit_key
   `;
 }
 

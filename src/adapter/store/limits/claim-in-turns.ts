@@ -10,8 +10,6 @@ export interface TurnsResult {
   readonly attempts: readonly Attempt[];
   /** Whether the lanes may have further jobs that could start now. */
   readonly hasMore: boolean;
-  /** Whether keys were proposed, but none of their jobs started. */
-  readonly isMissed: boolean;
 }
 
 /** How many statements in a row may start nothing. The next claim continues with the keys that follow. */
@@ -30,9 +28,8 @@ export async function claimInTurns(
   const proposals = byKey(lanes.flatMap(({ proposed }) => proposed));
   const due = lanes.flatMap(({ dueKeys }) => dueKeys).sort(byArrival);
   const waiting = turns.orderOf(due.map(({ key }) => key)).filter(key => proposals.has(key));
-  let misses = 0;
 
-  for (; waiting.length > 0 && misses < maxMisses; misses++) {
+  for (let misses = 0; waiting.length > 0 && misses < maxMisses; misses++) {
     // Executors that go through the same keys in the same order would keep colliding, so skip ahead after a miss.
     const from = misses === 0 ? 0 : offsetOf(executorId, Math.max(1, waiting.length - limit + 1));
     const names = waiting.splice(from, limit);
@@ -52,11 +49,11 @@ export async function claimInTurns(
       const isDeeper = ({ key, room }: ProposedKey) =>
         room > depth && served.filter(each => each === key).length >= depth;
       const hasMore = waiting.length > 0 || lanes.some(lane => !lane.hasAllKeys) || keys.some(isDeeper);
-      return { attempts: started.map(({ attempt }) => attempt), hasMore, isMissed: false };
+      return { attempts: started.map(({ attempt }) => attempt), hasMore };
     }
   }
 
-  return { attempts: [], hasMore: waiting.length > 0, isMissed: misses > 0 };
+  return { attempts: [], hasMore: waiting.length > 0 };
 }
 
 function byKey(proposals: readonly ProposedKey[]): Map<string, ProposedKey[]> {

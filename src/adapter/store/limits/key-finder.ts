@@ -1,4 +1,3 @@
-import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeyedLane } from '../../sql/claims/key-statements.ts';
 import { maxEndJobs, maxSweptJobs, scanKeys, sweepLanes, type KeyScan } from '../../sql/claims/scan-keys.ts';
@@ -8,13 +7,15 @@ import { cacheExpiry, isFresh, maxLanes } from '../claims/lane-cache.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { LaneKeys } from './lane-keys.ts';
 
-/** The shortest time between two sweeps. */
+/** The shortest time between two sweeps of a lane. */
 export const sweepInterval: Micros = 1_000_000;
 /** How many keys a statement reads, unless it has so many lanes that each gets only `minSteps`. */
 const maxSteps = 1000;
 const minSteps = 8;
 /** The scan of a backlog finds enough keys for several claims. */
 const usualSteps = 100;
+/** How much longer than a scan its proposals are used. Keys that a new scan would add have later turns anyway. */
+const proposalTtl: Micros = 500_000;
 /** How long a lane is remembered after a claim last asked for it. */
 const retention: Micros = 120_000_000;
 
@@ -35,15 +36,20 @@ export class KeyFinder {
   readonly #entries = new Map<string, Entry>();
   #version = 0;
   #prunedAt: Micros = 0;
-  #sweptAt: Micros | null = null;
 
   constructor(deps: StoreDeps) {
     this.#deps = deps;
   }
 
-  /** When the next sweep is allowed. Not later than in a second, even if the clock was set back. */
-  nextSweepAt(now: Micros): Micros {
-    return this.#sweptAt === null || this.#sweptAt > now ? now : this.#sweptAt + sweepInterval;
+  /** When a lane should be swept. Null if the scan and the sweep of the claim at `now` have left nothing to find. */
+  nextSweepAt(keys: LaneKeys, now: Micros): Micros | null {
+    const { sweptAt } = this.#entryOf(keys);
+    if (keys.hasAllJobs || (keys.hasAllKeys && keys.isSwept && sweptAt === now)) {
+      return null;
+    }
+
+    // A sweep in the future means that the clock was set back.
+    return sweptAt > now ? now : Math.max(now, sweptAt + sweepInterval);
   }
 
   /** Call when a key may have got room. */
@@ -52,7 +58,12 @@ export class KeyFinder {
   }
 
   keysOf(lane: KeyedLane, now: Micros): LaneKeys {
-    const entry = this.#entries.get(idOf(lane)) ?? { keys: new LaneKeys(lane), usedAt: now, sweptAt: 0, scan: null };
+    const entry = this.#entries.get(idOf(lane)) ?? {
+      keys: new LaneKeys(lane),
+      usedAt: now,
+      sweptAt: -Infinity,
+      scan: null,
+    };
     this.#entries.set(idOf(lane), entry);
     entry.usedAt = now;
     entry.keys.lane = lane;
@@ -75,13 +86,20 @@ export class KeyFinder {
   /** Whether a lane's last scan is recent enough to claim from its proposals. */
   isFresh(keys: LaneKeys, now: Micros): boolean {
     const { scan } = this.#entryOf(keys);
-    return scan !== null && isFresh(scan, now);
+    return scan !== null && isFresh({ since: scan.since, until: scan.until + proposalTtl }, now);
   }
 
   /** Whether a lane's last scan is recent and found nothing to start, and there is no sign that this has changed. */
   isBlocked(keys: LaneKeys, now: Micros): boolean {
-    const hasChanged = keys.isHeldBack && this.#entryOf(keys).scan?.version !== this.#version;
-    return this.isFresh(keys, now) && !hasChanged && !keys.hadProposals(now) && (keys.nextDueAt ?? Infinity) > now;
+    const { scan } = this.#entryOf(keys);
+    const hasChanged = keys.isHeldBack && scan?.version !== this.#version;
+    return (
+      scan !== null &&
+      isFresh(scan, now) &&
+      !hasChanged &&
+      !keys.hadProposals(now) &&
+      (keys.nextDueAt ?? Infinity) > now
+    );
   }
 
   /** Scans up to `maxLanes` lanes, for a claim of `limit` jobs. */
@@ -93,23 +111,19 @@ export class KeyFinder {
   }
 
   /**
-   * Reads the next part of the lanes that have more due jobs than a scan reads, unless the last sweep was less than a
+   * Reads the next part of the lanes that have more due jobs than a scan reads, unless their last sweep was less than a
    * second ago. Then it scans the keys that it found, in the lanes that seem to have no job to start.
    *
    * @returns the lanes that it read
    */
   async sweep(lanes: readonly LaneKeys[], limit: number, now: Micros): Promise<LaneKeys[]> {
     const { session, dialect } = this.#deps;
-    const long = this.nextSweepAt(now) > now ? [] : lanes.filter(keys => !keys.hasAllJobs);
-    const [swept = []] = slicesOf(
-      long.sort((a, b) => this.#entryOf(a).sweptAt - this.#entryOf(b).sweptAt),
-      maxLanes,
-    );
+    const long = lanes.filter(keys => this.nextSweepAt(keys, now) === now);
+    const swept = long.sort((a, b) => this.#entryOf(a).sweptAt - this.#entryOf(b).sweptAt || 0).slice(0, maxLanes);
     if (swept.length === 0) {
       return [];
     }
 
-    this.#sweptAt = now;
     swept.forEach(keys => (this.#entryOf(keys).sweptAt = now));
     const jobs = Math.floor(maxSweptJobs / swept.length);
     const positions = swept.map(keys => ({ lane: keys.lane, from: keys.nextSweep(now) }));

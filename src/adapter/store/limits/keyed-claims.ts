@@ -36,7 +36,7 @@ interface Pass {
 
 /** After this many claims in a row, a miss isn't a race: a transaction holds the jobs, or `maxSuspicion` excludes them. */
 const maxRaces = 8;
-const nothing: TurnsResult = { attempts: [], hasMore: false, isMissed: false };
+const nothing: TurnsResult = { attempts: [], hasMore: false };
 
 /**
  * The claims of one executor from lanes of which some belong to definitions with `limit`. Higher priorities come first.
@@ -50,7 +50,6 @@ export class KeyedClaims {
   readonly #finder: KeyFinder;
   readonly #turns = new Map<string, string>();
   #startedAt: Micros = -Infinity;
-  #sweptLanes: { readonly at: Micros; readonly lanes: readonly LaneKeys[] } | null = null;
   #misses = 0;
 
   constructor(deps: StoreDeps, plain: LaneClaims, limits: DefinedLimits) {
@@ -107,17 +106,15 @@ export class KeyedClaims {
     const isRace = isMissed && request.limit > 0 && this.#misses < maxRaces;
     this.#misses = isMissed ? this.#misses + 1 : 0;
 
-    const swept = new Set(this.#sweptLanes?.at === now ? this.#sweptLanes.lanes : []);
-    const isSearched = (keys: LaneKeys) => keys.hasAllJobs || (keys.hasAllKeys && keys.isSwept && swept.has(keys));
     const limitedDueAt = soonest([
-      keyed.every(isSearched) ? null : this.#finder.nextSweepAt(now),
+      ...keyed.map(keys => this.#finder.nextSweepAt(keys, now)),
       ...keyed.map(({ blockedDueAt }) => blockedDueAt && Math.max(blockedDueAt, now + sweepInterval)),
     ]);
 
     return {
       nextDueAt: soonest([
         earliest(lanes.filter(lane => !isKeyed(lane))),
-        ...keyed.map(keys => (keys.hadProposals(now) ? keys.lane.first!.nextRunAt : keys.nextDueAt)),
+        ...keyed.map(keys => (keys.hadProposals(now) || keys.hadUnkeyed ? keys.lane.first!.nextRunAt : keys.nextDueAt)),
       ]),
       isHeldBack: keyed.some(keys => keys.isHeldBack),
       ...(limitedDueAt !== null && { limitedDueAt }),
@@ -185,7 +182,13 @@ export class KeyedClaims {
       ? [[id, { locksQueue, claim: claimPlain }]]
       : [
           [id, { locksQueue, claim: limit => this.#claimKeyed(id, keyed, limit, pass) }],
-          [`un${id}`, { locksQueue: false, claim: limit => this.#claimUnkeyed(keyed, limit, pass) }],
+          [
+            `un${id}`,
+            {
+              locksQueue: locksQueue && keyed.some(({ unkeyed }) => unkeyed),
+              claim: limit => this.#claimUnkeyed(keyed, limit, pass),
+            },
+          ],
         ];
   }
 
@@ -201,7 +204,13 @@ export class KeyedClaims {
     }
 
     await this.#scan(lanes, pass);
-    return claim();
+    const result = await claim();
+    if (lanes.every(({ unkeyed }) => unkeyed === null)) {
+      return result;
+    }
+
+    // The scan may have found jobs without a key after their turn had passed.
+    return result.attempts.length > 0 ? { ...result, hasMore: true } : this.#claimUnkeyed(lanes, limit, pass);
   }
 
   /** Scans those of `lanes` that need it. Lanes of lower priorities share the statement, unless they have proposals. */
@@ -225,7 +234,7 @@ export class KeyedClaims {
       const { attempts } = await this.#plain.from(asked, [keys.lane], now, { unkeyedSince: since });
       keys.unkeyed = attempts.length === limit && count > limit ? { since, count: count - limit } : null;
       if (attempts.length > 0) {
-        return { attempts, hasMore: !keys.hasAllJobs || lanes.some(({ unkeyed }) => unkeyed), isMissed: false };
+        return { attempts, hasMore: !keys.hasAllJobs || lanes.some(({ unkeyed }) => unkeyed) };
       }
     }
 
@@ -235,10 +244,6 @@ export class KeyedClaims {
   /** @returns whether it found jobs to start */
   async #sweep({ request, now, keyed }: Pass): Promise<boolean> {
     const lanes = await this.#finder.sweep(keyed, request.limit, now);
-    if (lanes.length > 0) {
-      this.#sweptLanes = { at: now, lanes };
-    }
-
     return lanes.some(keys => keys.unkeyed !== null || keys.proposed.length > 0);
   }
 

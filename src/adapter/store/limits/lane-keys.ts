@@ -22,7 +22,7 @@ interface DueKey extends ProposedKey {
 
 /** How many keys outside the skip scan's next steps are carried from one scan to the next. */
 const maxCarriedKeys = 50;
-/** How often a sweep returns to the head of a lane whose keys are all known, for jobs that were committed late. */
+/** How often a sweep returns to the head of a lane, for jobs without a key that were committed late. */
 const sweepCycle: Micros = 60_000_000;
 
 /**
@@ -33,7 +33,10 @@ export class LaneKeys {
   lane: KeyedLane;
   /** The keys that had a job to start, and that no claim has tried since. */
   proposed: readonly ProposedKey[] = [];
+  /** The jobs without a key that no claim has tried since they were found. */
   unkeyed: UnkeyedJobs | null = null;
+  /** Whether the last scan saw a due job without a key. */
+  hadUnkeyed = false;
   /** When the next job that is scheduled, or blocked by a rate limit, may start. */
   nextDueAt: Micros | null = null;
   /** When the next scheduled job is due, if its key is blocked. The jobs that follow it may have other keys. */
@@ -97,6 +100,7 @@ export class LaneKeys {
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.hasAllJobs = ofKind('more').length === 0;
     this.hasAllKeys = this.hasAllJobs || !isUnfinished;
+    this.hadUnkeyed = ofKind('unkeyed').length > 0;
     this.unkeyed ??= unkeyedOf(ofKind('unkeyed'));
     this.#carried = this.#due
       .filter(({ startsAt }) => startsAt !== null)
@@ -115,10 +119,11 @@ export class LaneKeys {
     this.blockedDueAt = isBlocked ? Number(scheduled!.due_at) : null;
   }
 
-  /** Where the next sweep begins. At the end of a lane whose keys are all known, it reads only the newly due jobs. */
+  /** Where the next sweep begins. At the end, it reads only newly due jobs, unless it has to search for keys. */
   nextSweep(now: Micros): LanePosition | undefined {
     const sweep = this.#sweep;
-    if (sweep === null || (this.isSwept && (!this.hasAllKeys || Math.abs(now - sweep.since) >= sweepCycle))) {
+    const needsKeys = !this.hasAllKeys && !this.hadProposals(now);
+    if (sweep === null || (this.isSwept && (needsKeys || Math.abs(now - sweep.since) >= sweepCycle))) {
       this.#sweep = { from: this.lane.first, since: now };
     }
 

@@ -13,7 +13,11 @@ import { lockQueues } from './lock-queues.ts';
  * never began. So a long wait for the lock fails with a lock timeout.
  */
 export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
-  return [...batchSettings, lockQueues(t, [queue]), claimJobs(t, claim, freeCapacityOf(t, queue))];
+  return [
+    ...batchSettings,
+    lockQueues(t, [queue]),
+    { ...claimJobs(t, claim, freeCapacityOf(t, queue)), isPrepared: false },
+  ];
 }
 
 export const batchSettings = [

@@ -34,9 +34,11 @@ export const postgresqlKeys: KeyStatements = {
   ) j`,
 
   lockKeys,
-  claimJobs: ({ write, tables }, claim) => write(prepared(claimJobs(tables, claim))),
+  claimJobs: ({ write, tables }, claim) => write(claimJobs(tables, claim)),
   claimInBatch: (t, claim, queue) => [
     ...batchSettings,
+    // Planning the claim takes longer than running it, and no value would change the plan.
+    sql`set local plan_cache_mode = force_generic_plan`,
     ...(queue === null ? [] : [lockQueues(t, [queue])]),
     ...lockKeys(t, claim.keys),
     claimJobs(t, claim, queue === null ? undefined : freeCapacityOf(t, queue)),
@@ -78,8 +80,8 @@ function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement): Statem
   const isLocked = sql`(l.limit_key = '' or l.limit_key = any((select current_setting(${lockedKeys})::text[])::text[]))`;
   const due = sql`select row_id from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`;
 
-  return sql`
+  return prepared(sql`
     with ${jobsInTurns(t, postgresqlKeys, claim, isLocked)},
     ${startedJobs(t, startDueJobs(t, claim, due, sql`, keep = ${keepOfStarted}`))}
-  `;
+  `);
 }
