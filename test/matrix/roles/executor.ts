@@ -4,7 +4,7 @@ import type { TestOrm } from '../../support/orm.ts';
 import type { App, Flaw, ItemState, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 
-interface Payload {
+export interface Payload {
   readonly flaw: Flaw | null;
   readonly seconds: number;
   readonly padding?: string;
@@ -41,16 +41,12 @@ export const role: Role = {
   add: async (cell, ids, flaw) => {
     const { work, timed, withResult } = definitionsOf(cell.library);
     const submissions = ids.map((id, index) => {
-      const payload = { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3) };
-      const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
       const onInterrupt = index % 2 === 0 && flaw !== 'kills, not repeatable' ? 'requeue' : 'hold';
       const definition = flaw === 'hangs' ? timed : !flaw && index % 3 === 1 ? withResult : work;
-      return definition.create({ ...payload, padding }, { id, onInterrupt });
+      return definition.create(payloadOf(flaw, index), { id, onInterrupt });
     });
     await cell.jobs.submit(submissions);
-
-    if (flaw === 'rejected') await cell.refuse(`$row.item like 'bad-%'`);
-    if (flaw === 'edited') await edit(cell, ids);
+    await spoil(cell, ids, flaw);
   },
 
   states: async cell => {
@@ -93,7 +89,12 @@ export function handlersOf(app: App) {
   return [...definitions.map(each => app.jobs.handler(each, job => handle(app, job))), idle];
 }
 
-async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
+export function payloadOf(flaw: Flaw | null, index: number): Payload {
+  const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
+  return { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3), padding };
+}
+
+export async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
   const { flaw, seconds, padding = '' } = job.payload;
   app.recordStart(job.id, job.attempt);
 
@@ -107,6 +108,12 @@ async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void
     await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]);
     return job.name === 'work.result' ? job.attempt : undefined;
   });
+}
+
+/** Gives stored jobs the flaws that are not in their payload. */
+export async function spoil(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promise<void> {
+  if (flaw === 'rejected') await cell.refuse(`$row.item like 'bad-%'`);
+  if (flaw === 'edited') await edit(cell, ids);
 }
 
 async function edit(cell: Cell, ids: readonly string[]): Promise<void> {
