@@ -1,10 +1,12 @@
 import { Job, type JobState } from '../../src/index.ts';
 import type { TestOrm } from '../support/orm.ts';
-import { jobIdsOf, labelOf, messageLabelOf } from './shop.ts';
+import { readJournal, violationsIn } from '../support/start-journal.ts';
+import { jobIdsOf, labelOf, messageLabelOf, rulesOf } from './shop.ts';
 
 export interface Audit {
   readonly orders: number;
   readonly submitted: number;
+  readonly limited: number;
   readonly states: Readonly<Partial<Record<JobState, number>>>;
   /** The violated invariants; empty if there are none. */
   readonly problems: readonly string[];
@@ -19,7 +21,10 @@ export async function unfinished(orm: TestOrm, hasBroker: boolean): Promise<numb
   return Math.max(0, unconsumed) + (await em.count(Job, { state: { $in: ['awaiting', 'queued', 'running'] } }));
 }
 
-/** Every order has its jobs, every job ended, and each did its booking exactly once or, if it was cancelled, never. */
+/**
+ * Every order has its jobs, every job ended, and each did its booking exactly once or, if it was cancelled, never. No
+ * job started beyond the limits of its key, or out of order.
+ */
 export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
   const em = orm.em.fork();
   const jobs = new Map((await em.findAll(Job)).map(({ id, name, state }) => [labelOf({ id, name }), { name, state }]));
@@ -45,6 +50,14 @@ export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
       booked.delete(messageLabelOf(id));
     }
   }
+  const accounts = await em.execute<Array<{ id: string; entries: number }>>('select id, entries from account');
+  const limited = new Set(
+    accounts.flatMap(({ id, entries }) => Array.from({ length: entries }, (_, n) => `${id}/${n}`)),
+  );
+  for (const id of limited) {
+    if (jobs.get(id)?.state !== 'succeeded') problems.push(`${id} is ${jobs.get(id)?.state}`);
+  }
+  problems.push(...violationsIn(await readJournal(sql => em.execute(sql)), rulesOf));
   const promised = await em.execute<Array<{ id: string }>>('select id from promised');
   // A job whose submit response was lost may or may not exist, and some jobs are deleted on success, leaving only their
   // booking.
@@ -58,7 +71,7 @@ export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
     const expected = state === 'succeeded' && name !== 'receipt' ? 1 : 0;
     const times = booked.get(id) ?? 0;
     if (times !== expected) problems.push(`${id} is ${state} and booked ${times} times`);
-    if (name !== 'tick' && !ordered.has(id)) problems.push(`${id} belongs to no order`);
+    if (name !== 'tick' && !ordered.has(id) && !limited.has(id)) problems.push(`${id} belongs to no order`);
   }
   for (const id of booked.keys()) {
     if (!jobs.has(id) && !submitted.has(id)) problems.push(`${id} booked and is not there`);
@@ -67,6 +80,7 @@ export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
   return {
     orders: orders.length,
     submitted: submitted.size,
+    limited: limited.size,
     states: countBy([...jobs.values()].map(({ state }) => state)),
     problems,
   };

@@ -10,6 +10,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createOrm, dbNameOf, dropOrm, type TestOrm } from '../support/orm.ts';
+import { createJournal } from '../support/start-journal.ts';
 import { audit, unfinished } from './audit.ts';
 import { Fleet } from './fleet.ts';
 import { RestartableBroker } from './restartable-broker.ts';
@@ -37,6 +38,7 @@ const server = options.sqlite ? null : await RestartablePostgres.start();
 if (server) process.env.TEST_PG_URL = server.url;
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-soak-'));
 const orm = await createOrm(driver, entities, { file: true });
+await createJournal(sql => orm.em.fork().execute(sql), driver);
 const fleet = new Fleet({
   args: [driver, dbNameOf(orm), folder, options.rate, ...(broker ? [broker.url] : [])],
   size: Number(options.processes),

@@ -1,5 +1,6 @@
 import { defineEntity, p } from '@mikro-orm/core';
 import { defineJob, jobEntities } from '../../src/index.ts';
+import type { Rule } from '../support/start-journal.ts';
 
 /** A committed order. */
 class Order {
@@ -17,7 +18,19 @@ class Promised {
   id!: string;
 }
 
+/** Counts the entries of an account, and makes the transactions that add one take turns. */
+class Account {
+  id!: string;
+  entries!: number;
+}
+
 export const entities = [
+  defineEntity({
+    class: Account,
+    name: 'Account',
+    tableName: 'account',
+    properties: { id: p.string().primary(), entries: p.integer() },
+  }),
   defineEntity({ class: Promised, name: 'Promised', tableName: 'promised', properties: { id: p.string().primary() } }),
   defineEntity({ class: Order, name: 'Order', tableName: 'placed_order', properties: { id: p.string().primary() } }),
   defineEntity({
@@ -44,8 +57,31 @@ export const refund = defineJob<object>()({ name: 'refund', ...again });
 export const notice = defineJob<object>()({ name: 'notice', ...again });
 /** Staged by the consumer of an order's message. */
 export const ship = defineJob<{ order: string }>()({ name: 'ship', ...again });
+/** Limited per tenant, in concurrency and rate. */
+export const sync = defineJob<{ tenant: string }>()({
+  name: 'sync',
+  limit: { key: ({ tenant }) => tenant, concurrency: 2, rate: { max: 5, per: '1s' } },
+  ...again,
+});
+/** Runs in the order of its account's entries, and sometimes throws. */
+export const post = defineJob<{ account: string }>()({
+  name: 'post',
+  limit: { key: ({ account }) => account, ordered: true },
+  retry: { base: '100ms', cap: '500ms' },
+  ...again,
+});
 /** Fires every second. */
 export const tick = defineJob<object>()({ name: 'tick', ...again });
+
+/** The id of a limited job is its key and its position among the entries of that key. */
+export function rulesOf(id: string): Rule[] {
+  const [group, position] = id.split('/') as [string, string?];
+  if (position === undefined) return [];
+
+  return group.startsWith('tenant:')
+    ? [{ group, concurrency: 2, rate: { max: 5, perMs: 1000 } }]
+    : [{ group, concurrency: 1, position: Number(position) }];
+}
 
 /** The jobs of an order, by what they are. */
 export const jobIdsOf = (order: string) => ({

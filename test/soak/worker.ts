@@ -16,9 +16,11 @@ import {
   labelOf,
   messageLabelOf,
   notice,
+  post,
   receipt,
   refund,
   ship,
+  sync,
   tick,
 } from './shop.ts';
 
@@ -74,6 +76,14 @@ const executor = jobs.executor({
     jobs.handler(refund, job => job.transactional(em => book(em as never, labelOf(job)))),
     jobs.handler(notice, job => book(job.em as never, labelOf(job))),
     jobs.handler(ship, job => job.transactional(em => book(em as never, job.id))),
+    jobs.handler(sync, async job => {
+      await delay(Math.random() * 200);
+      await job.transactional(em => book(em as never, job.id));
+    }),
+    jobs.handler(post, async job => {
+      if (Math.random() < 0.1) throw new Error('a transient failure');
+      await job.transactional(em => book(em as never, job.id));
+    }),
     jobs.handler(tick, job => job.transactional(em => book(em as never, job.id))),
   ],
   concurrency: 6,
@@ -100,6 +110,7 @@ const measuring = setInterval(sayHeap, 15_000);
 while (!placing.signal.aborted) {
   await submitOne().catch((error: unknown) => say({ event: 'submit_failed', error: String(error) }));
   await placeOrder().catch((error: unknown) => say({ event: 'order_failed', error: String(error) }));
+  await addEntries().catch((error: unknown) => say({ event: 'entries_failed', error: String(error) }));
   await delay(1000 / Number(ordersPerSecond));
 }
 await jobs.recurring.remove('tick').catch(() => false);
@@ -140,6 +151,28 @@ async function placeOrder(): Promise<void> {
       if (!(error instanceof Withdrawn)) throw error;
     });
   if (Math.random() < 0.1) await jobs.scope('').cancel(ids.charge);
+}
+
+/** Now and then, stages more jobs of one key than its limits let start at once. */
+async function addEntries(): Promise<void> {
+  if (Math.random() > 0.05) return;
+  const key = `${Math.random() < 0.5 ? 'tenant' : 'account'}:${Math.floor(Math.random() * 4)}`;
+  const count = 6;
+
+  await orm.em.fork().transactional(async em => {
+    await em.execute(`
+      insert into account (id, entries) values ('${key}', ${count})
+      on conflict (id) do update set entries = account.entries + ${count}`);
+    const [account] = await em.execute<Array<{ entries: number }>>(`select entries from account where id = '${key}'`);
+    const ids = Array.from({ length: count }, (_, index) => `${key}/${account!.entries - count + index}`);
+
+    await jobs.stage(
+      em,
+      ids.map(id =>
+        key.startsWith('tenant:') ? sync.create({ tenant: key }, { id }) : post.create({ account: key }, { id }),
+      ),
+    );
+  });
 }
 
 async function book(em: TestOrm['em'], jobId: string): Promise<void> {
