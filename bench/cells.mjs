@@ -2,6 +2,7 @@ import { defaultCells } from './cells/defaults.mjs';
 import { deploymentCells } from './cells/deployments.mjs';
 import { enqueueingCells } from './cells/enqueueing.mjs';
 import { featureCells } from './cells/features.mjs';
+import { limitCells } from './cells/limits.mjs';
 import { tunedCells } from './cells/tuned.mjs';
 import { workloadCells } from './cells/workloads.mjs';
 
@@ -9,10 +10,11 @@ import { workloadCells } from './cells/workloads.mjs';
  * A cell is one condition, and one table of the report. `run(rig, shape)` measures one of its `variants` and returns figures by
  * their column titles. `shape` describes the jobs and the deployment:
  *
- * - `kinds`, `queues`, `priorities`, `bytes`, `hasOwnIds`: the jobs, see host/job-factory.mjs
+ * - `kinds`, `queues`, `priorities`, `bytes`, `hasOwnIds`, `keys`, `key`: the jobs, see host/job-factory.mjs
  * - `rttMs`, `isPooled`, `connections`, `mikroOrm`: the network delay, PgBouncer, the pool size, the major version
  * - `stages`, `hasApplication`: a peer also loads MikroORM, in the producer or in every process
  * - `feature`: an optional feature that our jobs use, see systems/ours.mjs
+ * - `limit`: the `limit` option of our definitions, without its `key`
  * - `isProducerOnly`: no worker process is started
  */
 export const cells = Object.entries({
@@ -20,6 +22,7 @@ export const cells = Object.entries({
   ...enqueueingCells,
   ...tunedCells,
   ...featureCells,
+  ...limitCells,
   ...workloadCells,
   ...deploymentCells,
 }).map(([name, cell]) => ({ name, ...cell }));

@@ -19,6 +19,7 @@ export const settings = {
   'pg-boss': {
     default: {},
     'batches of ten': { batchSize: 10, ...burst, ...notify },
+    'group concurrency': { batchSize: 10, groupConcurrency: 2, ...burst },
     tuned: { localConcurrency: 4, batchSize: 1000, ...burst },
     transactional: { transactional: true, localConcurrency: 24, batchSize: 1, pollingIntervalSeconds: 0.5 },
   },

@@ -27,6 +27,7 @@ export const mainTargets = [
   target('Handlers that write, everything kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'everything')),
   target('Handlers that write, nothing kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'nothing')),
   target('`job.transactional()`', 'transactional', 'jobs/s', rate, 1, 1.3, { ours: 'ours, transactional' }),
+  target('Drain with a concurrency per key', 'limits', 'jobs/s', rate, 1, 1.3, { ours: 'ours, two per key' }),
 ]; // prettier-ignore
 
 /** Limits on the cost per job under production conditions. Counts hardly depend on the machine, so one repeat is enough. */
@@ -34,6 +35,11 @@ export const conditionTargets = [
   target('Default drain: WAL bytes', 'drain', 'WAL bytes', count, 3300),
   target('Default drain: server CPU', 'drain', 'server CPU, µs', cost, 1.2),
   target('Jobs with a small result: rate', 'features', 'jobs/s', rate, 0.85, undefined, { ours: 'ours, with a result', baseline: 'ours' }),
+  target('Concurrency per key: rate', 'limits', 'jobs/s', rate, 0.5, undefined, { ours: 'ours, two per key', baseline: 'ours' }),
+  target('Contended keys: starts over the limit', 'limits-contended', 'starts over the limit', count, 0, undefined, { ours: 'ours, two per key' }),
+  target('Behind a full key: latency', 'limits-full-key', 'p50, ms', cost, 2, undefined, { ours: 'ours, behind a full key', baseline: 'ours, empty queue' }),
+  target('Rate limit: rate used, %', 'limits-rate', 'rate used, %', count, 95, undefined, { isFloor: true }),
+  target('Rate limit: statements per second while waiting', 'limits-rate', 'waiting: statements/s', count, 5),
   target('Burst: buffers', 'burst', 'buffers', count, 45),
   target('200 definitions, backlog: buffers', 'definitions', 'buffers', count, 130),
   target('200 definitions, backlog: WAL bytes', 'definitions', 'WAL bytes', count, 2500),

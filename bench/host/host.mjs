@@ -92,7 +92,7 @@ const commands = {
   },
 
   reset() {
-    tally = { done: 0, busyMs: 0, starts: {}, byExecutor: instances.map(() => 0), cpu: ownCpu() };
+    tally = { done: 0, busyMs: 0, starts: {}, runs: [], byExecutor: instances.map(() => 0), cpu: ownCpu() };
   },
   done: () => tally.done,
   report: () => ({ ...tally, cpu: ownCpu() - tally.cpu, ...readMemory() }),
@@ -103,8 +103,8 @@ const commands = {
 };
 
 /** `inJobTransaction` runs SQL in the transaction that also completes the job, if the system has one. */
-function handler(orm, index, { sleepMs, writes, fails }) {
-  return async ({ n }, inJobTransaction) => {
+function handler(orm, index, { sleepMs, writes, fails, recordsRuns }) {
+  return async ({ n, key }, inJobTransaction) => {
     const started = now();
     tally.firstStart ??= started;
     if (tally.done < maxRecordedStarts) tally.starts[n] = started;
@@ -115,6 +115,7 @@ function handler(orm, index, { sleepMs, writes, fails }) {
 
     tally.lastEnd = now();
     tally.busyMs += tally.lastEnd - started;
+    if (recordsRuns) tally.runs.push({ key, start: started, end: tally.lastEnd });
     tally.done++;
     tally.byExecutor[index]++;
     if (fails) throw new Error('The payment service is down.');

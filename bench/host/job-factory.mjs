@@ -9,13 +9,22 @@ export function random() {
   return seed / 2147483647;
 }
 
-/** Returns a function that creates job `n` as `{ kind, data, priority?, id? }`. `kind` is the index of its definition. */
-export function jobFactory({ kinds, priorities, bytes, hasOwnIds }) {
+/**
+ * Returns a function that creates job `n` as `{ kind, data, priority?, id? }`. `kind` is the index of its definition.
+ * `data.key` is `key`, or a random one of so many `keys`.
+ */
+export function jobFactory({ kinds, priorities, bytes, hasOwnIds, keys, key }) {
   const lines = bytes && orderLines(bytes);
 
   return n => ({
     kind: Math.floor(random() * kinds),
-    data: { n, userId: 4711, email: 'user@example.com', ...(lines && { lines }) },
+    data: {
+      n,
+      userId: 4711,
+      email: 'user@example.com',
+      ...(lines && { lines }),
+      ...((key || keys) && { key: key ?? `key${Math.floor(random() * keys)}` }),
+    },
     ...(priorities && { priority: n % priorities }),
     ...(hasOwnIds && { id: randomUUID() }),
   });

@@ -23,15 +23,22 @@ export async function ormOptions({ role }) {
   };
 }
 
-export async function open({ orm, kinds, queues, keep, feature, options, listenUrl }) {
+export async function open({ orm, kinds, queues, keep, feature, limit, options, listenUrl }) {
   const jobs = new Jobs({ orm, logger, ...(listenUrl && { notifications: { connectionString: listenUrl } }) });
   const definitions = range(kinds).map(kind =>
-    defineJob()({ name: `kind${kind}`, queue: `queue${kind % queues}`, keep, ...definitionOptions[feature] }),
+    defineJob()({
+      name: `kind${kind}`,
+      queue: `queue${kind % queues}`,
+      keep,
+      ...definitionOptions[feature],
+      ...(limit && { limit: { key: ({ key }) => key, ...limit } }),
+    }),
   );
   const isDeduplicated = feature === 'active' || feature === 'waiting';
   const create = ({ kind, data, ...jobOptions }) =>
     definitions[kind].create(data, isDeduplicated ? { dedupe: { key: randomUUID(), while: feature } } : jobOptions);
   const count = async from => Number((await orm.em.execute(`select count(*) as n from ${from}`))[0].n);
+  const closing = Promise.withResolvers();
   let executor;
 
   return {
@@ -42,7 +49,9 @@ export async function open({ orm, kinds, queues, keep, feature, options, listenU
 
     async work(run, served) {
       const work = job => run(job.payload, sql => job.transactional(async em => void (await em.execute(sql))));
-      const handle = feature === 'result' ? job => work(job).then(() => ({ n: job.payload.n, status: 'sent' })) : work;
+      const withResult = job => work(job).then(() => ({ n: job.payload.n, status: 'sent' }));
+      const unlessHanging = job => (job.payload.key === 'hanging' ? closing.promise : work(job));
+      const handle = feature === 'result' ? withResult : limit ? unlessHanging : work;
       executor = jobs.executor({ handlers: served.map(kind => jobs.handler(definitions[kind], handle)), ...options });
       await executor.start();
     },
@@ -50,9 +59,12 @@ export async function open({ orm, kinds, queues, keep, feature, options, listenU
     unfinished: () => count(`durable_job where state in ('queued', 'running')`),
     remaining: async () => ({ jobs: await count('durable_job'), attempts: await count('durable_job_attempt') }),
     limit: async concurrency => void (await jobs.queues.limit('queue0', concurrency, { actor: 'bench' })),
+    limitKey: async (key, limits) => void (await jobs.limits.set(key, limits)),
 
     async close() {
-      await executor?.stop();
+      const stopped = executor?.stop();
+      closing.resolve();
+      await stopped;
     },
   };
 }

@@ -23,13 +23,14 @@ export async function open({ url, queues, connections, options: { notify = false
     },
     submit: ({ kind, data, ...job }) => boss.send(queueOf(kind), data, job),
     async submitMany(list) {
-      for (const [queue, jobs] of Map.groupBy(list, ({ kind }) => queueOf(kind))) await boss.insert(queue, jobs);
+      for (const [queue, jobs] of Map.groupBy(list, ({ kind }) => queueOf(kind)))
+        await boss.insert(queue, options.groupConcurrency ? jobs.map(inGroup) : jobs);
     },
     stage: (em, { kind, data, ...job }) =>
       boss.send(queueOf(kind), data, { ...job, db: fromKysely(em.getTransactionContext()) }),
 
     async work(run, served) {
-      if (options.batchSize === 1) return workOneByOne(run);
+      if (options.batchSize === 1 || options.groupConcurrency) return workWithoutSleeping(run);
 
       const names = new Set(served.map(queueOf));
       // The queues share the slots. A batch of one would turn `burstWhenBatchFull` off.
@@ -42,16 +43,20 @@ export async function open({ url, queues, connections, options: { notify = false
     close: () => boss.stop({ timeout: 5000 }),
   };
 
-  /** A worker that fetches single jobs sleeps after each one, unless it is notified. */
-  async function workOneByOne(run) {
+  /** A worker sleeps after a single job, and after a batch that isn't full, unless it is notified. */
+  async function workWithoutSleeping(run) {
     const start = async () => {
       const id = await boss.work(queueOf(0), { ...options, localConcurrency: 1 }, async (jobs, tx) => {
         await runAll(run, jobs, tx);
         boss.notifyWorker(id);
       });
     };
-    await Promise.all(range(options.localConcurrency).map(start));
+    await Promise.all(range(options.localConcurrency ?? 1).map(start));
   }
+}
+
+function inGroup(job) {
+  return { ...job, group: { id: job.data.key } };
 }
 
 async function runAll(run, jobs, tx) {
