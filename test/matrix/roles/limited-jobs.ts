@@ -16,6 +16,11 @@ const duringClaims = ['SIGKILL', 'SIGSTOP', 'two SIGTERMs', 'blocked event loop'
 const limitedJobs: Role = {
   ...executor,
   name: 'limited jobs',
+  exemptions: {
+    ...executor.exemptions,
+    'many items hang without a timeout':
+      'they fill their keys before they fill the executor, and a full key is no alarm',
+  },
   exemptionOn: (_, { name }) => (sameAsExecutor.includes(name) ? "the executor's cell covers it" : null),
 
   create: app => {
