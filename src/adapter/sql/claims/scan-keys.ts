@@ -46,7 +46,9 @@ const noStatus = new Raw('null, null, null, null, null, null');
  *
  * Each row has `lane`, an index into `scan.lanes`, and a `kind`:
  *
- * - `key`: a key with its state. `n` is its step, if the skip scan found it.
+ * - `key`: a key with its state. `n` is its step, if the skip scan found it. `due_at` is that of its first job in the
+ *   lane, and `ready_at` that of the job that may start next: null if it is in another lane. `is_full` is null if the
+ *   key is paused.
  * - `unkeyed`: `n` jobs without a key at one end of the lane, of which the first was due at `due_at`.
  * - `scheduled`: the lane's first job that isn't due yet.
  * - `more`: the lane may have due jobs between its ends.

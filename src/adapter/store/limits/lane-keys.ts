@@ -95,7 +95,7 @@ export class LaneKeys {
     const steps = keys.filter(row => row.n !== null).sort((a, b) => Number(a.n) - Number(b.n));
     const isUnfinished = ofKind('unfinished').length > 0;
 
-    this.#due = keys.filter(row => Number(row.due_at) <= now).map(row => toDueKey(row, this.lane));
+    this.#due = keys.filter(row => Number(row.due_at) <= now).map(row => toDueKey(row, this.lane, now));
     this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.hasAllJobs = ofKind('more').length === 0;
@@ -151,10 +151,10 @@ export function soonest(times: ReadonlyArray<Micros | null>): Micros | null {
   return times.reduce((first, time) => (first === null || (time !== null && time < first) ? time : first), null);
 }
 
-function toDueKey(row: Row, lane: KeyedLane): DueKey {
+function toDueKey(row: Row, lane: KeyedLane, now: Micros): DueKey {
   const readyAt = numberOrNull(row.ready_at);
   const isPaused = row.is_full === null;
-  const isHeldBack = !isPaused && (Boolean(row.is_full) || readyAt === null);
+  const waitsForJob = Boolean(row.is_full) || readyAt === null;
 
   return {
     key: row.limit_key as string,
@@ -163,8 +163,9 @@ function toDueKey(row: Row, lane: KeyedLane): DueKey {
     hasRow: Boolean(row.has_row),
     hasRate: Boolean(row.has_rate),
     dueAt: Number(row.due_at),
-    startsAt: isPaused || isHeldBack ? null : Math.max(readyAt!, Number(row.next_start_at ?? 0)),
-    isHeldBack,
+    startsAt: isPaused || waitsForJob ? null : Math.max(readyAt, Number(row.next_start_at ?? 0)),
+    // The first job of an ordered key may be cancelled before it is due.
+    isHeldBack: !isPaused && (waitsForJob || readyAt > now),
   };
 }
 
