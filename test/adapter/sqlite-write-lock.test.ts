@@ -60,6 +60,19 @@ if (mikroOrmMajor === 7) {
   });
 }
 
+test('stage() takes the write lock before it reads the jobs of an ordered key', async () => {
+  const statements: string[] = [];
+  const jobs = await open({ onQuery: sql => (statements.push(sql.trim()), sql) });
+  const ordered = defineJob()({ name: 'ordered', limit: { ordered: true } });
+
+  await orm.em.fork().transactional(async em => {
+    statements.length = 0;
+    await jobs.stage(em, ordered.create({}));
+  });
+
+  expect(statements.map(sql => sql.split(/\s/)[0]).slice(0, 2)).toEqual(['delete', 'with']);
+});
+
 describe.each([
   ['job.transactional()', inJob],
   ['a unit of work', inUnit],

@@ -111,11 +111,28 @@ forEachStore(queue => {
     await queue.submit(ordered, 'a8 a7');
     const single = await queue.jobs.submit(ordered.create({ key: 'a' }));
     const bulk = await queue.jobs.submit([1, 2].map(() => ordered.create({ key: 'a' })));
+    const concurrent = await Promise.all(['c', 'c', 'c'].map(key => queue.jobs.submit(ordered.create({ key }))));
     const ids = ['a9', 'a8', 'a7', ...[single, ...bulk].map(({ job }) => job.id)];
 
     expect(await createdAts('b1', ...ids)).toEqual([ahead! - 60_000, ...ids.map(() => ahead)]);
+    expect(concurrent.map(({ job }) => job.createdAt.getTime())).toEqual([ahead, ahead, ahead]);
     const newestFirst = (await queue.jobs.admin.list({})).jobs.filter(({ limitKey }) => limitKey === 'a');
     expect(newestFirst.map(({ id }) => id)).toEqual(ids.toReversed());
+  });
+
+  test("recurring and failure jobs don't overtake the jobs of an ordered key although the clock is behind", async () => {
+    const failing = defineJob<Keyed>()({ name: 'report', onFailure: ordered });
+    queue.clock.advance(60_000);
+    await queue.submit(ordered, 'a1');
+    queue.clock.advance(-60_000);
+
+    await queue.jobs.recurring.upsert('hourly', { every: '1h', job: ordered.create({ key: 'a' }) });
+    const occurrence = await queue.jobs.recurring.runNow('hourly');
+    await queue.jobs.submit(failing.create({ key: 'a' }));
+    await fail(failing);
+    queue.clock.advance(60_000);
+
+    expect(await (await queue.worker(ordered)).runInOrder()).toEqual(['a1', occurrence!.id, expect.any(String)]);
   });
 
   test('a job that would wait for a later job of its ordered key is refused', async () => {

@@ -70,7 +70,15 @@ export function limitKeysOf({ limitKey, failureLimitKey }: Partial<Record<keyof 
   };
 }
 
-/** The key whose order the submission must keep; undefined unless its definition has `limit.ordered`. */
+/**
+ * The fields of a job that a store creates from a stored key. Whether that key is ordered isn't stored, so the job keeps
+ * the order of any key.
+ */
+export function fromStoredKey(limitKey: unknown): LimitKeys {
+  return { ...limitKeysOf({ limitKey }), ...(isRealKey(limitKey) && { [orderedField]: true }) };
+}
+
+/** The key whose order the submission must keep, if any. */
 export function orderedKeyOf(submission: LimitKeys): string | undefined {
   return orderedField in submission ? submission.limitKey : undefined;
 }

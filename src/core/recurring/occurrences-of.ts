@@ -1,5 +1,6 @@
 import { v7 as uuidV7 } from 'uuid';
 import type { RecurringJob } from '../contracts/recurring-store.ts';
+import { fromStoredKey } from '../job/limit-key.ts';
 import type { Submission } from '../job/submission.ts';
 import { dateOf, type Micros } from '../basics/time.ts';
 
@@ -16,6 +17,7 @@ export function occurrencesOf(
 
   return occurrences.slice(0, maxJobs).map(occurrence => ({
     ...template,
+    ...fromStoredKey(template.limitKey),
     id: uuidV7(),
     notBefore: occurrence === null ? null : dateOf(occurrence),
     uniqueKey: null,

@@ -2,6 +2,7 @@ import { firstLineOf } from '../basics/text.ts';
 import type { Micros } from '../basics/time.ts';
 import { timedId } from '../basics/timed-id.ts';
 import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
+import { fromStoredKey } from '../job/limit-key.ts';
 import type { Submission } from '../job/submission.ts';
 import type { JobRecord, Transition } from './transition.ts';
 
@@ -21,12 +22,17 @@ export function failureOf(
   return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
 }
 
-/** A failure job with a new id. The store takes its payload, metadata, trace context and limit key from the original. */
-export function failureSubmission(options: FailureJobOptions, scope: string, createdAt: Micros): Submission {
+/** A failure job with a new id. The store takes its payload, metadata and trace context from the original. */
+export function failureSubmission(
+  options: FailureJobOptions,
+  { scope, failureLimitKey }: { readonly scope: string; readonly failureLimitKey?: string | null },
+  now: Micros,
+): Submission {
   return {
     ...options,
+    ...fromStoredKey(failureLimitKey),
     scope,
-    id: timedId(createdAt),
+    id: timedId(now),
     payload: 'null',
     metadata: null,
     trace: null,

@@ -7,6 +7,7 @@ import { creationTimeOf, isOrdered } from '../../core/stores/key-order.ts';
 import { parentsByKey } from '../../core/stores/parents-by-key.ts';
 import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
+import { holdingStates } from '../../core/job/states.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
 import { keyOf } from '../tables/keys.ts';
@@ -29,7 +30,7 @@ export function insertOrGet(
   assertSameRequests(submissions);
   refuseCircle(submissions);
 
-  const newest = submissions.some(isOrdered) ? newestOfKeys(database) : new Map<string, Micros>();
+  const newest = newestOfKeys(database, submissions);
   const met = submissions.map(submission => insertOrMatch(database, submission, clock, newest, recurringId));
   for (const [child, parents] of parentsByKey(
     met.map(({ key, matched }, index) => ({ submission: submissions[index]!, job: key, matched })),
@@ -47,10 +48,10 @@ export function insertOrGet(
   );
 }
 
-/** The creation time of the newest unfinished or interrupted job of each limit key. */
-function newestOfKeys({ jobs }: MemoryDatabase): Map<string, Micros> {
+/** The creation time of the newest unfinished or interrupted job of each limit key, if a submission needs it. */
+export function newestOfKeys({ jobs }: MemoryDatabase, submissions: readonly Submission[]): Map<string, Micros> {
   const newest = new Map<string, Micros>();
-  for (const state of ['awaiting', 'queued', 'running', 'interrupted'] as const) {
+  for (const state of submissions.some(isOrdered) ? holdingStates : []) {
     for (const { limitKey, createdAt } of jobs.inState(state)) {
       if (limitKey !== undefined) newest.set(limitKey, Math.max(createdAt, newest.get(limitKey) ?? -1));
     }

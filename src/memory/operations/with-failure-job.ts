@@ -1,10 +1,11 @@
 import type { CreationClock } from '../../core/basics/clock.ts';
-import { limitKeysOf } from '../../core/job/limit-key.ts';
 import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { creationTimeOf } from '../../core/stores/key-order.ts';
 import { failureOf, failureSubmission } from '../../core/transitions/failure-jobs.ts';
 import type { Transition } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { newJob, type StoredJob } from '../tables/stored-job.ts';
+import { newestOfKeys } from './insert-or-get.ts';
 
 /**
  * Inserts the failure job (`onFailure`) of a running job if the transition makes it `failed` or `interrupted`. Call it
@@ -22,13 +23,14 @@ export function withFailureJob<Result>(
   const options = failure && failureJobLookup([database.executors.get(job.executorId!)?.metadata])(job);
 
   if (failure && options) {
-    const times = { now: clock.now(), createdAt: clock.next() };
+    const proposed = clock.next();
+    const submission = failureSubmission(options, job, proposed);
+    const createdAt = creationTimeOf(submission, proposed, newestOfKeys(database, [submission]));
     database.jobs.insert({
-      ...newJob(failureSubmission(options, job.scope, times.createdAt), times, null),
+      ...newJob(submission, { now: clock.now(), createdAt }, null),
       payload: job.payloadOverride ?? job.payload,
       metadata: job.metadata,
       trace: job.trace,
-      ...limitKeysOf({ limitKey: job.failureLimitKey }),
       failure,
     });
   }

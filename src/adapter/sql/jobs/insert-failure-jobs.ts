@@ -14,7 +14,6 @@ export interface FailureJobRow {
 const copied: Partial<Record<keyof NewJobRow, Raw>> = {
   payload: new Raw('coalesce(j.payload_override, j.payload)'),
   metadata: new Raw('j.metadata'),
-  limit_key: new Raw('j.failure_limit_key'),
   trace_parent: new Raw('j.trace_parent'),
   trace_state: new Raw('j.trace_state'),
 };

@@ -1,8 +1,10 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
+import type { Micros } from '../../../core/basics/time.ts';
 import type { ExecutorRegistration } from '../../../core/contracts/job-store.ts';
 import type { FailureJobOptions, JobFailure } from '../../../core/job/failure-job.ts';
 import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
 import { failureJobLookup, type FailureJobLookup } from '../../../core/stores/executor-metadata.ts';
+import { creationTimeOf, orderedKeysOf } from '../../../core/stores/key-order.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import { failureOf, failureSubmission } from '../../../core/transitions/failure-jobs.ts';
 import type { JobRecord, Transition } from '../../../core/transitions/transition.ts';
@@ -13,11 +15,16 @@ import { insertFailureJobs } from '../../sql/jobs/insert-failure-jobs.ts';
 import { readExecutors } from '../../sql/jobs/list-jobs.ts';
 import type { Run } from '../../sql/session.ts';
 import type { StoreDeps } from '../store-deps.ts';
+import { newestOfKeys } from '../submits/newest-of-keys.ts';
 
-type Deps = Pick<StoreDeps, 'session' | 'clock' | 'creationClock' | 'hints'>;
+type Deps = Pick<StoreDeps, 'session' | 'dialect' | 'clock' | 'creationClock' | 'hints'>;
 
 /** A job as `applyTransitions` reads it. */
-type OriginalRow = JobKeyRow & Pick<JobRecord, 'scope' | 'name' | 'version'> & { readonly executor_id: string | null };
+type OriginalRow = JobKeyRow &
+  Pick<JobRecord, 'scope' | 'name' | 'version'> & {
+    readonly executor_id: string | null;
+    readonly failure_limit_key: string | null;
+  };
 
 /** A failure job to insert if the transition of `original` is written. */
 export interface FailureJob {
@@ -87,15 +94,27 @@ export class FailureJobs {
 
   /** Call it in the transaction that has changed the originals. */
   async insert(run: Run, jobs: readonly FailureJob[]): Promise<void> {
-    const { session, clock, creationClock } = this.#deps;
+    const {
+      session: { tables },
+      dialect,
+      clock,
+      creationClock,
+    } = this.#deps;
 
     for (const slice of slicesOf(jobs, jobsPerStatement)) {
-      const rows = slice.map(({ original, options, failure }) => {
-        const times = { now: clock.now(), createdAt: creationClock.next() };
-        const row = newJobRow(failureSubmission(options, original.scope, times.createdAt), times, null);
+      const times = slice.map(() => creationClock.next());
+      const submissions = slice.map(({ original: { scope, failure_limit_key: failureLimitKey }, options }, index) => {
+        return failureSubmission(options, { scope, failureLimitKey }, times[index]!);
+      });
+      const keys = orderedKeysOf(submissions);
+      const newest = keys.length === 0 ? new Map<string, Micros>() : await newestOfKeys({ dialect, tables, run }, keys);
+
+      const rows = slice.map(({ original, failure }, index) => {
+        const createdAt = creationTimeOf(submissions[index]!, times[index]!, newest);
+        const row = newJobRow(submissions[index]!, { now: clock.now(), createdAt }, null);
         return { row, original, failure: JSON.stringify(failure) };
       });
-      await run(insertFailureJobs(session.tables, rows));
+      await run(insertFailureJobs(tables, rows));
     }
   }
 
