@@ -95,8 +95,10 @@ test.each([
   [['set', 'a', '--concurrency', '5', '--rate', '40'], 'Invalid --rate "40"'],
   [['set', 'a', '--rate', '40/1', 'm'], 'Invalid --rate "40/1"'],
   [['set', 'a', '--rate', '40/2d'], 'day'],
-])('`limits` with %j is refused', async (args, message) => {
-  expect(await limits(...args)).toMatchObject({ code: 2, err: expect.stringContaining(message) });
+  [['set', 'a', '--rate', '100001/1h'], '100000'],
+  [['set', 'a', '--concurrency', '1000001'], '1000000'],
+])('`limits` with %j is refused before the preview', async (args, message) => {
+  expect(await limits(...args)).toMatchObject({ code: 2, out: '', err: expect.stringContaining(message) });
   expect(await on.jobs.limits.list()).toEqual([]);
 });
 

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { formatRate, parseCount, parseRate } from '../../src/core/input/parse-limit.ts';
+import { formatRate, parseConcurrency, parseRate } from '../../src/core/input/parse-limit.ts';
 import { randomNumbers } from '../support/random.ts';
 
 const seed = Number(process.env.SEED ?? 20261226);
@@ -21,19 +21,22 @@ test.each([
 
 test.each([
   '', '40', '40/', '/1m', '40/60', '40/M', '40/month', '0/1m', '-1/1m', '1.5/s', '1,500/h', '1e3/s', '40/0s', '40/0.5ms',
-  '40/-1m', '40/1,5m', '40/1m/2', '40/m30s', '40per1m',
+  '40/-1m', '40/1,5m', '40/1m/2', '40/m30s', '40per1m', '40/2d', '100001/s',
 ])('%j is not a rate', text => {
   expect(parseRate(text)).toBeNull();
 }); // prettier-ignore
 
-test.each(['', '0', '-1', '1.5', '1,000', '1 000', '1e3', '0x10', 'five', '9007199254740993'])(
-  '%j is not a count',
-  text => expect(parseCount(text)).toBeNull(),
+test.each(['', '0', '-1', '1.5', '1,000', '1 000', '1e3', '0x10', 'five', '1000001'])(
+  '%j is not a concurrency limit',
+  text => expect(parseConcurrency(text)).toBeNull(),
 );
 
 test(`a formatted rate is read back exactly (seed ${seed})`, () => {
   for (let round = 0; round < 2000; round++) {
-    const rate = { max: upTo(oneOf([10, 2 ** 31])), perMs: upTo(1500) * oneOf([1, 1000, 60_000, 3_600_000]) };
+    const rate = {
+      max: upTo(oneOf([10, 100_000])),
+      perMs: Math.min(upTo(1500) * oneOf([1, 1000, 60_000, 3_600_000]), 86_400_000),
+    };
 
     expect(parseRate(formatRate(rate))).toEqual(rate);
   }
@@ -46,8 +49,9 @@ test(`spacing and the spelling of the unit don't change a rate (seed ${seed})`, 
   for (let round = 0; round < 2000; round++) {
     const [max, amount, [unit, unitMs]] = [upTo(100_000), oneOf([null, upTo(90)]), oneOf(Object.entries(units))];
     const text = ['', max, oneOf(['/', ' per ', ' Per ']), amount ?? '', unit].map(part => part + space()).join('');
+    const perMs = (amount ?? 1) * unitMs;
 
-    expect([text, parseRate(text)]).toEqual([text, { max, perMs: (amount ?? 1) * unitMs }]);
+    expect([text, parseRate(text)]).toEqual([text, perMs > 86_400_000 ? null : { max, perMs }]);
   }
 });
 

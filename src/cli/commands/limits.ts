@@ -1,4 +1,4 @@
-import { formatRate, parseCount, parseRate } from '../../core/input/parse-limit.ts';
+import { formatRate, limitRules, parseConcurrency, parseRate } from '../../core/input/parse-limit.ts';
 import type { LimitKeyStatus } from '../../index.ts';
 import { exitCodes, usageError } from '../cli-error.ts';
 import type { OptionValues } from '../options/option.ts';
@@ -126,8 +126,8 @@ type Override = NonNullable<LimitKeyStatus['override']>;
 
 /** The limits that the options name. Null stands for `default`. @throws CliError */
 function overrideIn(values: OptionValues): Partial<Override> {
-  const concurrency = limitIn(values, 'concurrency', parseCount, 'a positive integer');
-  const rate = limitIn(values, 'rate', parseRate, 'a number of starts and a period, such as 40/1m');
+  const concurrency = limitIn(values, 'concurrency', parseConcurrency);
+  const rate = limitIn(values, 'rate', parseRate);
   if (concurrency === undefined && rate === undefined) {
     throw usageError('Missing option. Specify --concurrency, --rate or both: limits set shopify:42 --rate 40/1m');
   }
@@ -135,7 +135,7 @@ function overrideIn(values: OptionValues): Partial<Override> {
   return { ...(concurrency !== undefined && { concurrency }), ...(rate !== undefined && { rate }) };
 }
 
-function limitIn<T>(values: OptionValues, name: string, parse: (text: string) => T | null, rule: string) {
+function limitIn<T>(values: OptionValues, name: keyof typeof limitRules, parse: (text: string) => T | null) {
   const text = values.text(name);
   if (text === undefined) {
     return undefined;
@@ -144,7 +144,7 @@ function limitIn<T>(values: OptionValues, name: string, parse: (text: string) =>
   const value = parse(text);
   if (value === null && text.trim().toLowerCase() !== 'default') {
     throw usageError(
-      `Invalid --${name} "${text}". Use ${rule}, or \`default\` for the definition's limit. To run no jobs, use \`limits pause\`.`,
+      `Invalid --${name} "${text}". Use ${limitRules[name]}, or \`default\` for the definition's limit. To run no jobs, use \`limits pause\`.`,
     );
   }
   return value;

@@ -1,3 +1,4 @@
+import { maxConcurrency, maxPeriodMs, maxStarts } from '../job/limit-checks.ts';
 import { parseDuration } from './parse-duration.ts';
 
 interface Rate {
@@ -5,28 +6,39 @@ interface Rate {
   readonly perMs: number;
 }
 
+/** What the parsers accept, for error messages. */
+export const limitRules = {
+  concurrency: `a positive integer up to ${maxConcurrency}`,
+  rate: `up to ${maxStarts} starts and a period of up to a day, such as 40/1m`,
+} as const;
+
+/** @returns null if the string isn't a valid concurrency limit */
+export function parseConcurrency(text: string): number | null {
+  return parseCount(text, maxConcurrency);
+}
+
 /**
  * Parses a positive integer. Separators are rejected, because `1,500` and `1.500` depend on the locale.
  *
  * @returns null if the string isn't one
  */
-export function parseCount(text: string): number | null {
+function parseCount(text: string, max: number): number | null {
   const count = /^\d+$/.test(text.trim()) ? Number(text) : 0;
-  return count > 0 && Number.isSafeInteger(count) ? count : null;
+  return count > 0 && count <= max ? count : null;
 }
 
 /**
  * Parses a number of starts and a period, such as `40/1m`, `40/min` or `40 per 10 seconds`.
  *
- * @returns null if the string isn't a rate
+ * @returns null if the string isn't a valid rate limit
  */
 export function parseRate(text: string): Rate | null {
   const [count = '', period = '', ...others] = text.split(/\/|\sper\s/i).map(part => part.trim());
-  const max = parseCount(count);
+  const max = parseCount(count, maxStarts);
   const perMs = parseDuration(/^[a-z]+$/i.test(period) ? `1${period}` : period);
   // 1.1s is 1100.0000000000002 ms.
   const rounded = Math.round(perMs);
-  const isWholeMs = Number.isSafeInteger(rounded) && rounded > 0 && Math.abs(perMs - rounded) < 1e-6;
+  const isWholeMs = rounded > 0 && rounded <= maxPeriodMs && Math.abs(perMs - rounded) < 1e-6;
 
   return max !== null && isWholeMs && others.length === 0 ? { max, perMs: rounded } : null;
 }

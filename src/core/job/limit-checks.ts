@@ -9,9 +9,9 @@ import { checkedName } from './submission-checks.ts';
 export const maxKeyLength = 128;
 /** The longest period of a rate limit, and so the longest time for which an attempt row counts. */
 export const maxPeriodMs = 86_400_000;
-const maxConcurrency = 1_000_000;
+export const maxConcurrency = 1_000_000;
 /** Each claim counts up to this many attempt rows of a key. */
-const maxStarts = 100_000;
+export const maxStarts = 100_000;
 
 /** Validates the `limit` option of `defineJob`. @throws InvalidOptionError */
 export function resolveLimit(options: LimitOptions): Limit {

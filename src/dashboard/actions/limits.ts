@@ -1,4 +1,4 @@
-import { parseCount, parseRate } from '../../core/input/parse-limit.ts';
+import { limitRules, parseConcurrency, parseRate } from '../../core/input/parse-limit.ts';
 import type { LimitControl } from '../../index.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/rules.ts';
@@ -60,8 +60,8 @@ function jsonOrNull(text: string): unknown {
 }
 
 function overrideIn(form: URLSearchParams): Parameters<LimitControl['set']>[1] {
-  const concurrency = limitIn(form, 'concurrency', parseCount, 'a positive integer');
-  const rate = limitIn(form, 'rate', parseRate, 'a number of starts and a period, such as 40/1m');
+  const concurrency = limitIn(form, 'concurrency', parseConcurrency);
+  const rate = limitIn(form, 'rate', parseRate);
   if (concurrency === null && rate === null) {
     return null;
   }
@@ -73,11 +73,11 @@ function overrideIn(form: URLSearchParams): Parameters<LimitControl['set']>[1] {
 }
 
 /** Null if the field is empty. */
-function limitIn<T>(form: URLSearchParams, name: string, parse: (text: string) => T | null, rule: string): T | null {
+function limitIn<T>(form: URLSearchParams, name: keyof typeof limitRules, parse: (text: string) => T | null): T | null {
   const text = form.get(name)?.trim() ?? '';
   const value = parse(text);
   if (value === null && text !== '') {
-    const fix = `Use ${rule}, or leave it empty for the definition’s limit. To run no jobs, pause the key.`;
+    const fix = `Use ${limitRules[name]}, or leave it empty for the definition’s limit. To run no jobs, pause the key.`;
     throw invalidValue(`${name} limit`, text, fix);
   }
 
