@@ -1,7 +1,7 @@
 import type { Clock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import type { Micros } from '../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type {
   DefinedLimit,
   DueKey,
@@ -14,6 +14,7 @@ import type {
 } from '../core/contracts/queries/limit-queries.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { definedLimits } from '../core/stores/executor-metadata.ts';
+import { maxSkewMs } from '../core/stores/key-capacity.ts';
 import { defaultKeySettings, isConfigured, noteOfKeyChange } from '../core/stores/limit-keys.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { byClaimOrder } from './operations/claim-due-jobs.ts';
@@ -73,7 +74,7 @@ export class MemoryLimitKeyStore implements LimitKeyStore {
     const attempts = this.#newestAttempts();
 
     return keys.map(key => {
-      const [last] = attempts.get(key) ?? [];
+      const last = attempts.get(key)?.find(({ startedAt }) => startedAt <= this.#clock.now() + microsOfMs(maxSkewMs));
       const { name, version } = (last && jobs.get(last)) ?? { name: '', version: '' };
 
       return {

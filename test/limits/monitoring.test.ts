@@ -77,6 +77,21 @@ forEachStore(queue => {
     });
   });
 
+  test('the advice for an interrupted job without attempts left frees its ordered key', async () => {
+    const worker = await queue.worker(ordered);
+    await queue.submit(ordered, 'a1 a2', { maxAttempts: 1 });
+    await worker.claimAll();
+    await interrupt('a1');
+
+    expect(await queue.jobs.retry('a1')).toBe('no_starts_left');
+    for (const { text } of [await why('a1'), await why('a2')]) {
+      expect(text).toContain('`resurrect()`');
+      expect(text).not.toContain('`retry()`');
+    }
+    await queue.jobs.resurrect('a1');
+    expect(await worker.runInOrder()).toEqual(['a1', 'a2']);
+  });
+
   test("the jobs ahead of a job are those of its own key, and never another key's backlog", async () => {
     const plain = defineJob<object>()({ name: 'plain' });
     await queue.worker(fair, plain as never);
@@ -100,8 +115,8 @@ forEachStore(queue => {
     await worker.claimAll();
     await queue.end('o1', attempt => rescheduled(attempt, { nextRunAt: queue.at(3_600_000) }));
     await queue.submit(one, 'c1 c2');
-    await other.claimAll();
     queue.clock.advance(30 * minutes);
+    await other.claimAll();
 
     const limitKeys = { full: 2, paused: 1, isMore: false };
     expect(await queue.jobs.health()).toMatchObject({
@@ -138,6 +153,46 @@ forEachStore(queue => {
     expect(await lagMs()).toEqual([2]);
     queue.clock.advance(6 * minutes);
     expect(await codes()).toEqual(['queue_stalled']);
+  });
+
+  test.each([one, ordered])('a key of $name that a hung handler fills is late, but not stalled', async definition => {
+    const other = keyed({ concurrency: 1 }, 'other');
+    const worker = await queue.worker(other);
+    await queue.worker(definition);
+    await queue.submit(other, 'a1');
+    await worker.claimAll();
+    await queue.submit(definition, 'a2');
+    queue.clock.advance(30 * minutes);
+
+    expect(await lagMs()).toEqual([30 * minutes]);
+    expect(await codes({ maxLag: '10m' })).toEqual(['queue_late']);
+    expect(await codes()).toEqual([]);
+  });
+
+  test("a start by a clock that was far ahead doesn't hide a key's lag", async () => {
+    const worker = await queue.worker(one);
+    await queue.submit(one, 'a1 a2');
+    queue.clock.advance(1000 * minutes);
+    await worker.runInOrder(1);
+    queue.clock.advance(-990 * minutes);
+
+    expect(await lagMs()).toEqual([10 * minutes]);
+  });
+
+  test('an ordered key is blocked by the interrupted parent of its first job', async () => {
+    const worker = await queue.worker(ordered);
+    await queue.submit(ordered, 'free1');
+    await queue.submit(ordered, 'a1', { after: [{ scope: '', id: 'free1' }] });
+    await queue.submit(ordered, 'a2');
+    await worker.claimAll();
+    expect(await codes()).toEqual([]);
+
+    await interrupt('free1');
+
+    const { problems } = await queue.jobs.admin.overview();
+    expect(problems).toMatchObject([{ code: 'key_blocked', key: 'a', id: 'free1' }, { code: 'jobs_failed' }]);
+    await queue.jobs.markSucceeded('free1');
+    expect(await worker.runInOrder()).toEqual(['a1', 'a2']);
   });
 
   test('an interrupted job that holds an ordered key is a problem until an operator resolves it', async () => {

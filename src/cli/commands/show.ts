@@ -205,6 +205,7 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `retry()`', 'use `retry`'],
   ['`markSucceeded()`', '`mark-succeeded`'],
   ['`retry()`', '`retry`'],
+  ['`resurrect()`', '`resurrect`'],
   ['`purge()`', '`purge`'],
 ];
 

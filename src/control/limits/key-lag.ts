@@ -16,35 +16,47 @@ export async function backlogBeyondKeys({ jobs, limits }: ControlStores, clock: 
   }
 
   const now = clock.now();
-  return backlogOf(await startableLanes(reader, list.lanes, now), Math.floor(now / 1000));
+  return backlogOf(lanesSince(await readDueKeys(reader, list.lanes), now), Math.floor(now / 1000));
 }
 
-/** Moves the `firstDueAt` of lanes with a `limit` to the time since which one of their jobs could have started. */
-export async function startableLanes(reader: KeyReader, lanes: readonly Lane[], now: Micros): Promise<readonly Lane[]> {
-  const isLimited = (lane: Lane) => lane.due > 0 && reader.limitOf(lane) !== undefined;
-  if (!lanes.some(isLimited)) {
-    return lanes;
-  }
+/** Lanes, and the due keys of those that have a `limit`. */
+export interface DueLanes {
+  readonly lanes: readonly Lane[];
+  readonly isLimited: (lane: Lane) => boolean;
+  /** `reading` is null for jobs without a key. */
+  readonly keys: ReadonlyArray<{ readonly due: DueKey; readonly reading: KeyReading | null }>;
+}
 
-  const due = await reader.dueKeys();
-  const keyed = due.filter(({ key }) => key !== null);
+export async function readDueKeys(reader: KeyReader, lanes: readonly Lane[]): Promise<DueLanes> {
+  const isLimited = (lane: Lane) => lane.due > 0 && reader.limitOf(lane) !== undefined;
+  const all = lanes.some(isLimited) ? await reader.dueKeys() : [];
+  const keyed = all.filter(({ key }) => key !== null);
   const readings = await reader.read(keyed.map(each => ({ key: each.key!, definition: each })));
+  const unkeyed = all.filter(({ key }) => key === null).map(due => ({ due, reading: null }));
+
+  return { lanes, isLimited, keys: [...unkeyed, ...keyed.map((due, index) => ({ due, reading: readings[index]! }))] };
+}
+
+/** Moves the `firstDueAt` of lanes with a `limit` to the time from which their lag counts. */
+export function lanesSince({ lanes, isLimited, keys }: DueLanes, now: Micros): Lane[] {
   const earliest = new Map<string, Micros>();
-  const note = (lane: LaneName, at: Micros) => earliest.set(idOf(lane), Math.min(earliest.get(idOf(lane)) ?? now, at));
-  due.filter(({ key }) => key === null).forEach(each => note(each, each.firstDueAt));
-  keyed.forEach((each, index) => note(each, startableSince(each, readings[index]!)));
+  for (const { due, reading } of keys) {
+    const since = reading === null ? due.firstDueAt : waitingSince(due, reading);
+    earliest.set(idOf(due), Math.min(earliest.get(idOf(due)) ?? now, since));
+  }
 
   return lanes.map(lane => (isLimited(lane) ? { ...lane, firstDueAt: dateOf(earliest.get(idOf(lane)) ?? now) } : lane));
 }
 
 /**
  * A key that works through a backlog at its limit has room for an instant before each start. Its wait therefore counts
- * from its last activity, or the lag would jump between zero and the age of the backlog.
+ * from its last activity, or the lag would jump between zero and the age of the backlog. That includes a key at its
+ * concurrency limit, so that handlers that hang show as lag.
  *
- * @returns `Infinity` if no job of the key may start
+ * @returns a time in the future if the wait is intended
  */
-function startableSince(due: DueKey, { settings, limit, full, first, last, rateOpensAt }: KeyReading): Micros {
-  if (settings.isPaused || full !== null) {
+function waitingSince(due: DueKey, { settings, limit, first, last, rateOpensAt }: KeyReading): Micros {
+  if (settings.isPaused) {
     return Infinity;
   }
   if (limit.concurrency === null && limit.rate === null) {
@@ -52,7 +64,7 @@ function startableSince(due: DueKey, { settings, limit, full, first, last, rateO
   }
 
   const since = Math.max(due.firstDueAt, last?.at ?? 0, rateOpensAt ?? 0, settings.updatedAt ?? 0);
-  if (!limit.ordered) {
+  if (!limit.ordered || first?.state === 'running') {
     return since;
   }
   return first?.state === 'queued' && idOf(first) === idOf(due) ? Math.max(since, first.nextRunAt) : Infinity;

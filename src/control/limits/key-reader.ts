@@ -126,8 +126,8 @@ export class KeyReader {
     });
 
     const questionsByRate = new Map<string, StartQuestion>();
-    for (const { key, limit, last } of limited) {
-      if (limit.rate !== null && last !== null) {
+    for (const { key, limit } of limited) {
+      if (limit.rate !== null) {
         const question = questionsByRate.get(rateIdOf(limit)) ?? { keys: [], ...startsOf(limit.rate, now) };
         questionsByRate.set(rateIdOf(limit), { ...question, keys: [...question.keys, key] });
       }

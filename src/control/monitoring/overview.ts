@@ -143,10 +143,12 @@ async function readFacts(
   const executors = await read(() => jobs.executors({ onlyActive: true }));
   const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
   const settings = await read(() => queues.queueSettings());
-  const withoutKeys: KeyFacts = { startable: lanes, problems: [] };
-  const keys = (await readIfGranted('limitKey', () => readKeyFacts(limitKeys, lanes, clock, late))) ?? withoutKeys;
+  const withoutKeys: KeyFacts = { lagging: lanes, startable: lanes, problems: [] };
+  const keys =
+    (await readIfGranted('limitKey', () => readKeyFacts({ jobs, limits: limitKeys }, lanes, clock, late))) ??
+    withoutKeys;
   const { startable } = keys;
-  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(startable, nowMs);
+  const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(keys.lagging, nowMs);
   const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
   const mayBeStalled = startable.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
   const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];

@@ -25,7 +25,10 @@ type ProblemDetails =
   | { readonly code: 'jobs_unserved'; readonly lanes: readonly Lane[] }
   /** A recurring job should have fired more than a minute ago; this is the most overdue one. */
   | { readonly code: 'recurring_overdue'; readonly scope: string; readonly id: string; readonly overdueMs: number }
-  /** The interrupted job `id` holds an `ordered` key, so no later job of the key starts until an operator resolves it. */
+  /**
+   * The interrupted job `id` holds an `ordered` key, or is a parent of its first job. No later job of the key starts until
+   * an operator resolves it.
+   */
   | { readonly code: 'key_blocked'; readonly key: string; readonly scope: string; readonly id: string }
   /** The first due job has waited for longer than `maxLag`. */
   | { readonly code: 'queue_late'; readonly queue: string; readonly lagMs: number }

@@ -23,7 +23,7 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
       return stateText(job);
     case 'parents':
       return found.parents.some(({ state }) => state === 'interrupted')
-        ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`retry()\`.`
+        ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`resurrect()\`.`
         : `It is waiting for ${namesOf(found.parents)}, and starts when all of them have succeeded.`;
     case 'dedupe':
       return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
@@ -84,7 +84,7 @@ function keyText(found: KeyReason, job: JobSnapshot): string {
       const holder = `"${id}" (${state})${scope === job.scope ? '' : ` of the scope "${scope}"`}`;
       const advice =
         state === 'interrupted'
-          ? 'Resolve that job with `retry()`, `markSucceeded()` or `purge()`.'
+          ? "Resolve that job with `resurrect()`, `markSucceeded()` or `purge()`; it can't be cancelled."
           : 'This one starts when all earlier jobs of the key have finished.';
       return `${key} is ordered, and the earlier job ${holder} holds it. ${advice}`;
     }
@@ -124,7 +124,7 @@ function stateText({ state, failureReason, attemptCount, attemptLimit, cancelReq
     case 'cancelled':
       return `It was cancelled (${failureReason}). To run it again, call \`retry()\`.`;
     case 'interrupted':
-      return `It was interrupted (${failureReason}). If its work was done, call \`markSucceeded()\`, otherwise \`retry()\`.`;
+      return `It was interrupted (${failureReason}). If its work was done, call \`markSucceeded()\`, otherwise \`${attemptCount < attemptLimit ? 'retry' : 'resurrect'}()\`.`;
     case 'succeeded':
       return 'It has succeeded.';
     case 'awaiting':

@@ -36,6 +36,9 @@ export function keyCapacity({ concurrency, rate }: Limit, { running, starts, old
   };
 }
 
+/** How far another process's clock may be ahead. Later times come from a clock that was wrong. */
+export const maxSkewMs = 60_000;
+
 /** Starts later than this count for the rate. */
 export function rateWindowStart({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
   return now - microsOfMs(perMs);
@@ -43,5 +46,5 @@ export function rateWindowStart({ perMs }: NonNullable<Limit['rate']>, now: Micr
 
 /** Starts up to this time count, because another process's clock may be ahead. One that was far ahead mustn't block a key. */
 export function rateWindowEnd({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
-  return now + microsOfMs(Math.max(perMs, 60_000));
+  return now + microsOfMs(Math.max(perMs, maxSkewMs));
 }

@@ -69,7 +69,7 @@ function alertsForProblem(
     case 'key_blocked': {
       const { key, scope, id } = problem;
       const text = html`Ordered key ${untrustedText(key)} is blocked by the interrupted job ${untrustedText(id)}.
-        <span class="sub">Its later jobs wait until you retry that job, mark it as succeeded or delete it.</span>`;
+        <span class="sub">The key’s jobs wait until you retry that job or mark it as succeeded.</span>`;
       return [alert('bad', text, linkTo({ page: 'job', scope, id }))];
     }
     case 'jobs_failed':

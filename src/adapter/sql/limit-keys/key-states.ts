@@ -11,7 +11,7 @@ import { unionOf } from './find-keys.ts';
  * each a lookup under any statistics. Keys are compared with `>=`, so that only the key's index has the order: with `=`,
  * PostgreSQL may walk all jobs by creation time, or scan a table of keys that was empty when it was analyzed.
  */
-export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): Statement {
+export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw, startedUntil: Micros): Statement {
   return sql`
     with asked(limit_key) as (${values(keys.map(key => [key]))})
     select asked.limit_key,
@@ -41,7 +41,8 @@ export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw): S
           select cast(${jsonArray}(j.name, j.version, coalesce(a.ended_at, a.started_at)) as text)
           from ${t.job} j where j.scope_hash = a.scope_hash and j.id = a.job_id
         )
-        from ${t.attempt} a where a.limit_key = asked.limit_key order by a.started_at desc limit 1
+        from ${t.attempt} a where a.limit_key = asked.limit_key and a.started_at <= ${startedUntil}
+        order by a.started_at desc limit 1
       ) as last_attempt
     from asked
   `;

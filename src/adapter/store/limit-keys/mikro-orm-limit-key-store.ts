@@ -1,6 +1,6 @@
 import type { JobKey } from '../../../core/basics/job-key.ts';
 import { slicesOf } from '../../../core/basics/slices.ts';
-import type { Micros } from '../../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../../core/basics/time.ts';
 import type {
   DefinedLimit,
   DueKey,
@@ -16,6 +16,7 @@ import { isRealKey } from '../../../core/job/limit.ts';
 import type { JobState } from '../../../core/job/states.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { definedLimits } from '../../../core/stores/executor-metadata.ts';
+import { maxSkewMs } from '../../../core/stores/key-capacity.ts';
 import { defaultKeySettings, noteOfKeyChange } from '../../../core/stores/limit-keys.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import { dueKeys, findKeys, interruptedKeys } from '../../sql/limit-keys/find-keys.ts';
@@ -62,7 +63,8 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
 
   async states(keys: readonly string[]): Promise<KeyState[]> {
     const { read, tables } = this.#reads;
-    const rows = await read(keyStates(tables, keys, this.#deps.dialect.search.jsonArray));
+    const { clock, dialect } = this.#deps;
+    const rows = await read(keyStates(tables, keys, dialect.search.jsonArray, clock.now() + microsOfMs(maxSkewMs)));
     const byKey = new Map(rows.map(row => [row.limit_key, toKeyState(row)]));
     // SQLite is synchronous, and the caller may have more batches.
     await nextTurn();

@@ -73,7 +73,7 @@ const cancel: Change = {
   resultTexts: {
     cancelled: '✓ is cancelled',
     requested: '✓ is running: cancellation requested',
-    finished: 'has already finished',
+    finished: 'has already finished. If it was interrupted, use `resurrect`, `mark-succeeded` or `purge`',
     ...notFound,
   },
   changeMany: (jobs, filter, options, values) =>

@@ -58,7 +58,10 @@ export interface KeyState {
   readonly running: number;
   /** Its oldest unfinished or interrupted job, which holds the key if that is ordered. */
   readonly first: (JobKey & LaneName & { readonly state: JobState; readonly nextRunAt: Micros }) | null;
-  /** The definition of its newest attempt, and when that ended or, if it is running, started. */
+  /**
+   * The definition of its newest attempt, and when that ended or, if it is running, started. Starts more than
+   * `maxSkewMs` in the future are ignored: they would hide the key's lag until then.
+   */
   readonly last: { readonly name: string; readonly version: string; readonly at: Micros } | null;
 }
 
