@@ -92,6 +92,21 @@ forEachStore(queue => {
     expect(await worker.runInOrder()).toEqual(['a1', 'a2']);
   });
 
+  test('purging an interrupted job frees its ordered key, once its dependent jobs are cancelled', async () => {
+    const worker = await queue.worker(ordered);
+    await queue.submit(ordered, 'a1');
+    await queue.submit(ordered, 'a2', { after: [{ scope: '', id: 'a1' }] });
+    await queue.submit(ordered, 'a3');
+    await worker.claimAll();
+    await interrupt('a1');
+    const purge = () => queue.jobs.scope('').purge({ ids: ['a1'] }, { limit: 1 });
+
+    expect(await purge()).toMatchObject({ affected: 0 });
+    await queue.jobs.cancel('a2');
+    expect(await purge()).toMatchObject({ affected: 1 });
+    expect(await worker.runInOrder()).toEqual(['a3']);
+  });
+
   test("the jobs ahead of a job are those of its own key, and never another key's backlog", async () => {
     const plain = defineJob<object>()({ name: 'plain' });
     await queue.worker(fair, plain as never);

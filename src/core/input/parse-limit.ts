@@ -1,4 +1,4 @@
-import { maxConcurrency, maxPeriodMs, maxStarts } from '../job/limit-checks.ts';
+import { maxConcurrency, maxPeriodMs, maxStarts } from './limit-ranges.ts';
 import { parseDuration } from './parse-duration.ts';
 
 interface Rate {

@@ -1,17 +1,13 @@
 import { durationMs } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
+import { maxConcurrency, maxPeriodMs, maxStarts } from '../input/limit-ranges.ts';
 import type { Keep } from './keep.ts';
 import type { Limit, LimitOptions, RateLimit } from './limit.ts';
 import { asOption, checkedInteger } from './option-checks.ts';
 import { checkedName } from './submission-checks.ts';
 
 export const maxKeyLength = 128;
-/** The longest period of a rate limit, and so the longest time for which an attempt row counts. */
-export const maxPeriodMs = 86_400_000;
-export const maxConcurrency = 1_000_000;
-/** Each claim counts up to this many attempt rows of a key. */
-export const maxStarts = 100_000;
 
 /** Validates the `limit` option of `defineJob`. @throws InvalidOptionError */
 export function resolveLimit(options: LimitOptions): Limit {

@@ -1,7 +1,7 @@
 import { microsOfMs, type Micros } from '../basics/time.ts';
 import type { PrunePolicy } from '../contracts/prune-policy.ts';
 import type { DefinedLimit, KeyChange, KeySettings } from '../contracts/queries/limit-queries.ts';
-import { maxPeriodMs } from '../job/limit-checks.ts';
+import { maxPeriodMs } from '../input/limit-ranges.ts';
 import type { AuditNote } from './audit-note.ts';
 
 /** The settings of a key that no operator has changed. */
