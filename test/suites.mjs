@@ -18,6 +18,7 @@ const rest = [
   'test/dedupe/races.test.ts',
   'test/dedupe/random-races.test.ts',
   'test/dedupe/sweep.test.ts',
+  'test/limits/hidden-jobs.test.ts',
   'test/limits/random-sequences.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',

@@ -4,6 +4,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { Micros } from '../core/basics/time.ts';
 import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
+import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/abandoned-handlers.ts';
@@ -20,6 +21,7 @@ interface ClaimerParts<Em> {
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
+  readonly runsUntilIdle: boolean;
   /** Called when jobs that were excluded from claims become claimable again. */
   readonly wake: (lanes?: DueLanes) => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
@@ -68,14 +70,15 @@ export class Claimer<Em> {
     return (await this.#parts.store.claim({ ...this.#request(0, 'anywhere'), queues })).nextDueAt;
   }
 
-  #request(limit: number, lanes: DueLanes): ClaimRequest {
-    const { handlers, options, lease } = this.#parts;
+  #request(limit: number, lanes: DueLanes): ClaimRequest & ExhaustiveRequest {
+    const { handlers, options, lease, runsUntilIdle, isBusy } = this.#parts;
 
     return {
       executorId: lease.executorId,
       definitions: this.abandoned.withoutSuspended(handlers.definitions),
       queues: options.queues,
       limit,
+      ...(runsUntilIdle && !isBusy() && { isExhaustive: true }),
       ...(lanes !== 'anywhere' && { lanes: this.abandoned.withoutSuspended(lanes) }),
     };
   }

@@ -124,6 +124,7 @@ export class StartedExecutor<Em> {
       },
     });
     this.#claimer = new Claimer({
+      runsUntilIdle: idleRun !== null,
       ...shared,
       lease: this.#lease,
       isBusy: () => this.#isBusy,

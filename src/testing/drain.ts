@@ -6,6 +6,7 @@ import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
 import type { TurnsRequest } from '../core/contracts/limit-store.ts';
+import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { Micros } from '../core/basics/time.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
@@ -118,12 +119,13 @@ export class Drain<Em> {
   }
 
   #claim(store: JobStore): Promise<ClaimAnswer> {
-    const request: ClaimRequest & TurnsRequest = {
+    const request: ClaimRequest & TurnsRequest & ExhaustiveRequest = {
       executorId: this.#executorId,
       definitions: this.#handlers.definitions,
       queues: null,
       limit: this.#endings.length < this.#limit ? 1 : 0,
       turns: this.#turns,
+      isExhaustive: true,
     };
 
     return store.claim(request);

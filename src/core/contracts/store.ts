@@ -39,6 +39,12 @@ export interface QueueClaimRequest extends ClaimRequest {
   readonly slotsByQueue?: ReadonlyMap<string, number>;
 }
 
+/** What the built-in stores accept in a claim, from a caller that stops after a poll that starts nothing. */
+export interface ExhaustiveRequest {
+  /** Before it returns no job, the claim reads all limit keys, instead of leaving some to the following polls. */
+  readonly isExhaustive?: boolean;
+}
+
 /** Marks a store whose `claim` obeys `QueueClaimRequest`. */
 export interface ClaimsByQueue {
   readonly claimsByQueue: true;

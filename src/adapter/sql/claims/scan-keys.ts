@@ -52,6 +52,7 @@ const noStatus = new Raw('null, null, null, null, null, null');
  * - `unkeyed`: `n` jobs without a key at one end of the lane, of which the first was due at `due_at`.
  * - `scheduled`: the lane's first job that isn't due yet.
  * - `more`: the lane may have due jobs between its ends.
+ * - `wrapped`: the skip scan has passed the lane's last key.
  * - `unfinished`: the skip scan ran out of steps, so the lane may have other keys.
  */
 export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Statement {
@@ -118,6 +119,8 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
     union all
     select 'more', lane, null, null, null, ${noStatus} from ends
     where side = 'first' group by lane having count(*) = cast(${scan.endJobs} as integer)
+    union all
+    select 'wrapped', lane, null, null, null, ${noStatus} from turns where step > 0 and limit_key is null
     union all
     select 'unfinished', lane, null, null, null, ${noStatus} from turns where step = cast(${scan.steps} as integer)
   `;

@@ -2,7 +2,12 @@ import type { Clock } from '../../../core/basics/clock.ts';
 import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
-import type { NotifiedClaimAnswer, PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
+import type {
+  ExhaustiveRequest,
+  NotifiedClaimAnswer,
+  PollAnswer,
+  QueueClaimRequest,
+} from '../../../core/contracts/store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import {
   cacheAfter,
@@ -238,17 +243,23 @@ export class DueJobs {
   }
 
   /** The answer to a poll that started no job. `limits` is what it says about queues at their concurrency limits. */
-  #nothingStarted(
-    request: QueueClaimRequest,
+  async #nothingStarted(
+    request: QueueClaimRequest & ExhaustiveRequest,
     lanes: readonly PolledLane[],
     now: Micros,
     limits: QueueLimits,
-  ): PollAnswer {
+  ): Promise<PollAnswer> {
     if (!this.#limits.includeAny(request.definitions, lanes)) {
       return { attempts: [], nextDueAt: earliest(lanes), ...limits };
     }
 
-    const waits = this.#keyedClaimsOf(request).waitsOf(request, lanes, now);
+    const keyed = this.#keyedClaimsOf(request);
+    const { isExhaustive, ...bounded } = request;
+    if (isExhaustive && request.limit > 0 && (await keyed.search(request, lanes, now))) {
+      return this.#pollAndClaim(bounded, this.#clock.now());
+    }
+
+    const waits = keyed.waitsOf(request, lanes, now);
     const limitedDueAt = soonest([waits.limitedDueAt ?? null, limits.limitedDueAt ?? null]);
     return {
       attempts: [],

@@ -112,12 +112,12 @@ export class KeyFinder {
 
   /**
    * Reads the next part of the lanes that have more due jobs than a scan reads, unless their last sweep was less than a
-   * second ago. Then it scans the keys that it found, in the lanes that seem to have no job to start.
+   * second ago. Then it scans the keys that it found, in the lanes that seem to have no job to start. If they are too many
+   * for one scan, the next sweeps of that lane only scan the rest.
    *
    * @returns the lanes that it read
    */
   async sweep(lanes: readonly LaneKeys[], limit: number, now: Micros): Promise<LaneKeys[]> {
-    const { session, dialect } = this.#deps;
     const long = lanes.filter(keys => this.nextSweepAt(keys, now) === now);
     const swept = long.sort((a, b) => this.#entryOf(a).sweptAt - this.#entryOf(b).sweptAt || 0).slice(0, maxLanes);
     if (swept.length === 0) {
@@ -125,21 +125,52 @@ export class KeyFinder {
     }
 
     swept.forEach(keys => (this.#entryOf(keys).sweptAt = now));
-    const jobs = Math.floor(maxSweptJobs / swept.length);
-    const positions = swept.map(keys => ({ lane: keys.lane, from: keys.nextSweep(now) }));
-    const rows = byLane(swept, await session.read(sweepLanes(session.tables, dialect.keys, positions, jobs, now)));
-    const found = new Map(swept.map((keys, index) => [keys, keys.swept(rows[index]!, jobs)]));
+    const toRead = swept.filter(keys => !keys.hasUnread(now));
+    if (toRead.length > 0) {
+      await this.#readJobs(toRead, now);
+    }
 
-    const unknown = swept.filter(keys => !keys.hasAllKeys && !keys.hadProposals(now));
+    const unknown = swept.filter(keys => keys.needsKeys(now));
     const scans = unknown.map(keys => {
       const next = keys.nextScan([], limit, now);
-      return { ...next, keys: [...next.keys, ...found.get(keys)!.slice(0, maxSteps / unknown.length)] };
+      return { ...next, keys: [...next.keys, ...keys.takeUnread(Math.floor(maxSteps / unknown.length))] };
     });
     if (unknown.length > 0) {
       await this.#scan(unknown, scans, maxSteps, limit, now);
     }
 
     return swept;
+  }
+
+  /**
+   * Looks for a job that the scan and the sweep of the claim at `now` may have missed, however long that takes.
+   *
+   * @returns whether another claim may find one
+   */
+  async search(lanes: readonly LaneKeys[], limit: number, now: Micros): Promise<boolean> {
+    const long = lanes.filter(keys => !keys.hasAllJobs);
+    for (const keys of long) {
+      // The skip scan continues in the middle of the keys, so it has seen them all when it passes the last one again.
+      for (let wraps = 0; wraps < 2 && keys.needsKeys(now); wraps += Number(keys.hasWrapped)) {
+        await this.#scan([keys], [keys.nextScan([], limit, now)], maxSteps, limit, now);
+      }
+      if (keys.hadProposals(now)) {
+        return true;
+      }
+    }
+
+    // A claim of jobs without a key reads the lane until it has found them.
+    long.forEach(keys => (keys.unkeyed = { since: keys.lane.first!.nextRunAt, count: limit }));
+    return long.length > 0;
+  }
+
+  async #readJobs(lanes: readonly LaneKeys[], now: Micros): Promise<void> {
+    const { session, dialect } = this.#deps;
+    const jobs = Math.floor(maxSweptJobs / lanes.length);
+    const positions = lanes.map(keys => ({ lane: keys.lane, from: keys.nextSweep(now) }));
+    const rows = byLane(lanes, await session.read(sweepLanes(session.tables, dialect.keys, positions, jobs, now)));
+
+    lanes.forEach((keys, index) => keys.swept(rows[index]!, jobs, now));
   }
 
   async #scan(

@@ -98,6 +98,12 @@ export class KeyedClaims {
     await this.#scan(keyed, { request, now, queue: '', isCached: false, keyed, scanned: new Set() });
   }
 
+  /** Call after the claims of a poll have started no job of `lanes`. See `KeyFinder.search`. */
+  search(request: Request, lanes: readonly PolledLane[], now: Micros): Promise<boolean> {
+    const keyed = lanes.flatMap(lane => (lane.first.nextRunAt <= now && this.#keysOf(request, lane, now)) || []);
+    return this.#finder.search(keyed, request.limit, now);
+  }
+
   /** What the executor should wait for, after the claims of a poll have started no job of `lanes`. */
   waitsOf(request: Request, lanes: readonly PolledLane[], now: Micros): Omit<PollAnswer, 'attempts'> {
     const isKeyed = (lane: PolledLane) => lane.first.nextRunAt <= now && this.#keysOf(request, lane, now) !== null;
@@ -232,7 +238,7 @@ export class KeyedClaims {
       const { since, count } = keys.unkeyed!;
       const asked = { ...request, limit: Math.min(limit, count) };
       const { attempts } = await this.#plain.from(asked, [keys.lane], now, { unkeyedSince: since });
-      keys.unkeyed = attempts.length === limit && count > limit ? { since, count: count - limit } : null;
+      keys.claimedUnkeyed(attempts.length);
       if (attempts.length > 0) {
         return { attempts, hasMore: !keys.hasAllJobs || lanes.some(({ unkeyed }) => unkeyed) };
       }

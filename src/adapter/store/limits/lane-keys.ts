@@ -45,12 +45,16 @@ export class LaneKeys {
   hasAllKeys = true;
   /** Whether the last scan saw every due job. */
   hasAllJobs = true;
+  /** Whether the last scan passed the last key. */
+  hasWrapped = false;
   /** Whether the last sweep reached the last due job. */
   isSwept = false;
   #due: readonly DueKey[] = [];
   /** The start of the last skip scan, and the keys that it found. */
   #steps: ReadonlyArray<string | null> = [];
   #carried: readonly string[] = [];
+  /** The keys that the last sweep found and no scan has read since, of the oldest job first. */
+  #unread: string[] = [];
   #sweep: { readonly from: LanePosition | undefined; readonly since: Micros } | null = null;
 
   constructor(lane: KeyedLane) {
@@ -68,6 +72,26 @@ export class LaneKeys {
   /** Whether the last scan found a key with a job to start. */
   hadProposals(now: Micros): boolean {
     return this.#due.some(key => mayStart(key, now));
+  }
+
+  /** Whether the last scan found no job to start, but left out keys that may have one. */
+  needsKeys(now: Micros): boolean {
+    return !this.hasAllKeys && !this.hadProposals(now);
+  }
+
+  /** Whether a scan should read more of the last sweep's keys before the next sweep. */
+  hasUnread(now: Micros): boolean {
+    return this.#unread.length > 0 && this.needsKeys(now);
+  }
+
+  takeUnread(count: number): string[] {
+    return this.#unread.splice(0, count);
+  }
+
+  /** A queue's concurrency limit may cut a claim short, so only an empty claim shows that the jobs are gone. */
+  claimedUnkeyed(started: number): void {
+    const { since, count } = this.unkeyed!;
+    this.unkeyed = started > 0 && count > started ? { since, count: count - started } : null;
   }
 
   /**
@@ -100,6 +124,7 @@ export class LaneKeys {
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.hasAllJobs = ofKind('more').length === 0;
     this.hasAllKeys = this.hasAllJobs || !isUnfinished;
+    this.hasWrapped = ofKind('wrapped').length > 0;
     this.hadUnkeyed = ofKind('unkeyed').length > 0;
     this.unkeyed ??= unkeyedOf(ofKind('unkeyed'));
     this.#carried = this.#due
@@ -122,28 +147,22 @@ export class LaneKeys {
   /** Where the next sweep begins. At the end, it reads only newly due jobs, unless it has to search for keys. */
   nextSweep(now: Micros): LanePosition | undefined {
     const sweep = this.#sweep;
-    const needsKeys = !this.hasAllKeys && !this.hadProposals(now);
-    if (sweep === null || (this.isSwept && (needsKeys || Math.abs(now - sweep.since) >= sweepCycle))) {
+    if (sweep === null || (this.isSwept && (this.needsKeys(now) || Math.abs(now - sweep.since) >= sweepCycle))) {
       this.#sweep = { from: this.lane.first, since: now };
     }
 
     return this.#sweep!.from;
   }
 
-  /**
-   * @param rows this lane's rows of `sweepLanes`, which read at most `jobs` jobs
-   * @returns the keys that it found, of the oldest job first
-   */
-  swept(rows: readonly Row[], jobs: number): string[] {
+  /** @param rows this lane's rows of `sweepLanes`, which read at most `jobs` jobs */
+  swept(rows: readonly Row[], jobs: number, now: Micros): void {
     const last = rows.find(row => row.next_run_at !== null);
     this.#sweep = { since: this.#sweep!.since, from: last === undefined ? this.#sweep!.from : positionOf(last) };
     this.isSwept = rows.reduce((sum, row) => sum + Number(row.n), 0) < jobs;
-    this.unkeyed ??= unkeyedOf(rows.filter(row => row.limit_key === null));
+    this.unkeyed = both(this.unkeyed, unkeyedOf(rows.filter(row => row.limit_key === null)));
 
-    return rows
-      .filter(row => row.limit_key !== null)
-      .sort(byDueAt)
-      .map(row => row.limit_key as string);
+    const keys = this.needsKeys(now) ? rows.filter(row => row.limit_key !== null) : [];
+    this.#unread = keys.sort(byDueAt).map(row => row.limit_key as string);
   }
 }
 
@@ -176,6 +195,11 @@ function mayStart({ room, startsAt }: DueKey, now: Micros): boolean {
 function unkeyedOf(rows: Row[]): UnkeyedJobs | null {
   const [first] = rows.sort(byDueAt);
   return first === undefined ? null : { since: Number(first.due_at), count: Number(first.n) };
+}
+
+/** A sweep doesn't return to its jobs, so they are added to those that still wait. */
+function both(a: UnkeyedJobs | null, b: UnkeyedJobs | null): UnkeyedJobs | null {
+  return a && b ? { since: Math.min(a.since, b.since), count: a.count + b.count } : (a ?? b);
 }
 
 function byDueAt(a: Row, b: Row): number {
