@@ -1,4 +1,5 @@
 import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
+import { metadataOf } from './registered.ts';
 
 /** What SQL platforms add to the `Platform` of @mikro-orm/core. */
 interface SqlPlatform {
@@ -14,7 +15,7 @@ interface Driver {
  * default schema is omitted, so that `search_path` applies.
  */
 export function tableName(em: EntityManager, entity: abstract new () => object, schema: string | undefined): string {
-  const meta = em.getMetadata().get(entity as never) as EntityMetadata;
+  const meta = metadataOf(em, entity);
   const platform = em.getPlatform();
 
   return (platform as SqlPlatform).supportsSchemas?.()

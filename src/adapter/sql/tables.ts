@@ -1,4 +1,4 @@
-import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
+import type { EntityManager } from '@mikro-orm/core';
 import {
   IdempotencyClaim,
   InboxMessage,
@@ -13,6 +13,7 @@ import {
   OutboxMessage,
   RecurringJob,
 } from '../../entities/index.ts';
+import { metadataOf } from './registered.ts';
 import { configuredSchema, tableName } from './table-name.ts';
 import { Raw } from './statement.ts';
 
@@ -70,10 +71,19 @@ export interface TableDefinition extends TableName {
   readonly columns: readonly string[];
 }
 
+/** Discovery turns `fieldName` into `fieldNames`, so an entity that isn't registered has only the former. */
+interface Property {
+  readonly fieldName?: string;
+  readonly fieldNames?: readonly string[];
+}
+
 export function definitionsOf(em: EntityManager, tables: Tables): TableDefinition[] {
   return tableKeys.map(key => {
-    const { tableName: name, props } = em.getMetadata().get(entities[key] as never) as EntityMetadata;
-    return { key, name, quoted: tables[key], columns: props.flatMap(({ fieldNames }) => fieldNames) };
+    const { tableName: name, properties } = metadataOf(em, entities[key]);
+    const columns = Object.values<Property>(properties).flatMap(
+      ({ fieldNames, fieldName }) => fieldNames ?? fieldName!,
+    );
+    return { key, name, quoted: tables[key], columns };
   });
 }
 
