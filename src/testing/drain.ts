@@ -5,7 +5,7 @@ import { EventStream } from '../core/events/event-stream.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
-import type { TurnsRequest } from '../core/contracts/limit-store.ts';
+import type { TurnsRequest, TurnOrders } from '../core/contracts/limit-store.ts';
 import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { Micros } from '../core/basics/time.ts';
@@ -45,7 +45,7 @@ export class Drain<Em> {
   readonly #limit: number;
   readonly #throwErrors: boolean;
   readonly #executorId = randomUUID();
-  readonly #turns = new Map<string, string>();
+  readonly #turns: TurnOrders = new Map();
   readonly #endings: Ending[] = [];
   readonly #errors: DrainError[] = [];
 

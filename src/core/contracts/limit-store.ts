@@ -10,8 +10,10 @@ export interface LimitedDefinition {
 /** What the built-in stores accept in a claim, from a caller that uses a new store for each claim. */
 export interface TurnsRequest {
   /** Holds the order in which keys take turns (see `Turns`). The claim updates this map instead of the store's own. */
-  readonly turns?: Map<string, string>;
+  readonly turns?: TurnOrders;
 }
+
+export type TurnOrders = Map<string, { readonly waiting: readonly string[]; readonly served: readonly string[] }>;
 
 /** Marks a store whose `claim` and `tryStart` obey limits per key. */
 export interface EnforcesLimits {

@@ -1,4 +1,5 @@
 import type { Micros } from '../basics/time.ts';
+import type { TurnOrders } from '../contracts/limit-store.ts';
 
 /** Each priority has its own order, and an application may use any number of priorities. */
 const maxOrders = 1000;
@@ -9,17 +10,17 @@ const maxOrders = 1000;
  * (see `TurnsRequest`).
  */
 export class Turns {
-  readonly #stored: Map<string, string>;
+  readonly #stored: TurnOrders;
   readonly #id: string;
 
-  constructor(stored: Map<string, string>, id: string) {
+  constructor(stored: TurnOrders, id: string) {
     this.#stored = stored;
     this.#id = id;
   }
 
   /** Sorts `names`, and forgets all others. New names join in the given order. */
-  orderOf(names: readonly string[]): string[] {
-    const [waiting, served] = this.#read();
+  orderOf(names: readonly string[]): readonly string[] {
+    const { waiting = [], served = [] } = this.#stored.get(this.#id) ?? {};
     const present = new Set(names);
     const isServed = new Set(served);
     const all = new Set([...waiting, ...names.filter(name => !isServed.has(name)), ...served]);
@@ -31,7 +32,7 @@ export class Turns {
 
   /** Moves names to the end, each to the place of its last occurrence. */
   served(names: readonly string[]): void {
-    const [waiting, served] = this.#read();
+    const { waiting = [], served = [] } = this.#stored.get(this.#id) ?? {};
     const last = new Set([...served, ...names].reverse());
 
     this.#write(
@@ -40,13 +41,9 @@ export class Turns {
     );
   }
 
-  #read(): [waiting: string[], served: string[]] {
-    return JSON.parse(this.#stored.get(this.#id) ?? '[[],[]]') as [string[], string[]];
-  }
-
   #write(waiting: readonly string[], served: readonly string[]): void {
     this.#stored.delete(this.#id);
-    if (this.#stored.set(this.#id, JSON.stringify([waiting, served])).size > maxOrders) {
+    if (this.#stored.set(this.#id, { waiting, served }).size > maxOrders) {
       const [oldest] = this.#stored.keys();
       this.#stored.delete(oldest!);
     }

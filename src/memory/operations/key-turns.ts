@@ -1,3 +1,4 @@
+import type { TurnOrders } from '../../core/contracts/limit-store.ts';
 import { unlimitedKey } from '../../core/job/limit.ts';
 import { byArrival, Turns } from '../../core/stores/turns.ts';
 import { groupBy } from '../tables/group-by.ts';
@@ -18,7 +19,7 @@ export class KeyTurns {
    * @param stored the order of turns that earlier claims left
    * @param mayStart asked when a job's turn has come
    */
-  constructor(due: readonly StoredJob[], stored: Map<string, string>, mayStart: (job: StoredJob) => boolean) {
+  constructor(due: readonly StoredJob[], stored: TurnOrders, mayStart: (job: StoredJob) => boolean) {
     for (const [id, jobs] of groupBy(due, levelOf)) {
       const turns = new Turns(stored, id);
       const byKey = groupBy(jobs, keyOf);

@@ -38,6 +38,13 @@ const positionTypes = { ...laneTypes, lane: 'integer', next_run_at: 'bigint', cr
 const byDueTime = sql`j.next_run_at, j.created_at`;
 const noStatus = new Raw('null, null, null, null, null, null');
 
+// A step of the skip scan is a scalar subquery, because SQLite has no lateral join. It returns the key's first due time
+// (18 digits) and the key as one string: a second index lookup for the time would double the cost of the scan.
+const timeOffset = new Raw('500000000000000000');
+const packedJob = sql`cast(j.next_run_at + ${timeOffset} as text) || j.limit_key`;
+const packedTime = sql`cast(substr(l.packed, 1, 18) as bigint) - ${timeOffset}`;
+const packedKey = sql`substr(l.packed, 19)`;
+
 /**
  * Finds keys that may have a job to start, without locks and without reading the jobs that wait for them. `turns`
  * skip-scans `durable_job_key_claim` from key to key. It continues with the lane's first key after the last (the step
@@ -59,8 +66,9 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
   const now = opaqueTime(scan.now);
   const lanes = scan.lanes.map(({ lane, after }, index) => ({ ...positionRow(lane, index, lane.first), after }));
   const given = scan.lanes.flatMap(({ keys }, lane) => keys.map(key => ({ lane, limit_key: key })));
-  const firstKey = (bound: Statement) => sql`(
-    select j.limit_key from ${t.job} j where ${isQueuedInLane} and j.limit_key ${bound} order by j.limit_key limit 1
+  const firstJob = (bound: Statement) => sql`(
+    select ${packedJob} from ${t.job} j where ${isQueuedInLane} and j.limit_key ${bound}
+    order by j.limit_key, j.next_run_at limit 1
   )`;
   const end = (name: string, orderBy: Statement) => sql`
     select l.lane, ${new Raw(`'${name}'`)} as side, j.limit_key, j.next_run_at
@@ -68,39 +76,39 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
   `;
   const scheduled = sql`${isInLane} and j.state = 'queued' and j.next_run_at > ${now}`;
   const keys = sql`(
-    select l.*, found.limit_key, found.step from found cross join lanes l where l.lane = found.lane and ${isAnyLane('found')}
+    select l.*, found.limit_key, found.step, found.first_due_at from found cross join lanes l where l.lane = found.lane and ${isAnyLane('found')}
   )`;
 
   return sql`
     with recursive
     lanes as materialized (select * from ${dialect.rows(lanes, { ...positionTypes, after: 'varchar' })} given),
-    turns(lane, queue, name, version, priority, after, limit_key, step, has_wrapped) as (
-      select lane, queue, name, version, priority, after, after, 0, false from lanes
+    turns(lane, queue, name, version, priority, after, packed, step, has_wrapped) as (
+      select lane, queue, name, version, priority, after, cast(${timeOffset} as text) || after, 0, false from lanes
       union all
       select l.lane, l.queue, l.name, l.version, l.priority, l.after,
-        case when l.limit_key is null then ${firstKey(sql`>= ''`)} else ${firstKey(sql`> l.limit_key`)} end,
-        l.step + 1, l.has_wrapped or l.limit_key is null
+        case when l.packed is null then ${firstJob(sql`>= ''`)} else ${firstJob(sql`> ${packedKey}`)} end,
+        l.step + 1, l.has_wrapped or l.packed is null
       from turns l
       where l.step < cast(${scan.steps} as integer) and ${isAnyLane('l')}
-        and not (l.has_wrapped and (l.limit_key is null or coalesce(l.limit_key >= l.after, false)))
+        and not (l.has_wrapped and (l.packed is null or coalesce(${packedKey} >= l.after, false)))
     ),
     ends as materialized (
       ${end('first', byDueTime)} union all ${end('last', sql`j.next_run_at desc, j.created_at desc`)}
     ),
     found as materialized (
-      select lane, limit_key, min(step) as step
+      select lane, limit_key, min(step) as step, min(first_due_at) as first_due_at
       from (
-        select lane, limit_key, step from turns where step > 0
-        union all select lane, limit_key, null from ends
-        union all select lane, limit_key, null from ${dialect.rows(given, { lane: 'integer', limit_key: 'varchar' })} given
+        select lane, ${packedKey} as limit_key, step, ${packedTime} as first_due_at from turns l where step > 0
+        union all select lane, limit_key, null, null from ends
+        union all select lane, limit_key, null, null from ${dialect.rows(given, { lane: 'integer', limit_key: 'varchar' })} given
       ) all_keys
       where limit_key is not null
       group by lane, limit_key
     ),
     keys as materialized (
-      select l.*, (
+      select l.*, coalesce(l.first_due_at, (
         select j.next_run_at from ${t.job} j where ${isQueuedInLane} and j.limit_key = l.limit_key order by j.next_run_at limit 1
-      ) as due_at
+      )) as due_at
       from (${effectiveLimits(t, keys)}) l
     ),
     rooms as materialized (

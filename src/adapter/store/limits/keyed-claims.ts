@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Attempt } from '../../../core/contracts/attempt.ts';
-import type { TurnsRequest } from '../../../core/contracts/limit-store.ts';
+import type { TurnsRequest, TurnOrders } from '../../../core/contracts/limit-store.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
 import { maxLanes } from '../claims/lane-cache.ts';
 import type { LaneClaims } from '../claims/lane-claims.ts';
@@ -48,7 +48,7 @@ export class KeyedClaims {
   readonly #plain: LaneClaims;
   readonly #limits: DefinedLimits;
   readonly #finder: KeyFinder;
-  readonly #turns = new Map<string, string>();
+  readonly #turns: TurnOrders = new Map();
   #startedAt: Micros = -Infinity;
   #misses = 0;
 
