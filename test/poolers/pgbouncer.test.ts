@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Attempt } from '../../src/core/contracts/attempt.ts';
+import { limitOf } from '../../src/core/job/limit.ts';
 import { defineJob, jobEntities, Jobs, type JobsOptions } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, openOrm, postgresUrl, type TestOrm } from '../support/orm.ts';
@@ -69,6 +71,29 @@ if (drivers.includes('postgresql')) {
         expect(attempts).toHaveLength(3);
         await jobs.store.release(attempts);
       }
+    });
+
+    test('simultaneous claims start one job per limit key, also of keys that look like SQL or array syntax', async () => {
+      const keys = [`a'b`, 'a"b', 'a\\', 'a,b', '{a}', '?', '$1', 'NULL', ' a ', '😀'];
+      const limited = defineJob<string>()({ name: 'limited', limit: { key: key => key, concurrency: 1 } });
+      const definitions = [{ name: limited.name, version: limited.version, limit: limitOf(limited) }];
+      const request = { executorId: 'keyed', definitions, queues: null, limit: 4 };
+      const stores = Array.from({ length: 4 }, () => new Jobs({ orm, notifications: false }).store);
+      const jobs = new Jobs({ orm, notifications: false });
+      await jobs.store.register({ id: 'keyed', name: 'keyed', host: 'h', leaseUntil: null, metadata: {} });
+      await jobs.submit(
+        keys.flatMap((key, index) => [1, 2, 3].map(nth => limited.create(key, { id: `${index}-${nth}` }))),
+      );
+
+      const started: Attempt[] = [];
+      for (let isBusy = true; isBusy;) {
+        const answers = await Promise.all(stores.map(store => store.claim(request)));
+        started.push(...answers.flatMap(({ attempts }) => attempts));
+        isBusy = answers.some(({ nextDueAt }) => nextDueAt !== null);
+      }
+      await jobs.store.release(started);
+
+      expect(started.map(({ id }) => id).sort()).toEqual(keys.map((_, index) => `${index}-1`));
     });
 
     test('simultaneous merges of a dedupe key leave one job, and no lock or setting on a server connection', async () => {
