@@ -128,7 +128,7 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
     select 'more', lane, null, null, null, ${noStatus} from ends
     where side = 'first' group by lane having count(*) = cast(${scan.endJobs} as integer)
     union all
-    select 'wrapped', lane, null, null, null, ${noStatus} from turns where step > 0 and limit_key is null
+    select 'wrapped', lane, null, null, null, ${noStatus} from turns where step > 0 and packed is null
     union all
     select 'unfinished', lane, null, null, null, ${noStatus} from turns where step = cast(${scan.steps} as integer)
   `;
