@@ -176,7 +176,7 @@ export class DueJobs {
     const statement = pollLanes(this.#session.tables, this.#dialect, { definitions, queues, depth, now });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
     // pay an extra statement per poll to discard them.
-    const isBusy = this.#laneCaches.has(executorId);
+    const isBusy = this.#laneCaches.has(executorId) || this.#keyed.get(executorId)?.isBusy(now);
     this.#laneCaches.delete(executorId);
     const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)

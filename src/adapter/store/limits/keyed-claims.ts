@@ -59,6 +59,11 @@ export class KeyedClaims {
     this.#finder = new KeyFinder(deps);
   }
 
+  /** Whether a claim has started jobs within the last second. */
+  isBusy(now: Micros): boolean {
+    return Math.abs(now - this.#startedAt) < sweepInterval;
+  }
+
   /** Call when a key may have got room. */
   changed(): void {
     this.#finder.changed();
@@ -76,7 +81,7 @@ export class KeyedClaims {
     const pass: Pass = { request, now, queue, isCached, keyed, scanned: new Set() };
 
     // An executor that always finds other jobs would never get to the sweep below.
-    if (Math.abs(now - this.#startedAt) < sweepInterval) {
+    if (this.isBusy(now)) {
       await this.#sweep(pass);
     }
     let attempts = await this.#claimLevels(levels, pass);
