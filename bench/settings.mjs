@@ -9,6 +9,7 @@ export const settings = {
     'tuned for writes': { concurrency: 400 },
     transactional: { concurrency: 24 },
     'concurrency per queue': { queues: { queue0: 10, mail: 5, reports: 1 } },
+    '400 at once': { concurrency: 400 },
     '40 shared slots': { concurrency: 40 },
     '2 slots per queue': { queues: Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue${n}`, 2])) },
   },
@@ -19,7 +20,14 @@ export const settings = {
   'pg-boss': {
     default: {},
     'batches of ten': { batchSize: 10, ...burst, ...notify },
-    'group concurrency': { batchSize: 10, groupConcurrency: 2, ...burst },
+    'group concurrency, batches of ten': { batchSize: 10, groupConcurrency: 2, ...burst },
+    'group concurrency, single jobs': {
+      localConcurrency: 10,
+      batchSize: 1,
+      groupConcurrency: 2,
+      pollingIntervalSeconds: 0.5,
+    },
+    'group concurrency, 400 at once': { batchSize: 400, groupConcurrency: 2, ...burst },
     tuned: { localConcurrency: 4, batchSize: 1000, ...burst },
     transactional: { transactional: true, localConcurrency: 24, batchSize: 1, pollingIntervalSeconds: 0.5 },
   },

@@ -27,7 +27,7 @@ export const mainTargets = [
   target('Handlers that write, everything kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'everything')),
   target('Handlers that write, nothing kept', 'writing', 'jobs/s', rate, 0.95, 1.05, keeping('tuned for writes', 'nothing')),
   target('`job.transactional()`', 'transactional', 'jobs/s', rate, 1, 1.3, { ours: 'ours, transactional' }),
-  target('Drain with a concurrency per key', 'limits', 'jobs/s', rate, 1, 1.3, { ours: 'ours, two per key' }),
+  target('Drain with a concurrency per key', 'limits', 'jobs/s', rate, 1, 1.3, { ours: 'ours, two per key', isPeer: peer => !peer.name.includes('400') }),
 ]; // prettier-ignore
 
 /** Limits on the cost per job under production conditions. Counts hardly depend on the machine, so one repeat is enough. */

@@ -6,16 +6,22 @@ const twoPerKey = { concurrency: 2 };
 const rate = { max: 20, per: 500 };
 const keyed = [
   variant('ours', 'default', { note: 'two per key', limit: twoPerKey }),
-  variant('pg-boss', 'group concurrency'),
+  variant('pg-boss', 'group concurrency, batches of ten'),
 ];
 
 export const limitCells = {
   limits: {
     title: 'Concurrency per key',
     description:
-      'One executor runs a backlog of 20,000 empty jobs of 200 keys, ten at once and at most two of each key. The first row has no limit. pg-boss sleeps after a batch that its `groupConcurrency` has shortened, so its handler calls `notifyWorker()`.',
+      'One executor runs a backlog of 20,000 empty jobs of 200 keys, at most two of each key, and ten at once unless a row says otherwise. The first row has no limit. pg-boss runs one batch at a time, or single jobs in ten workers. It sleeps after a batch that its `groupConcurrency` has shortened, so its handler calls `notifyWorker()`.',
     shape: { keys: 200, hasApplication: true },
-    variants: [ours, ...keyed],
+    variants: [
+      ours,
+      ...keyed,
+      variant('pg-boss', 'group concurrency, single jobs'),
+      variant('ours', '400 at once', { note: 'two per key', limit: twoPerKey, isMeasuredOnce: true }),
+      variant('pg-boss', 'group concurrency, 400 at once', { isMeasuredOnce: true }),
+    ],
     async run(rig, { keep }) {
       await addAnalyzed(rig, 20_000);
       const drained = await drainBacklog(rig, keep, 20_000, { limitMs: 4000 });
