@@ -26,6 +26,11 @@ interface NotificationsDeps {
  */
 const firstPauseMs = 4;
 const busyPauseMs = 10;
+/**
+ * The shortest time between two `room` hints. The executor whose job has ended usually takes the free slot itself, and
+ * each hint makes all others poll.
+ */
+const roomPauseMs = 50;
 
 /**
  * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
@@ -39,6 +44,7 @@ export class Notifications {
   /** The last channel name, because hashing it for each notification is a measurable part of an enqueue. */
   #named: { readonly table: string; readonly channel: string } | null = null;
   #isCoalescing = false;
+  #room: 'idle' | 'pausing' | 'pending' = 'idle';
   #isSendingBroken = false;
 
   constructor(deps: NotificationsDeps) {
@@ -54,7 +60,7 @@ export class Notifications {
   }
 
   send(hint: Hint): void {
-    if (hint.kind === 'missed') {
+    if (hint.kind === 'missed' || (hint.kind === 'room' && this.#postponesRoom())) {
       return;
     }
 
@@ -72,6 +78,21 @@ export class Notifications {
   /** Resolves when the connection is closed. */
   async stop(): Promise<void> {
     await this.#listener.stop();
+  }
+
+  #postponesRoom(): boolean {
+    if (this.#room !== 'idle') {
+      this.#room = 'pending';
+      return true;
+    }
+
+    this.#room = 'pausing';
+    setTimeout(() => {
+      const isPending = this.#room === 'pending';
+      this.#room = 'idle';
+      if (isPending) this.send({ kind: 'room' });
+    }, roomPauseMs).unref();
+    return false;
   }
 
   #flush(pauseMs: number): void {
