@@ -4,18 +4,10 @@ import { nextTurn } from '../../src/core/loops/next-turn.ts';
 import { Log } from '../executor/support/log.ts';
 
 test('a process that keeps committing sends one notification per ten milliseconds', async () => {
-  let sent = 0;
-  const notifications = new Notifications({
-    run: () => async () => (sent++, []),
-    connect: async () => null,
-    sender: 'here',
-    onHint: () => {},
-    table: async () => 'public.durable_job',
-    logger: new Log(),
-  });
+  const { notifications, sent } = recorded();
 
   const began = performance.now();
-  while (sent < 20) {
+  while (sent.length < 20) {
     notifications.send({ kind: 'due' });
     await nextTurn();
   }
@@ -23,3 +15,39 @@ test('a process that keeps committing sends one notification per ten millisecond
   // The first pause is shorter, and timers may fire a millisecond early.
   expect(performance.now() - began).toBeGreaterThan(18 * 9);
 });
+
+test('a process whose limited jobs keep ending sends one notification per 50 milliseconds', async () => {
+  const { notifications, sent } = recorded();
+
+  const began = performance.now();
+  while (sent.length < 6) {
+    notifications.send({ kind: 'room' });
+    await nextTurn();
+  }
+
+  expect(performance.now() - began).toBeGreaterThan(5 * 45);
+});
+
+test('room that is freed just after a notification is announced by the next', async () => {
+  const { notifications, sent } = recorded();
+
+  notifications.send({ kind: 'room' });
+  notifications.send({ kind: 'room' });
+  while (sent.length < 2) await nextTurn();
+
+  expect(sent.map(payload => JSON.parse(payload).room)).toEqual([true, true]);
+});
+
+function recorded() {
+  const sent: string[] = [];
+  const notifications = new Notifications({
+    run: () => async statement => (sent.push(String(statement.params[1])), []),
+    connect: async () => null,
+    sender: 'here',
+    onHint: () => {},
+    table: async () => 'public.durable_job',
+    logger: new Log(),
+  });
+
+  return { notifications, sent };
+}
