@@ -21,10 +21,10 @@ export class Turns {
   /** Sorts `names`, and forgets all others. New names join in the given order. */
   orderOf(names: readonly string[]): readonly string[] {
     const { waiting = [], served = [] } = this.#stored.get(this.#id) ?? {};
-    const present = new Set(names);
-    const isServed = new Set(served);
-    const all = new Set([...waiting, ...names.filter(name => !isServed.has(name)), ...served]);
-    const order = [...all].filter(name => present.has(name));
+    const unplaced = new Set(names);
+    const stillWaiting = waiting.filter(name => unplaced.delete(name));
+    const stillServed = served.filter(name => unplaced.delete(name));
+    const order = stillWaiting.concat([...unplaced], stillServed);
 
     this.#write(order, []);
     return order;

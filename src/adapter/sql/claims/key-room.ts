@@ -24,15 +24,16 @@ export const laneTypes = {
   defined_order: 'boolean',
 } as const;
 
+/** A missing limit is undefined, so that it is left out of the JSON. */
 export function laneRow({ queue, name, version, priority }: LaneKey, { concurrency, rate, ordered }: Limit) {
   return {
     queue,
     name,
     version,
     priority,
-    defined_running: concurrency,
-    defined_starts: rate?.max ?? null,
-    defined_period: rate === null ? null : microsOfMs(rate.perMs),
+    defined_running: concurrency ?? undefined,
+    defined_starts: rate?.max,
+    defined_period: rate === null ? undefined : microsOfMs(rate.perMs),
     defined_order: ordered,
   };
 }

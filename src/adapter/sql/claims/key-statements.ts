@@ -13,8 +13,11 @@ export interface KeyStatements {
   readonly rowId: Raw;
   /** The function that returns its smallest argument. */
   readonly least: Raw;
-  /** A subquery over a batch of rows. */
-  readonly rows: <Column extends string>(rows: ReadonlyArray<Record<Column, Value>>, types: Types<Column>) => Statement;
+  /** A subquery over a batch of rows. Undefined values are null. */
+  readonly rows: <Column extends string>(
+    rows: ReadonlyArray<Record<Column, Value | undefined>>,
+    types: Types<Column>,
+  ) => Statement;
   /** A join with the first jobs `j` of an index range, whose bounds may refer to the rows before it. */
   readonly joinJobs: (tables: Tables, range: JobRange) => Statement;
   /** The statements after which no other transaction starts jobs of the claim's keys. They skip keys that are locked. */

@@ -25,15 +25,17 @@ export async function claimInTurns(
   turns: Turns,
 ): Promise<TurnsResult> {
   const { executorId, limit, maxSuspicion } = request;
-  const proposals = byKey(lanes.flatMap(({ proposed }) => proposed));
-  const due = lanes.flatMap(({ dueKeys }) => dueKeys).sort(byArrival);
-  const waiting = turns.orderOf(due.map(({ key }) => key)).filter(key => proposals.has(key));
+  const proposals = proposalsOf(lanes);
+  const isProposed = new Set(proposals.map(({ key }) => key));
+  const due = lanes.length === 1 ? lanes[0]!.dueKeys : lanes.flatMap(({ dueKeys }) => dueKeys).sort(byArrival);
+  const waiting = turns.orderOf(due.map(({ key }) => key)).filter(key => isProposed.has(key));
 
   for (let misses = 0; waiting.length > 0 && misses < maxMisses; misses++) {
     // Executors that go through the same keys in the same order would keep colliding, so skip ahead after a miss.
     const from = misses === 0 ? 0 : offsetOf(executorId, Math.max(1, waiting.length - limit + 1));
     const names = waiting.splice(from, limit);
-    const keys = names.flatMap(name => proposals.get(name)!);
+    const turnOf = new Map(names.map((name, turn) => [name, turn]));
+    const keys = proposals.filter(({ key }) => turnOf.has(key)).sort((a, b) => turnOf.get(a.key)! - turnOf.get(b.key)!);
     const depth = depthOf(keys, names.length, limit);
 
     const started = await claimKeys(deps, { executorId, limit, maxSuspicion, keys, depth });
@@ -56,11 +58,12 @@ export async function claimInTurns(
   return { attempts: [], hasMore: waiting.length > 0 };
 }
 
-function byKey(proposals: readonly ProposedKey[]): Map<string, ProposedKey[]> {
-  const grouped = new Map<string, ProposedKey[]>();
-  proposals.forEach(proposal => grouped.set(proposal.key, [...(grouped.get(proposal.key) ?? []), proposal]));
+/** `flatMap` takes several times as long. */
+export function proposalsOf(lanes: readonly LaneKeys[]): ProposedKey[] {
+  const proposals: ProposedKey[] = [];
+  lanes.forEach(({ proposed }) => proposals.push(...proposed));
 
-  return grouped;
+  return proposals;
 }
 
 /** How many jobs to read per key and lane: enough to fill the claim if the other keys have one job each. */

@@ -6,7 +6,7 @@ import { maxLanes } from '../claims/lane-cache.ts';
 import type { LaneClaims } from '../claims/lane-claims.ts';
 import { earliest, type PolledLane } from '../claims/polled-lane.ts';
 import type { StoreDeps } from '../store-deps.ts';
-import { claimInTurns, type TurnsResult } from './claim-in-turns.ts';
+import { claimInTurns, proposalsOf, type TurnsResult } from './claim-in-turns.ts';
 import type { DefinedLimits } from './defined-limits.ts';
 import { KeyFinder, sweepInterval } from './key-finder.ts';
 import { soonest, type LaneKeys } from './lane-keys.ts';
@@ -205,7 +205,7 @@ export class KeyedClaims {
 
   async #claimKeyed(id: string, lanes: readonly LaneKeys[], limit: number, pass: Pass): Promise<TurnsResult> {
     const claim = () => claimInTurns(this.#deps, { ...pass.request, limit }, lanes, this.#turnsOf(pass, id));
-    const proposed = new Set(lanes.flatMap(keys => keys.proposed.map(({ key }) => key)));
+    const proposed = new Set(proposalsOf(lanes).map(({ key }) => key));
 
     if (proposed.size >= limit && lanes.every(keys => this.#finder.isFresh(keys, pass.now))) {
       const result = await claim();

@@ -1,4 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import { byArrival } from '../../../core/stores/turns.ts';
 import type { KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
 import type { KeyScan } from '../../sql/claims/scan-keys.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
@@ -61,6 +62,7 @@ export class LaneKeys {
     this.lane = lane;
   }
 
+  /** In `byArrival` order. */
   get dueKeys(): ReadonlyArray<Pick<DueKey, 'key' | 'dueAt'>> {
     return this.#due;
   }
@@ -119,7 +121,10 @@ export class LaneKeys {
     const steps = keys.filter(row => row.n !== null).sort((a, b) => Number(a.n) - Number(b.n));
     const isUnfinished = ofKind('unfinished').length > 0;
 
-    this.#due = keys.filter(row => Number(row.due_at) <= now).map(row => toDueKey(row, this.lane, now));
+    this.#due = keys
+      .filter(row => Number(row.due_at) <= now)
+      .map(row => toDueKey(row, this.lane, now))
+      .sort(byArrival);
     this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.hasAllJobs = ofKind('more').length === 0;

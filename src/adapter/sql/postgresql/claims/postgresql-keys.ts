@@ -67,8 +67,8 @@ function lockKeys(t: Tables, keys: readonly ProposedKey[]): Statement[] {
   `;
   const lock = sql`
     select set_config(${lockedKeys}, array(
-      select o.limit_key from ${names(real)} k
-      cross join lateral (select o.limit_key from ${t.limitKey} o where o.limit_key = k.limit_key for update skip locked) o
+      select o.limit_key from ${t.limitKey} o where o.limit_key = any(array(select limit_key from ${names(real)} k))
+      for update skip locked
     )::text, true), set_config('jit', 'off', true)
   `;
 
