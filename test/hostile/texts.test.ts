@@ -214,6 +214,7 @@ forEachStore(kind => {
       ['recurringId', () => control.list({ recurringId: text })],
       ['name', () => host.jobs.queues.pause(text)],
       ['actor', () => host.jobs.queues.pause('a', { actor: text })],
+      ['key', () => host.jobs.limits.pause(text)],
       ['scope', () => host.jobs.admin.list({ scope: text })],
       ['actor', () => host.jobs.deadLetters.retry({}, { limit: 1, actor: text })],
       ['queue', () => host.jobs.deadLetters.list({ queue: text })],

@@ -209,8 +209,13 @@ export function checkDefinition(definition: AnyDefinition): void {
 
 export function isDefinition(value: unknown): value is AnyDefinition {
   const definition = value as Partial<AnyDefinition> | null | undefined;
-  // `parse` alone isn't enough: a schema has that method too.
-  return typeof definition?.parse === 'function' && typeof definition.createFromJson === 'function';
+  try {
+    // `parse` alone isn't enough: a schema has that method too.
+    return typeof definition?.parse === 'function' && typeof definition.createFromJson === 'function';
+  } catch {
+    // A proxy may throw. The caller then rejects the argument by its name.
+    return false;
+  }
 }
 
 export function hasResult(definition: AnyDefinition): definition is AnyResultDefinition {
