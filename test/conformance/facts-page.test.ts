@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import fs from 'node:fs';
 import { facts } from '../../src/conformance/index.ts';
 
-test('docs/stores/conformance-facts.md has the title of every conformance test', async () => {
+test('test/conformance/facts.md has the title of every conformance test', async () => {
   const { factsPage, pagePath } = await import('../../scripts/conformance-facts.mjs' as string);
 
   expect(fs.readFileSync(pagePath, 'utf8')).toBe(factsPage());
