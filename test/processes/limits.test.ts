@@ -43,8 +43,8 @@ forEachDriver(driver => {
         for (const id of await idsIn('interrupted')) await jobs.scope('').retry(id);
       };
       // Busy executors on a slow machine can keep the write lock from the test for longer than the driver's default.
-    if (driver === 'sqlite') await execute(`pragma busy_timeout = ${patienceMs}`);
-    await createJournal(execute, driver);
+      if (driver === 'sqlite') await execute(`pragma busy_timeout = ${patienceMs}`);
+      await createJournal(execute, driver);
       await producer.prepare();
       await jobs.queues.limit('capped', queueCap);
       const fleet = await Promise.all(Array.from({ length: size }, start));
