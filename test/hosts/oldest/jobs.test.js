@@ -58,9 +58,9 @@ test('the process survives an idle connection that is terminated', async t => {
   const [{ pid }] = await orm.em.execute('select pg_backend_pid() as pid');
   await terminate(pid);
 
-  // The pool may lend the connection once more before it notices.
+  // The pool may lend the connection twice more: before it has read the server's error, and before the socket closes.
   const unit = () => jobs.unitOfWork.execute(async () => {});
-  await unit().catch(unit);
+  await unit().catch(unit).catch(unit);
 });
 
 test('new Jobs() warns on 7.0 only, and names 7.2', async t => {
