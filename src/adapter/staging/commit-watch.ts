@@ -1,6 +1,7 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
+import { watchRollbacks } from '../transactions/watch-rollbacks.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,
@@ -8,7 +9,6 @@ import {
   markRolledBack,
   recordSavepoint,
   rootOf,
-  watchRollbacks,
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
 import type { PostCommitWork } from '../store/post-commit-work.ts';

@@ -18,7 +18,6 @@ export interface DriverTransaction {
 const parents = new WeakMap<DriverTransaction, DriverTransaction>();
 const ended = new WeakSet<DriverTransaction>();
 const rolledBack = new WeakSet<DriverTransaction>();
-const watched = new WeakSet<DriverTransaction>();
 
 export function recordSavepoint(savepoint: DriverTransaction, parent: DriverTransaction): void {
   parents.set(savepoint, parent);
@@ -36,24 +35,6 @@ export function markOpen(transaction: DriverTransaction): void {
 export function markRolledBack(savepoint: DriverTransaction): void {
   ended.add(savepoint);
   rolledBack.add(savepoint);
-}
-
-/** Patches a knex savepoint and its ancestors to record their rollback, because MikroORM 6 emits no event for it. */
-export function watchRollbacks(transaction: DriverTransaction): void {
-  const parent = parentOf(transaction);
-  if (parent === undefined || watched.has(transaction)) {
-    return;
-  }
-
-  watched.add(transaction);
-  const rollback = transaction.rollback?.bind(transaction);
-  if (transaction.parentTransaction !== undefined && rollback !== undefined) {
-    transaction.rollback = error => {
-      rolledBack.add(transaction);
-      return rollback(error);
-    };
-  }
-  watchRollbacks(parent);
 }
 
 /** Whether this savepoint or an ancestor was rolled back, so that its writes are lost even if the root commits. */

@@ -1,5 +1,6 @@
 import { nextTurn } from '../../core/loops/next-turn.ts';
-import { isRolledBack, rootOf, watchRollbacks, type DriverTransaction } from './open-transaction.ts';
+import { isRolledBack, rootOf, type DriverTransaction } from './open-transaction.ts';
+import { watchRollbacks } from './watch-rollbacks.ts';
 
 interface Rejection {
   readonly promise: TrackedPromise<unknown>;

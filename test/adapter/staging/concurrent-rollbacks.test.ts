@@ -62,6 +62,27 @@ forEachDriver(driver => {
     }
   });
 
+  test('a savepoint rollback waits for an insert that is still being sent', async () => {
+    // MikroORM 6's SQLite driver compiles statements in parallel threads, so a short rollback overtakes a long insert.
+    const payload = { text: 'x'.repeat(driver === 'sqlite' ? 900_000 : 10) };
+    for (let ticks = 0; ticks < 2 * rounds; ticks++) {
+      await host.orm.em.fork().transactional(async outer => {
+        let staged: Promise<unknown> | undefined;
+        const savepoint = outer.transactional(async em => {
+          staged = host.jobs.stage(em, aSubmission({ payload })).catch(() => {});
+          for (let tick = 0; tick < ticks; tick++) {
+            await Promise.resolve();
+          }
+          throw new Error('declined');
+        });
+        await expect(savepoint).rejects.toThrow('declined');
+        await staged;
+      });
+
+      expect(await jobIds(host)).toEqual([]);
+    }
+  });
+
   test('an outer rollback during a stage in a savepoint leaves no job', async () => {
     // A separate host: knex (MikroORM 6) may end the savepoint later, in whichever transaction is then open on SQLite's
     // connection.
