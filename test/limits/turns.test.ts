@@ -52,6 +52,24 @@ forEachStore(queue => {
     expect(ran.sort()).toEqual(keys.map(key => `${key}1`).sort());
   });
 
+  test.each([
+    ['is submitted', 0],
+    ['becomes due', 10],
+  ])('a key whose first job %s during a backlog of other keys starts within a round', async (_, delayMs) => {
+    const backlog = Array.from({ length: 60 }, (_, n) => [`a${n}`, `b${n}`, `c${n}`]).flat();
+    await queue.submit(fair, backlog.join(' '));
+    if (delayMs > 0) await queue.submit(fair, 'new1', queue.in(delayMs));
+    const worker = await queue.worker(fair);
+    const unsubscribe = queue.store.subscribe(() => {});
+    expect(roundsOf(await worker.runInOrder(12), 3)).toEqual(Array(4).fill('a b c'));
+
+    if (delayMs === 0) await queue.submit(fair, 'new1');
+    queue.clock.advance(delayMs);
+
+    expect(await worker.runInOrder(4)).toContain('new1');
+    await unsubscribe();
+  });
+
   test('a higher priority goes before turns', async () => {
     await queue.submit(fair, 'b1');
     await queue.submit(fair, 'a1 a2 a3', { priority: 1 });

@@ -96,9 +96,7 @@ export class DueJobs {
   /** Call with each notification, before executors react to it. */
   notified(hint: StoreHint): void {
     this.#limited.notified(hint);
-    if (hint.kind !== 'due' || hint.lanes === undefined) {
-      this.#keyed.forEach(claims => claims.changed());
-    }
+    this.#keyed.forEach(claims => claims.notified(hint));
   }
 
   async #claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {

@@ -43,8 +43,8 @@ export async function claimInTurns(
     // A queue's concurrency limit cuts a claim short, and the keys after the cut keep their turns.
     const isCut = keys[0]!.lane.hasConcurrencyLimit && served.length > 0;
     const tried = isCut ? names.slice(0, names.findLastIndex(name => served.includes(name)) + 1) : names;
-    const isTried = new Set(tried);
-    lanes.forEach(lane => (lane.proposed = lane.proposed.filter(({ key }) => !isTried.has(key))));
+    const [isTried, isServed] = [new Set(tried), new Set(served)];
+    lanes.forEach(lane => lane.claimed(isTried, isServed));
     turns.served([...tried, ...served]);
 
     if (started.length > 0) {
@@ -58,8 +58,14 @@ export async function claimInTurns(
   return { attempts: [], hasMore: waiting.length > 0 };
 }
 
+/** Whether at least `count` different keys are proposed. */
+export function hasProposals(lanes: readonly LaneKeys[], count: number): boolean {
+  const keys = new Set<string>();
+  return lanes.some(({ proposed }) => proposed.some(({ key }) => keys.add(key).size >= count));
+}
+
 /** `flatMap` takes several times as long. */
-export function proposalsOf(lanes: readonly LaneKeys[]): ProposedKey[] {
+function proposalsOf(lanes: readonly LaneKeys[]): ProposedKey[] {
   const proposals: ProposedKey[] = [];
   lanes.forEach(({ proposed }) => proposals.push(...proposed));
 

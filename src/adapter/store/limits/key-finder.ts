@@ -14,6 +14,8 @@ const maxSteps = 1000;
 const minSteps = 8;
 /** The scan of a backlog finds enough keys for several claims. */
 const usualSteps = 100;
+/** A backlog with more keys gets longer scans: one that finds all keys can be used for several turns of each. */
+const backlogSteps = 300;
 /** How much longer than a scan its proposals are used. Keys that a new scan would add have later turns anyway. */
 const proposalTtl: Micros = 500_000;
 /** How long a lane is remembered after a claim last asked for it. */
@@ -23,8 +25,13 @@ interface Entry {
   readonly keys: LaneKeys;
   usedAt: Micros;
   sweptAt: Micros;
-  /** `version` is that of the finder when the scan was sent. */
-  scan: { readonly since: Micros; readonly until: Micros; readonly version: number } | null;
+  /** `version` and `additions` are those of the finder when the scan was sent. */
+  scan: {
+    readonly since: Micros;
+    readonly until: Micros;
+    readonly version: number;
+    readonly additions: number;
+  } | null;
 }
 
 /**
@@ -35,6 +42,7 @@ export class KeyFinder {
   readonly #deps: StoreDeps;
   readonly #entries = new Map<string, Entry>();
   #version = 0;
+  #additions = 0;
   #prunedAt: Micros = 0;
 
   constructor(deps: StoreDeps) {
@@ -55,6 +63,11 @@ export class KeyFinder {
   /** Call when a key may have got room. */
   changed(): void {
     this.#version++;
+  }
+
+  /** Call when jobs may have been added, and so keys. */
+  added(): void {
+    this.#additions++;
   }
 
   keysOf(lane: KeyedLane, now: Micros): LaneKeys {
@@ -89,6 +102,11 @@ export class KeyFinder {
     return scan !== null && isFresh({ since: scan.since, until: scan.until + proposalTtl }, now);
   }
 
+  /** Whether the keys of a lane's last scan can have another turn, without passing over a key that it didn't find. */
+  isRepeatable(keys: LaneKeys, now: Micros): boolean {
+    return this.isFresh(keys, now) && this.#entryOf(keys).scan!.additions === this.#additions && keys.isSteady(now);
+  }
+
   /** Whether a lane's last scan is recent and found nothing to start, and there is no sign that this has changed. */
   isBlocked(keys: LaneKeys, now: Micros): boolean {
     const { scan } = this.#entryOf(keys);
@@ -107,7 +125,11 @@ export class KeyFinder {
     const ended = this.#deps.held.endedKeys;
     const scans = lanes.map(keys => keys.nextScan(lanes.length > minSteps ? [] : ended, limit, now));
 
-    await this.#scan(lanes, scans, Math.max(usualSteps, 2 * limit + 10), limit, now);
+    const hasBacklog = lanes.some(
+      keys => keys.needsLongerScan || (keys.dueKeys.length > usualSteps && keys.isSteady(now)),
+    );
+
+    await this.#scan(lanes, scans, Math.max(hasBacklog ? backlogSteps : usualSteps, 2 * limit + 10), limit, now);
   }
 
   /**
@@ -183,11 +205,11 @@ export class KeyFinder {
     const { session, dialect, clock } = this.#deps;
     const steps = Math.max(minSteps, Math.min(wanted, Math.floor(maxSteps / lanes.length)));
     const endJobs = Math.min(Math.max(20, limit), maxEndJobs, Math.ceil(steps / 2));
-    const version = this.#version;
+    const [version, additions] = [this.#version, this.#additions];
     const statement = scanKeys(session.tables, dialect.keys, { lanes: scans, steps, endJobs, now });
 
     const rows = byLane(lanes, await session.read(prepared(statement)));
-    const scan = { since: now, until: cacheExpiry(now, clock.now()), version };
+    const scan = { since: now, until: cacheExpiry(now, clock.now()), version, additions };
     lanes.forEach((keys, index) => {
       keys.scanned(scans[index]!.after, rows[index]!, now);
       this.#entryOf(keys).scan = scan;

@@ -2,11 +2,12 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { TurnsRequest, TurnOrders } from '../../../core/contracts/limit-store.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
+import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import { maxLanes } from '../claims/lane-cache.ts';
 import type { LaneClaims } from '../claims/lane-claims.ts';
 import { earliest, type PolledLane } from '../claims/polled-lane.ts';
 import type { StoreDeps } from '../store-deps.ts';
-import { claimInTurns, proposalsOf, type TurnsResult } from './claim-in-turns.ts';
+import { claimInTurns, hasProposals, type TurnsResult } from './claim-in-turns.ts';
 import type { DefinedLimits } from './defined-limits.ts';
 import { KeyFinder, sweepInterval } from './key-finder.ts';
 import { soonest, type LaneKeys } from './lane-keys.ts';
@@ -64,9 +65,13 @@ export class KeyedClaims {
     return Math.abs(now - this.#startedAt) < sweepInterval;
   }
 
-  /** Call when a key may have got room. */
-  changed(): void {
-    this.#finder.changed();
+  notified(hint: StoreHint): void {
+    if (hint.kind !== 'due' || hint.lanes === undefined) {
+      this.#finder.changed();
+    }
+    if (hint.kind !== 'room') {
+      this.#finder.added();
+    }
   }
 
   /**
@@ -205,9 +210,10 @@ export class KeyedClaims {
 
   async #claimKeyed(id: string, lanes: readonly LaneKeys[], limit: number, pass: Pass): Promise<TurnsResult> {
     const claim = () => claimInTurns(this.#deps, { ...pass.request, limit }, lanes, this.#turnsOf(pass, id));
-    const proposed = new Set(proposalsOf(lanes).map(({ key }) => key));
-
-    if (proposed.size >= limit && lanes.every(keys => this.#finder.isFresh(keys, pass.now))) {
+    if (!hasProposals(lanes, limit) && lanes.every(keys => this.#finder.isRepeatable(keys, pass.now))) {
+      lanes.forEach(keys => keys.proposeAgain());
+    }
+    if (hasProposals(lanes, limit) && lanes.every(keys => this.#finder.isFresh(keys, pass.now))) {
       const result = await claim();
       if (result.attempts.length > 0) {
         return { ...result, hasMore: true };

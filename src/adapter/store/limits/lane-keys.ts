@@ -51,6 +51,8 @@ export class LaneKeys {
   /** Whether the last sweep reached the last due job. */
   isSwept = false;
   #due: readonly DueKey[] = [];
+  /** Whether a claim since the last scan has tried a key and started none of its jobs. */
+  #hasMissed = false;
   /** The start of the last skip scan, and the keys that it found. */
   #steps: ReadonlyArray<string | null> = [];
   #carried: readonly string[] = [];
@@ -74,6 +76,33 @@ export class LaneKeys {
   /** Whether the last scan found a key with a job to start. */
   hadProposals(now: Micros): boolean {
     return this.#due.some(key => mayStart(key, now));
+  }
+
+  /** Whether claims have started a job of each key that they tried since the last scan, and it left out further keys. */
+  get needsLongerScan(): boolean {
+    return !this.hasAllKeys && !this.#hasMissed && this.proposed.length < this.#due.length / 2;
+  }
+
+  /**
+   * Whether the last scan found all keys of a backlog with room, and claims have started a job of each that they tried.
+   * Unless jobs were added, another scan is likely to find the same keys.
+   */
+  isSteady(now: Micros): boolean {
+    const hasAllDueKeys = this.hasAllKeys && !this.hadUnkeyed && (this.nextDueAt ?? Infinity) > now;
+    const haveRoom = this.#due.every(key => mayStart(key, now) && !key.hasRate);
+    return hasAllDueKeys && haveRoom && !this.hasAllJobs && !this.#hasMissed;
+  }
+
+  /** Proposes the keys that have had their turn again. Their claims have inserted their rows. */
+  proposeAgain(): void {
+    const waiting = new Map(this.proposed.map(proposal => [proposal.key, proposal]));
+    this.proposed = this.#due.map(due => waiting.get(due.key) ?? (due.hasRow ? due : { ...due, hasRow: true }));
+  }
+
+  /** @param served those of the `tried` keys of which the claim has started a job */
+  claimed(tried: ReadonlySet<string>, served: ReadonlySet<string>): void {
+    this.proposed = this.proposed.filter(({ key }) => !tried.has(key));
+    this.#hasMissed ||= served.size < tried.size;
   }
 
   /** Whether the last scan found no job to start, but left out keys that may have one. */
@@ -127,6 +156,7 @@ export class LaneKeys {
       .sort(byArrival);
     this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
     this.proposed = this.#due.filter(key => mayStart(key, now));
+    this.#hasMissed = false;
     this.hasAllJobs = ofKind('more').length === 0;
     this.hasAllKeys = this.hasAllJobs || !isUnfinished;
     this.hasWrapped = ofKind('wrapped').length > 0;
