@@ -3,6 +3,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
 import type { Recovery } from '../contracts/job-store.ts';
+import { keepsDueTime } from '../contracts/step-store.ts';
 import { resultIn } from '../contracts/store.ts';
 import type { JobState } from '../job/states.ts';
 import { enter, noProgress, type AttemptPatch, type JobPatch, type JobRecord, type Transition } from './transition.ts';
@@ -159,7 +160,7 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
       resultRef,
       ...(result !== null && { result }),
       failureReason,
-      ...(isRequeued && { nextRunAt: settlement.nextRunAt }),
+      ...(isRequeued && !keepsDueTime(settlement) && { nextRunAt: settlement.nextRunAt }),
       // A snooze (the handler threw `SnoozeError` to run later) doesn't use up an attempt.
       ...(outcome === 'snoozed' && { attemptLimit: job.attemptLimit + 1 }),
       ...(attemptState === 'failed' && { failureCount: job.failureCount + 1 }),

@@ -1,0 +1,68 @@
+import type { JobKey } from '../basics/job-key.ts';
+import type { Micros } from '../basics/time.ts';
+import type { BatchCounts, Checkpoint, SignalAnswer, StoredStep } from '../job/steps/step.ts';
+import type { AttemptRef, Settlement } from './attempt.ts';
+
+/** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */
+export interface StepStore {
+  /** Returns the job's steps, oldest first, or only the one with this name. None if the job doesn't exist. */
+  history(key: JobKey, name?: string): Promise<StoredStep[]>;
+
+  /**
+   * Inserts a step, or updates it if its stored state is `from`. The job stays locked until the write commits, so that
+   * no recovery comes in between. In a handler's transaction, a cancel request refuses the write too.
+   *
+   * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state
+   */
+  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: 'open' | 'sent'): Promise<boolean>;
+
+  /** Makes this attempt the first of the job's `maxAttempts`, and resets its backoff. Fenced by the token. */
+  renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void>;
+
+  /** Sets the due time of the running job, which a signal or the end of a batch may advance. Fenced by the token. */
+  arm(attempt: AttemptRef, deadline: Micros): Promise<void>;
+
+  /**
+   * Stores a signal, and makes the job due if it waits for it. `too_many`: it has `maxUnreadSignals` unread signals.
+   * `not_found` also if the job has another name than `signal.definition`.
+   */
+  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | 'too_many'>;
+
+  readonly batches: BatchStore;
+}
+
+export interface Signal {
+  /** The name of the job's definition. Its version is ignored, so that senders needn't know it. */
+  readonly definition: string;
+  readonly name: string;
+  /** A JSON string. */
+  readonly value: string;
+}
+
+/** The members of batches. When the last one ends, the store makes the owner due, if it waits for the batch. */
+export interface BatchStore {
+  /**
+   * Call in the transaction that stages the jobs and writes the batch's checkpoint.
+   *
+   * @returns how many of them weren't members yet
+   */
+  addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number>;
+  /** Members that retention has deleted count as succeeded. */
+  count(scope: string, batch: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts>;
+  hasPendingMember(scope: string, batchId: string): Promise<boolean>;
+}
+
+export interface StoresSteps {
+  readonly steps: StepStore;
+}
+
+export function storesSteps(store: object): store is StoresSteps {
+  return typeof (store as Partial<StoresSteps>).steps?.checkpoint === 'function';
+}
+
+/** The snooze of a job that waits for a signal or a batch. It keeps the due time that is stored (see `StepStore.arm`). */
+export type ArmedSnooze = Extract<Settlement, { outcome: 'snoozed' }> & { readonly keepsDueTime: true };
+
+export function keepsDueTime(settlement: Settlement): boolean {
+  return (settlement as Partial<ArmedSnooze>).keepsDueTime === true;
+}
