@@ -12,16 +12,19 @@ import type { Submission } from '../core/job/submission.ts';
 import { submitJobs } from './operations/submit-jobs.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
+import { MemoryStepStore } from './memory-step-store.ts';
 import { holdingStates } from '../core/job/states.ts';
 import { isConfigured } from '../core/stores/limit-keys.ts';
 
 /** Extends the public `MemoryJobStore` with the methods of the internal `Store` contract, which the admin API needs. */
 export class MemoryAdminStore extends MemoryJobStore implements Store {
+  readonly steps: MemoryStepStore;
   readonly #database: MemoryStoreParts['database'];
   readonly #creationClock: MemoryStoreParts['creationClock'];
 
   constructor(parts: MemoryStoreParts) {
     super(parts);
+    this.steps = new MemoryStepStore(parts);
     this.#database = parts.database;
     this.#creationClock = parts.creationClock;
   }

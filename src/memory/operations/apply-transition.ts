@@ -15,6 +15,7 @@ import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { mergeKeyOf } from './merge-key.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
+import { wakeOwnersOf } from './wake-jobs.ts';
 import { withFailureJob } from './with-failure-job.ts';
 
 /** Applies an operator action (cancel, retry, …) to one job atomically, and notifies executors. */
@@ -132,5 +133,6 @@ function writeJob(database: MemoryDatabase, stored: StoredJob, patch: JobPatch, 
   if (isFinished(database.jobs.update(stored, patch).state)) {
     mergeKeyOf(database, stored, now);
     resolveChildren(database, stored, now);
+    wakeOwnersOf(database, stored, now);
   }
 }

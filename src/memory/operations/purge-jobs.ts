@@ -21,7 +21,7 @@ export function purgeJobs(
   const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
   const matching = jobs.filter(matcherOf({ states })).filter(matcherOf(by.onlyIf ?? {}));
 
-  const deleted = deleteFinishedJobs(database, matching, Infinity);
+  const deleted = deleteFinishedJobs(database, matching, Infinity, now);
   deleted.forEach(job => database.audit.note(by, noteOf('purge', job, 'deleted'), now));
   return deleted.length;
 }

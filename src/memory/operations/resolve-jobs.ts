@@ -6,6 +6,7 @@ import { withoutWait, type ParentsState } from '../../core/transitions/transitio
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 import { mergeKeyOf } from './merge-key.ts';
+import { wakeOwnersOf } from './wake-jobs.ts';
 
 type Note = (job: StoredJob, state: 'queued' | 'cancelled') => void;
 
@@ -77,6 +78,7 @@ function cancelWithDescendants(database: MemoryDatabase, job: StoredJob, now: Mi
     });
     note(each, 'cancelled');
     mergeKeyOf(database, each, now);
+    wakeOwnersOf(database, each, now);
     for (const child of database.jobs.childrenOf(each)) {
       if (child.state === 'awaiting' && !reached.has(child.id)) {
         reached.set(child.id, child);

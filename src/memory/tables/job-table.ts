@@ -4,6 +4,7 @@ import { jobStates, type JobState } from '../../core/job/states.ts';
 import { checkJob } from './check-job.ts';
 import type { Journal } from './journal.ts';
 import { keyOf } from './keys.ts';
+import { SetIndex } from './set-index.ts';
 import type { StoredJob } from './stored-job.ts';
 import { Table } from './table.ts';
 
@@ -12,8 +13,8 @@ export class JobTable {
   readonly #rows: Table<StoredJob>;
   readonly #byState = new Map<JobState, Map<string, StoredJob>>(jobStates.map(state => [state, new Map()]));
   readonly #holders = new Map<string, string>();
-  readonly #awaiting = new Map<string, Set<string>>();
-  readonly #children = new Map<string, Set<string>>();
+  readonly #awaiting = new SetIndex();
+  readonly #children = new SetIndex();
 
   /** @param onWritten called with the old and new row on every write; undefined if the row didn't or doesn't exist */
   constructor(journal: Journal, onWritten: (before: StoredJob | undefined, after: StoredJob | undefined) => void) {
@@ -43,11 +44,11 @@ export class JobTable {
 
   /** The mergeable jobs that await the `dedupe` key with this hash. */
   awaitingKey(hash: string): StoredJob[] {
-    return [...(this.#awaiting.get(hash) ?? [])].map(job => this.#rows.get(job)!);
+    return this.#awaiting.get(hash).map(job => this.#rows.get(job)!);
   }
 
   childrenOf(parent: JobKey): StoredJob[] {
-    return [...(this.#children.get(keyOf(parent)) ?? [])].map(child => this.#rows.get(child)!);
+    return this.#children.get(keyOf(parent)).map(child => this.#rows.get(child)!);
   }
 
   insert(job: StoredJob): void {
@@ -91,9 +92,9 @@ export class JobTable {
         this.#holders.delete(before.heldKey);
       }
       if (awaitsKey(before)) {
-        removeFrom(this.#awaiting, dedupeHashOf(before)!, key);
+        this.#awaiting.delete(dedupeHashOf(before)!, key);
       }
-      before.after.forEach(id => this.#children.get(keyOf({ scope: before.scope, id }))?.delete(key));
+      before.after.forEach(id => this.#children.delete(keyOf({ scope: before.scope, id }), key));
     }
 
     if (after !== undefined) {
@@ -103,24 +104,13 @@ export class JobTable {
         this.#holders.set(after.heldKey, key);
       }
       if (awaitsKey(after)) {
-        addTo(this.#awaiting, dedupeHashOf(after)!, key);
+        this.#awaiting.add(dedupeHashOf(after)!, key);
       }
-      after.after.forEach(id => addTo(this.#children, keyOf({ scope: after.scope, id }), key));
+      after.after.forEach(id => this.#children.add(keyOf({ scope: after.scope, id }), key));
     }
   }
 }
 
 function awaitsKey(job: StoredJob): boolean {
   return job.state === 'awaiting' && isMergeable(job);
-}
-
-function addTo(index: Map<string, Set<string>>, entry: string, job: string): void {
-  index.set(entry, (index.get(entry) ?? new Set<string>()).add(job));
-}
-
-function removeFrom(index: Map<string, Set<string>>, entry: string, job: string): void {
-  const jobs = index.get(entry);
-  if (jobs?.delete(job) && jobs.size === 0) {
-    index.delete(entry);
-  }
 }

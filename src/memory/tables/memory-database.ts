@@ -11,6 +11,8 @@ import { JobTable } from './job-table.ts';
 import { Journal } from './journal.ts';
 import { KeyStarts } from './key-starts.ts';
 import { attemptKeyOf } from './keys.ts';
+import { MemberTable } from './member-table.ts';
+import { StepTable } from './step-table.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 import type { StoredJob } from './stored-job.ts';
 import type { StoredKey } from './stored-key.ts';
@@ -36,10 +38,17 @@ export class MemoryDatabase {
   #isCapacityFreed = false;
   #resolved: ResolvedJob[] = [];
 
-  readonly jobs = new JobTable(this.#journal, (before, after) => {
+  readonly jobs: JobTable = new JobTable(this.#journal, (before, after) => {
     this.#isSomethingQueued ||= after?.state === 'queued';
     this.#isCapacityFreed ||= before !== undefined && this.#freesCapacity(before, after?.state);
+    const job = after ?? before;
+    if (job !== undefined) {
+      this.members.reindex(job);
+    }
   });
+  readonly steps = new StepTable(this.#journal);
+  /** The members of batches. */
+  readonly members = new MemberTable(this.#journal, key => this.jobs.get(key)?.state);
   readonly starts = new KeyStarts();
   /** Keyed by attempt number, scope and job id (`attemptKeyOf`). */
   readonly attempts = new Table<StoredAttempt>(this.#journal, (before, after) => this.starts.index(before, after));
@@ -117,10 +126,16 @@ export class MemoryDatabase {
     this.attempts.delete(attemptKeyOf(attempt));
   }
 
-  /** Deletes a job and its attempts. Jobs that depend on it are kept, and still reference it. */
+  /** Deletes a job with its attempts, steps and batches. Jobs that depend on it are kept, and still reference it. */
   deleteJob({ scope, id }: JobKey): void {
     for (let attempt = this.jobs.get({ scope, id })?.attemptCount ?? 0; attempt > 0; attempt--) {
       this.deleteAttempt({ scope, id, attempt });
+    }
+    for (const { name, batchId } of this.steps.of({ scope, id })) {
+      if (batchId !== null) {
+        this.members.of(scope, batchId).forEach(member => this.members.delete(batchId, { scope, id: member }));
+      }
+      this.steps.delete({ scope, id }, name);
     }
     this.jobs.delete({ scope, id });
   }

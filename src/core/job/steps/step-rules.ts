@@ -1,0 +1,43 @@
+import type { JobState } from '../states.ts';
+import type { BatchCounts, Checkpoint, SignalAnswer } from './step.ts';
+
+/**
+ * Why a signal can't be stored, or null if it can. A failed job accepts signals, for its retry.
+ *
+ * @param job undefined if it doesn't exist
+ * @param step the job's step with the signal's name, if it has one
+ * @param definition the name of the definition that the sender has given
+ */
+export function signalRefusal(
+  job: { readonly name: string; readonly state: JobState } | undefined,
+  step: Pick<Checkpoint, 'state' | 'value'> | undefined,
+  definition: string,
+): Exclude<SignalAnswer, 'sent'> | null {
+  if (job?.name !== definition) {
+    return 'not_found';
+  }
+  if (step !== undefined && step.state !== 'open') {
+    return step.value === null ? 'timed_out' : 'already_sent';
+  }
+
+  return job.state === 'succeeded' || job.state === 'cancelled' ? 'finished' : null;
+}
+
+/** The states in which a member doesn't keep its batch waiting. An interrupted one may still be retried. */
+export const endedMemberStates: readonly JobState[] = ['succeeded', 'failed', 'cancelled'];
+
+/**
+ * Derives `succeeded` from the total, because deleting a succeeded member also deletes its membership.
+ *
+ * @param members how many members are in each state; one that was deleted without succeeding is `cancelled`
+ */
+export function batchCountsOf(total: number, members: Iterable<readonly [JobState, number]>): BatchCounts {
+  const counts = { failed: 0, cancelled: 0, pending: 0 };
+  for (const [state, count] of members) {
+    if (state !== 'succeeded') {
+      counts[state === 'failed' || state === 'cancelled' ? state : 'pending'] += count;
+    }
+  }
+
+  return { total, succeeded: total - counts.failed - counts.cancelled - counts.pending, ...counts };
+}

@@ -1,0 +1,139 @@
+import type { CreationClock } from '../core/basics/clock.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
+import type { Micros } from '../core/basics/time.ts';
+import type { AttemptRef } from '../core/contracts/attempt.ts';
+import type { BatchStore, Signal, StepStore } from '../core/contracts/step-store.ts';
+import { batchCountsOf, signalRefusal } from '../core/job/steps/step-rules.ts';
+import {
+  maxUnreadSignals,
+  type BatchCounts,
+  type Checkpoint,
+  type SignalAnswer,
+  type StoredStep,
+} from '../core/job/steps/step.ts';
+import { isOwner } from '../core/transitions/executor-transitions.ts';
+import type { MemoryStoreParts } from './memory-job-store.ts';
+import { wakeJob } from './operations/wake-jobs.ts';
+import type { MemoryDatabase } from './tables/memory-database.ts';
+import type { StoredJob } from './tables/stored-job.ts';
+
+/** The steps of in-memory jobs. Every call is atomic, because it runs synchronously. */
+export class MemoryStepStore implements StepStore {
+  readonly batches: BatchStore;
+  readonly #parts: MemoryStoreParts;
+  readonly #database: MemoryDatabase;
+  readonly #clock: CreationClock;
+  readonly #isInHandlerTransaction: boolean;
+
+  constructor(parts: MemoryStoreParts, isInHandlerTransaction = false) {
+    this.batches = new MemoryBatchStore(parts.database);
+    this.#parts = parts;
+    this.#database = parts.database;
+    this.#clock = parts.creationClock;
+    this.#isInHandlerTransaction = isInHandlerTransaction;
+  }
+
+  /** The store for transactional steps, where a cancel request refuses a checkpoint. Nothing is rolled back. */
+  inHandlerTransaction(): StepStore {
+    return new MemoryStepStore(this.#parts, true);
+  }
+
+  async history(key: JobKey, name?: string): Promise<StoredStep[]> {
+    const { steps } = this.#database;
+    return name === undefined ? steps.of(key) : [steps.get(key, name) ?? []].flat();
+  }
+
+  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+    const job = this.#ownedBy(attempt);
+    const stored = this.#database.steps.get(attempt, step.name);
+    if (job === undefined || (this.#isInHandlerTransaction && job.cancelRequestedAt !== null)) {
+      return false;
+    }
+    if (stored !== undefined && stored.state !== from) {
+      return false;
+    }
+
+    this.#database.atomically(() => this.#put(job, step));
+    return true;
+  }
+
+  async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {
+    this.#update(attempt, job => ({
+      attemptLimit: job.attemptCount + job.maxAttempts - 1,
+      failureCount: 0,
+      retryUntil,
+    }));
+  }
+
+  async arm(attempt: AttemptRef, deadline: Micros): Promise<void> {
+    this.#update(attempt, () => ({ nextRunAt: deadline }));
+  }
+
+  async signal(key: JobKey, { definition, name, value }: Signal): Promise<SignalAnswer | 'too_many'> {
+    const { jobs, steps } = this.#database;
+    const wait = steps.get(key, name);
+    const refusal = signalRefusal(jobs.get(key), wait, definition);
+    if (refusal !== null) {
+      return refusal;
+    }
+    if (wait === undefined && steps.of(key).filter(({ state }) => state === 'sent').length >= maxUnreadSignals) {
+      return 'too_many';
+    }
+
+    this.#database.atomically(() => {
+      const deadline = wait?.deadline ?? null;
+      this.#put(key, { name, kind: 'signal', state: 'sent', value, deadline, total: 0, batchId: null });
+      if (wait !== undefined) {
+        wakeJob(this.#database, key, this.#clock.now());
+      }
+    });
+    return 'sent';
+  }
+
+  #ownedBy(attempt: AttemptRef): StoredJob | undefined {
+    const job = this.#database.jobs.get(attempt);
+    return job !== undefined && isOwner(job, attempt) ? job : undefined;
+  }
+
+  #update(attempt: AttemptRef, changesOf: (job: StoredJob) => Partial<StoredJob>): void {
+    const job = this.#ownedBy(attempt);
+    if (job !== undefined) {
+      this.#database.atomically(() => this.#database.jobs.update(job, changesOf(job)));
+    }
+  }
+
+  #put(job: JobKey, { name, kind, state, value, deadline, total, batchId }: Checkpoint): void {
+    const { steps } = this.#database;
+    const updatedAt = this.#clock.next();
+    const createdAt = steps.get(job, name)?.createdAt ?? updatedAt;
+
+    steps.put(job, { name, kind, state, value, deadline, total, batchId, createdAt, updatedAt });
+  }
+}
+
+class MemoryBatchStore implements BatchStore {
+  readonly #database: MemoryDatabase;
+
+  constructor(database: MemoryDatabase) {
+    this.#database = database;
+  }
+
+  async addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number> {
+    const { members } = this.#database;
+    return this.#database.atomically(() => ids.filter(id => members.add(batchId, { scope, id })).length);
+  }
+
+  async count(scope: string, { batchId, total }: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts> {
+    const { jobs, members } = this.#database;
+    const ids = batchId === null ? [] : members.of(scope, batchId);
+
+    return batchCountsOf(
+      total,
+      ids.map(id => [jobs.get({ scope, id })?.state ?? 'cancelled', 1]),
+    );
+  }
+
+  async hasPendingMember(scope: string, batchId: string): Promise<boolean> {
+    return this.#database.members.hasPending(scope, batchId);
+  }
+}
