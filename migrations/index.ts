@@ -7,6 +7,7 @@ import { Migration20261130000004_durable_keep } from './migration-0005-durable-k
 import { Migration20261130000005_durable_audit } from './migration-0006-durable-audit.ts';
 import { Migration20261130000006_durable_results_dedupe } from './migration-0007-durable-results-dedupe.ts';
 import { Migration20261130000007_durable_limits } from './migration-0008-durable-limits.ts';
+import { Migration20261130000008_durable_steps } from './migration-0009-durable-steps.ts';
 
 export { lockJobTables } from './lock-job-tables.ts';
 export {
@@ -18,6 +19,7 @@ export {
   Migration20261130000005_durable_audit,
   Migration20261130000006_durable_results_dedupe,
   Migration20261130000007_durable_limits,
+  Migration20261130000008_durable_steps,
 };
 
 /**
@@ -36,4 +38,5 @@ export const jobMigrations: MigrationObject[] = [
   { name: 'Migration20261130000005_durable_audit', class: Migration20261130000005_durable_audit },
   { name: 'Migration20261130000006_durable_results_dedupe', class: Migration20261130000006_durable_results_dedupe },
   { name: 'Migration20261130000007_durable_limits', class: Migration20261130000007_durable_limits },
+  { name: 'Migration20261130000008_durable_steps', class: Migration20261130000008_durable_steps },
 ];

@@ -287,6 +287,7 @@ export {
   JobLimitKey,
   JobQueue,
   JobStatistics,
+  JobStep,
   OutboxMessage,
   ReadOnlyEntityError,
   RecurringJob,

@@ -8,6 +8,7 @@ import { jobExecutorSchema } from './job-executor.entity.ts';
 import { jobLimitKeySchema } from './job-limit-key.entity.ts';
 import { jobQueueSchema } from './job-queue.entity.ts';
 import { jobStatisticsSchema } from './job-statistics.entity.ts';
+import { jobStepSchema } from './job-step.entity.ts';
 import { jobSchema } from './job.entity.ts';
 import { outboxMessageSchema } from './outbox-message.entity.ts';
 import { recurringJobSchema } from './recurring-job.entity.ts';
@@ -27,6 +28,7 @@ export { JobExecutor, executorStates, jobExecutorSchema, type ExecutorState } fr
 export { JobLimitKey, jobLimitKeySchema } from './job-limit-key.entity.ts';
 export { JobQueue, jobQueueSchema } from './job-queue.entity.ts';
 export { JobStatistics, jobStatisticsSchema } from './job-statistics.entity.ts';
+export { JobStep, jobStepSchema } from './job-step.entity.ts';
 export { Job, jobSchema } from './job.entity.ts';
 export { outboxStates, type OutboxState } from '../core/messages/outbox-states.ts';
 export { OutboxMessage, outboxMessageSchema } from './outbox-message.entity.ts';
@@ -57,4 +59,5 @@ export const jobEntities: EntitySchema[] = withReservedIds([
   jobAuditSchema,
   jobStatisticsSchema,
   jobLimitKeySchema,
+  jobStepSchema,
 ]);

@@ -1,11 +1,19 @@
 import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
 import { EntitiesNotRegisteredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { jobAuditSchema, jobEntities, jobLimitKeySchema, jobStatisticsSchema } from '../../entities/index.ts';
+import {
+  jobAuditSchema,
+  jobEntities,
+  jobLimitKeySchema,
+  jobStatisticsSchema,
+  jobStepSchema,
+} from '../../entities/index.ts';
 
 const names = jobEntities.map(schema => schema.meta.className);
 /** Entities that the first release didn't have. A configuration that lists the others one by one must keep working. */
-const optional = [jobAuditSchema, jobStatisticsSchema, jobLimitKeySchema].map(schema => schema.meta.className);
+const optional = [jobAuditSchema, jobStatisticsSchema, jobLimitKeySchema, jobStepSchema].map(
+  schema => schema.meta.className,
+);
 
 /** @throws EntitiesNotRegisteredError naming what is missing in the ORM's `entities` */
 export function checkRegistered(em: EntityManager): void {

@@ -10,6 +10,7 @@ import {
   JobLimitKey,
   JobQueue,
   JobStatistics,
+  JobStep,
   OutboxMessage,
   RecurringJob,
 } from '../../entities/index.ts';
@@ -23,6 +24,7 @@ export interface Tables {
   readonly attempt: Raw;
   readonly executor: Raw;
   readonly dependency: Raw;
+  readonly step: Raw;
   readonly queue: Raw;
   readonly limitKey: Raw;
   readonly recurring: Raw;
@@ -100,6 +102,7 @@ const entities: Readonly<Record<keyof Tables, abstract new () => object>> = {
   audit: JobAudit,
   statistics: JobStatistics,
   dependency: JobDependency,
+  step: JobStep,
 };
 const tableKeys = Object.keys(entities) as ReadonlyArray<keyof Tables>;
 

@@ -11,7 +11,9 @@ export interface StepStore {
   /**
    * Inserts a step, or updates it if its stored state is `from`. The job stays locked until the write commits, so that
    * no recovery comes in between. In a handler's transaction, a cancel request refuses the write too.
+   * Outside one it can be repeated after an error: a stored step with the same kind, state and value counts as written.
    *
+   * @param from defaults to `open`
    * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state
    */
   checkpoint(attempt: AttemptRef, step: Checkpoint, from?: 'open' | 'sent'): Promise<boolean>;

@@ -1,4 +1,5 @@
 import type { JobState } from '../states.ts';
+import { StepError } from './step-error.ts';
 import type { BatchCounts, Checkpoint, SignalAnswer } from './step.ts';
 
 /**
@@ -7,14 +8,19 @@ import type { BatchCounts, Checkpoint, SignalAnswer } from './step.ts';
  * @param job undefined if it doesn't exist
  * @param step the job's step with the signal's name, if it has one
  * @param definition the name of the definition that the sender has given
+ * @throws StepError if the step is of another kind, as it can be in a job of another version
  */
 export function signalRefusal(
   job: { readonly name: string; readonly state: JobState } | undefined,
-  step: Pick<Checkpoint, 'state' | 'value'> | undefined,
+  step: Pick<Checkpoint, 'name' | 'kind' | 'state' | 'value'> | undefined,
   definition: string,
 ): Exclude<SignalAnswer, 'sent'> | null {
   if (job?.name !== definition) {
     return 'not_found';
+  }
+  if (step !== undefined && step.kind !== 'signal') {
+    const { name, kind } = step;
+    throw new StepError(name, `The job has a ${kind} named ${JSON.stringify(name)}. Give the signal another name.`);
   }
   if (step !== undefined && step.state !== 'open') {
     return step.value === null ? 'timed_out' : 'already_sent';

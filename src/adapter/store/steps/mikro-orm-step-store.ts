@@ -1,0 +1,50 @@
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import type { AttemptRef } from '../../../core/contracts/attempt.ts';
+import type { BatchStore, Signal, StepStore } from '../../../core/contracts/step-store.ts';
+import type { Checkpoint, SignalAnswer, StoredStep } from '../../../core/job/steps/step.ts';
+import { hashedKey } from '../../sql/job-row.ts';
+import { readSteps } from '../../sql/steps/read-steps.ts';
+import { toStoredStep } from '../../sql/steps/step-row.ts';
+import { armJob, renewBudget } from '../../sql/steps/update-running-job.ts';
+import { writeCheckpoint } from '../../sql/steps/write-checkpoint.ts';
+import type { StoreDeps } from '../store-deps.ts';
+import { MikroOrmBatchStore } from './mikro-orm-batch-store.ts';
+import { sendSignal } from './send-signal.ts';
+
+/** Stores the steps and signals of jobs. */
+export class MikroOrmStepStore implements StepStore {
+  readonly batches: BatchStore;
+  readonly #deps: StoreDeps;
+
+  constructor(deps: StoreDeps) {
+    this.batches = new MikroOrmBatchStore(deps);
+    this.#deps = deps;
+  }
+
+  async history(key: JobKey, name?: string): Promise<StoredStep[]> {
+    const { read, tables } = this.#deps.session;
+    return (await read(readSteps(tables, hashedKey(key), name))).map(toStoredStep);
+  }
+
+  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+    const { session, dialect, creationClock } = this.#deps;
+    const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
+
+    return (await session.write(writeCheckpoint(session.tables, write, dialect.rowLock))).length > 0;
+  }
+
+  async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {
+    const { write, tables } = this.#deps.session;
+    await write(renewBudget(tables, attempt, retryUntil));
+  }
+
+  async arm(attempt: AttemptRef, deadline: Micros): Promise<void> {
+    const { write, tables } = this.#deps.session;
+    await write(armJob(tables, attempt, deadline));
+  }
+
+  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | 'too_many'> {
+    return sendSignal(this.#deps, key, signal);
+  }
+}
