@@ -1,16 +1,20 @@
 export { Jobs, type JobHandler, type JobOf, type JobsOutbox } from './jobs.ts';
 export type { ExecutorOptions, JobsOptions } from './jobs-options.ts';
 
+export { defineJob } from './core/job/defining/define-job.ts';
+export type { DefinitionOptions } from './core/job/defining/definition-options.ts';
 export {
-  defineJob,
   type AnyDefinition,
-  type DefinitionOptions,
   type JobDefinition,
   type JobDefinitionWithResult,
   type JobResult,
   type Payload,
   type PayloadInput,
 } from './core/job/definition.ts';
+export type { WithSteps } from './core/job/steps/step-definition.ts';
+export type { StepMethods } from './core/attempts/step-methods.ts';
+export type { BatchCounts, SignalAnswer, StepKind, StepSnapshot, StepState } from './core/job/steps/step.ts';
+export { StepError } from './core/job/steps/step-error.ts';
 export { NoResultError } from './core/job/result.ts';
 export type { TypedJob } from './control/jobs/typed-job.ts';
 export type { Duration } from './core/basics/duration.ts';

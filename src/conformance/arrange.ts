@@ -1,6 +1,6 @@
 import { assert } from './assert.ts';
 import type { Attempt, AttemptRef, Settlement } from '../core/contracts/attempt.ts';
-import { defineJob } from '../core/job/definition.ts';
+import { defineJob } from '../core/job/defining/define-job.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { RecurringUpsert } from '../core/contracts/recurring-store.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';

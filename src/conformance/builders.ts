@@ -1,5 +1,6 @@
 import type { Attempt, AttemptRef, Progress, RunningAttempt, Settlement } from '../core/contracts/attempt.ts';
-import { defineJob, type AnyDefinition } from '../core/job/definition.ts';
+import { defineJob } from '../core/job/defining/define-job.ts';
+import type { AnyDefinition } from '../core/job/definition.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { Firing, RecurringUpsert } from '../core/contracts/recurring-store.ts';
 import type { ClaimRequest, ExecutorRegistration, ProgressReport } from '../core/contracts/job-store.ts';

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { errorPattern } from '../../src/control/dead-letters/dead-letter-groups.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral } from '../processes/support/several.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { DeadLetterFilter } from '../../src/control/dead-letters/dead-letters.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';

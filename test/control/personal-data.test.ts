@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { FailureReason } from '../../src/core/job/failure-reason.ts';
 import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
 import type { JobOrder } from '../../src/core/contracts/queries/operator-queries.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, type DefinitionOptions } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import type { DefinitionOptions } from '../../src/core/job/defining/definition-options.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 
 const define = (options: unknown) => defineJob<unknown>()(options as DefinitionOptions<string>);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import {
   checkedSubmission,

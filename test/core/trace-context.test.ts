@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { hasGeneratedId } from '../../src/core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../src/core/job/trace-context.ts';
 import { Tracing } from '../../src/core/job/tracing.ts';

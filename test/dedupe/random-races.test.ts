@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { AttemptAbortedError } from '../../src/core/attempts/abort-reason.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { StoreHint } from '../../src/core/contracts/store-hint.ts';
 import { forEachDriver } from '../support/orm.ts';

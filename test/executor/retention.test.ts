@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import type { PrunePolicy } from '../../src/core/contracts/prune-policy.ts';

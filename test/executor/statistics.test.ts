@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import type { PeriodCounts } from '../../src/core/contracts/queries/statistics-queries.ts';

@@ -3,7 +3,7 @@ import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';

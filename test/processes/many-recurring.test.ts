@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { EventStream } from '../../src/core/events/event-stream.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { Firing, RecurringStore } from '../../src/core/contracts/recurring-store.ts';
 import { dateOf } from '../../src/core/basics/time.ts';
 import { fireDue } from '../../src/executor/maintenance/fire-due.ts';

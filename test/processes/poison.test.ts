@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { microsOfMs } from '../../src/core/basics/time.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { World } from '../executor/support/world.ts';

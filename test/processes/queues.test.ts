@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { RunningJob, RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import type { JobStore } from '../../src/core/contracts/job-store.ts';
 import { Poller } from '../../src/executor/claims/poller.ts';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { EventStream } from '../../src/core/events/event-stream.ts';
-import { defineJob } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { ControlStores, WithStores } from '../../src/control/with-stores.ts';
 import { recurringControlOf } from '../../src/control/recurring/recurring-control.ts';

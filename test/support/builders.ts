@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, beforeEach } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../src/core/basics/clock.ts';
-import { defineJob, type AnyDefinition } from '../../src/core/job/definition.ts';
+import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import type { AnyDefinition } from '../../src/core/job/definition.ts';
 import type { JobQueries } from '../../src/core/contracts/queries/job-queries.ts';
 import type { ClaimRequest, ExecutorRegistration, JobStore } from '../../src/core/contracts/job-store.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';

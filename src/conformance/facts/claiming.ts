@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { defineJob } from '../../core/job/definition.ts';
+import { defineJob } from '../../core/job/defining/define-job.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { microsOf } from '../../core/basics/time.ts';
 import { aJobIn, assertUnchanged, background, idsOf, jobOf, only, settled, submitted } from '../arrange.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { defineJob } from '../../core/job/definition.ts';
+import { defineJob } from '../../core/job/defining/define-job.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
 import { aJobIn, settled, started, startOf, submitted } from '../arrange.ts';
 import { buildReport, failed, rescheduled, someSubmissions } from '../builders.ts';

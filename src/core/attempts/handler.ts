@@ -11,6 +11,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import type { OnceOptions } from './once-options.ts';
+import type { StepMethodsOf } from './step-methods.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 
 /** The job that a handler receives. `Em` is the type of your EntityManager, `R` that of the result to return. */
@@ -109,7 +110,7 @@ export type AcceptedHandler<D extends AnyDefinition, Em> = [
   HandlerReturning<D, Em, Returned<D, unknown>>,
 ][D extends unknown ? 0 : never];
 
-export type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>>;
+export type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>> & StepMethodsOf<D, Em>;
 
 /** Any value. As a constraint, `unknown` would widen a string literal. */
 type AnyValue = HandlerResult | NonNullable<unknown> | null;

@@ -9,9 +9,12 @@ export type Keep = 'everything' | 'job' | 'nothing';
 /** Marks a submission whose `id` overrides its definition's `keep: 'nothing'`. */
 export const keepOverridden = Symbol.for('mikro-orm-jobs.submission.keepOverridden');
 
-export function checkedKeep(keep: unknown): Keep {
+export function checkedKeep(keep: unknown, hasSteps = false): Keep {
   if (keep !== 'everything' && keep !== 'job' && keep !== 'nothing') {
     throw new InvalidSubmissionError('keep', `be 'everything', 'job' or 'nothing'`, { got: keep });
+  }
+  if (hasSteps && keep !== 'everything') {
+    throw new InvalidSubmissionError('keep', 'be omitted for a job with `steps` or `signals`', { got: keep });
   }
 
   return keep;
@@ -21,10 +24,14 @@ export function checkedKeep(keep: unknown): Keep {
  * Resolves the `keep` option. Deleting a job ends the deduplication of its id, so a job with an explicit `id` doesn't
  * inherit `'nothing'` from its definition.
  */
-export function keepOf(chosen: Keep | undefined, byDefault: Keep, id: string | undefined): Keep {
-  if (chosen !== undefined) return checkedKeep(chosen);
+export function keepOf(
+  chosen: Keep | undefined,
+  defaults: { readonly keep: Keep; readonly hasSteps?: boolean },
+  id: string | undefined,
+): Keep {
+  if (chosen !== undefined) return checkedKeep(chosen, defaults.hasSteps);
 
-  return byDefault === 'nothing' && id !== undefined ? 'job' : byDefault;
+  return defaults.keep === 'nothing' && id !== undefined ? 'job' : defaults.keep;
 }
 
 /**

@@ -1,8 +1,8 @@
-import { describeKey, InvalidSubmissionError, JobsError } from '../basics/errors.ts';
+import { describeKey, InvalidOptionError, InvalidSubmissionError, JobsError } from '../basics/errors.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkAgainstSchema, parsePayload, payloadTextWithoutEntities } from './payload.ts';
-import type { StandardSchema } from './standard-schema.ts';
+import { isStandardSchema, type StandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
 import { isStorable } from '../basics/text.ts';
 
@@ -16,6 +16,14 @@ export function isResultRef(value: unknown): value is string {
 
 /** The `result` option of a definition: a schema, or `true` for any JSON. */
 export type ResultOption = StandardSchema | true;
+
+export function checkedResultOption(option: string, value: unknown): ResultOption {
+  if (value !== true && !isStandardSchema(value)) {
+    throw new InvalidOptionError(option, 'be `true` or a Standard Schema (zod, valibot, arktype…)', value);
+  }
+
+  return value;
+}
 
 /** A job's result, with the fields that explain a missing one. */
 export interface StoredResult {

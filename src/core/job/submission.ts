@@ -130,6 +130,7 @@ export interface SubmissionDefaults<Name extends string = string> {
   readonly maxAttempts: number;
   readonly onInterrupt: OnInterrupt;
   readonly keep: Keep;
+  readonly hasSteps?: boolean;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 
@@ -180,7 +181,7 @@ export function createSubmission<Name extends string>(
     priority: checkedPriority(priority),
     maxAttempts: checkedMaxAttempts(maxAttempts),
     onInterrupt: checkedOnInterrupt(onInterrupt),
-    keep: keepOf(options.keep, defaults.keep, id),
+    keep: keepOf(options.keep, defaults, id),
     timeoutMs: timeout === undefined ? null : checkedTimeout(timeout),
     retryPolicy,
     lifetimeMs: effectiveRetry === false ? null : effectiveRetry.lifetimeMs,

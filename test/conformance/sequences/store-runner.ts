@@ -4,7 +4,7 @@ import type { JobKey } from '../../../src/core/basics/job-key.ts';
 import type { Micros } from '../../../src/core/basics/time.ts';
 import type { Attempt, AttemptRef, Settlement } from '../../../src/core/contracts/attempt.ts';
 import type { ClaimRequest, JobStore, ProgressReport, Recovery } from '../../../src/core/contracts/job-store.ts';
-import { defineJob } from '../../../src/core/job/definition.ts';
+import { defineJob } from '../../../src/core/job/defining/define-job.ts';
 import { limitOf, type LimitOptions } from '../../../src/core/job/limit.ts';
 import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
 import type { JobDetails } from '../../../src/core/job/job-details.ts';

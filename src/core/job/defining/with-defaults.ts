@@ -1,4 +1,5 @@
-import { checkKnown } from '../basics/known-options.ts';
+import { checkKnown } from '../../basics/known-options.ts';
+import { declaresSteps } from '../steps/step-definition.ts';
 
 /** The options that definitions can share. The others identify a job, or depend on its payload type. */
 const shareable = ['queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep'] as const;
@@ -15,7 +16,11 @@ export function withDefaults(define: Define, defaults: Partial<Record<ShareableO
 
   const own = { ...defaults };
   // `define` reports options that aren't an object.
-  const merged = (options: unknown) => (isObject(options) ? { ...own, ...withoutUndefined(options) } : options);
+  const merged = (options: unknown) => {
+    if (!isObject(options)) return options;
+
+    return { ...own, ...(declaresSteps(options) && { keep: undefined }), ...withoutUndefined(options) };
+  };
   const wrapped: Define = options => {
     return options === undefined ? (later: unknown) => defineWithoutSchema(merged(later)) : define(merged(options));
   };

@@ -1,0 +1,93 @@
+import type { Duration } from '../basics/duration.ts';
+import type { FromJson } from '../basics/from-json.ts';
+import type { SchemaOutput } from '../job/standard-schema.ts';
+import type { SignalOptions, SignalSchema, StepName, WithSteps } from '../job/steps/step-definition.ts';
+import type { BatchCounts } from '../job/steps/step.ts';
+import type { Submission } from '../job/submission.ts';
+
+/**
+ * The methods that a handler's job has if its definition has `steps` or `signals`.
+ *
+ * Every attempt runs the handler from the top, and a step that is done returns its stored value. Steps are found by
+ * name, so each name can be used once per attempt; in a loop, add a suffix: `` `charge:${id}` ``. With its suffix, a name
+ * has at most 128 printable ASCII characters without spaces.
+ *
+ * A wait (`sleep`, `waitForSignal`, `waitForBatch`) that isn't over suspends the job, which frees its slot and spends no
+ * attempt. That call never resolves or rejects, so no `catch` or `finally` runs. Steps may run in parallel, but a wait
+ * can't run beside or inside a step or another wait.
+ *
+ * All methods reject with a `StepError` if one of these rules is broken, and with an `InvalidOptionError` for an invalid
+ * argument.
+ */
+export interface StepMethods<Em, Step extends string = string, Signals extends SignalOptions = SignalOptions> {
+  /**
+   * Runs `work` unless the step is done, stores its return value, and returns it, parsed from JSON even the first time.
+   * `work` runs at least once: if the process dies before the value is stored, it runs again. If it throws, the attempt
+   * fails even if you catch the error, so return expected failures as values.
+   *
+   * @throws ResultInvalidError if the value isn't JSON, contains an entity or exceeds 1,000,000 bytes
+   * @throws AmbientTransactionError inside a transaction; AttemptSettledError after `transactional`
+   */
+  step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>): Promise<FromJson<T>>;
+  /**
+   * Like `step`, but runs `work` in a transaction that also stores the step, so its writes take effect exactly once.
+   * The EntityManager shares the identity map of `job.em`, and is flushed when `work` returns. On SQLite the
+   * transaction holds the only connection, so call no other system in it.
+   */
+  transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>): Promise<FromJson<T>>;
+  /**
+   * Calls `page` repeatedly, each time in a new transaction with a clean EntityManager. `page` returns the next cursor,
+   * which commits with its writes, or undefined or null to end. A later attempt resumes at the stored cursor.
+   *
+   * @param first the cursor of the first page. For `null`, name the type: `iterate<string | null>(name, null, page)`
+   * @returns the last cursor
+   * @throws StepError if a page returns the cursor that it received
+   * @throws ResultInvalidError if a cursor isn't JSON, or is a Date, which would lose microseconds
+   */
+  iterate<Cursor>(
+    name: StepName<Step>,
+    first: Cursor,
+    page: (em: Em, cursor: FromJson<Cursor>) => Promise<Cursor | null | undefined>,
+  ): Promise<FromJson<Cursor>>;
+  /** Suspends the job for a duration, or until a time. The first call fixes the deadline. */
+  sleep(name: StepName<Step>, until: Duration | Date): Promise<void>;
+  /**
+   * Suspends the job until `jobs.signal()` sends it this signal. A signal that was sent earlier is returned at once.
+   *
+   * @returns the value, as the signal's schema outputs it; null if the timeout has passed
+   */
+  waitForSignal<Name extends StepName<keyof Signals & string>>(
+    name: Name,
+    options: WaitOptions,
+  ): Promise<{ readonly value: SchemaOutput<SignalSchema<Signals, Name>> } | null>;
+  /**
+   * Enqueues jobs as members of a batch, in the transaction of a `transactionalStep` or a page. Call it any number of
+   * times before `waitForBatch`. A batch has at most 100,000 members.
+   *
+   * @returns the ids of the jobs, in the same order
+   * @throws StepError outside the transaction of a step, or after the wait for this batch has begun
+   * @throws InvalidSubmissionError for a job of another scope, or with `keep: 'nothing'`
+   */
+  stageBatch(em: Em, name: StepName<Step>, submissions: readonly Submission[]): Promise<string[]>;
+  /**
+   * Suspends the job until all members of the batch have succeeded, failed or been cancelled. It doesn't throw if
+   * members fail, or at the timeout: then `pending` is greater than 0.
+   */
+  waitForBatch(name: StepName<Step>, options: WaitOptions): Promise<BatchCounts>;
+}
+
+/** The options of `job.waitForSignal()` and `job.waitForBatch()`. */
+export interface WaitOptions {
+  /** How long to wait at most, counted from the first call. */
+  readonly timeout: Duration;
+}
+
+/** The step methods of a definition's jobs. An index, for the same reason as `Returned`. */
+export type StepMethodsOf<D, Em> = {
+  steps: D extends WithSteps<infer Step, infer Signals> ? StepMethods<Em, Step, Signals> : never;
+  none: NoStepMethods;
+}[D extends WithSteps ? 'steps' : 'none'];
+
+/** With `unknown` in its place, `JobOf<D>` would lose its alias, from which TypeScript infers `D`. */
+// eslint-disable-next-line @typescript-eslint/no-empty-object-type -- see above
+interface NoStepMethods {}

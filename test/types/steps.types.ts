@@ -1,0 +1,135 @@
+// Steps, signals and batches. Compiled by both type checks, never run.
+import type { EntityManager } from '@mikro-orm/core';
+import { z } from 'zod';
+import {
+  defineJob,
+  type AnyDefinition,
+  type BatchCounts,
+  type JobDefinition,
+  type JobHandler,
+  type JobOf,
+  type JobResult,
+  type Payload,
+  type RunningJob,
+  type StepMethods,
+  type WithSteps,
+} from '../../src/index.ts';
+import { MemoryJobs } from '../../src/memory/index.ts';
+import { HandleJob } from '../../src/nestjs/index.ts';
+import { makeJobs, sendInvoice, sendInvoiceV1, type PgEntityManager } from './hosts.ts';
+import { expectType } from './same-type.ts';
+
+const fulfil = defineJob({
+  name: 'order.fulfil',
+  schema: z.object({ orderId: z.string() }),
+  result: z.object({ failed: z.number() }),
+  steps: ['charge', 'book', 'lines', 'labels'],
+  signals: { approved: z.object({ by: z.string(), level: z.number().default(1) }), poked: true },
+  limit: { key: payload => payload.orderId, concurrency: 1 },
+});
+const withSchema = defineJob({ name: 'a', schema: z.null(), steps: ['one'] });
+const onlySignals = defineJob<null>()({ name: 'b', signals: { go: true } });
+const withResultSchema = defineJob<null>()({ name: 'c', result: z.number(), steps: ['one'] });
+const withResultType = defineJob.withDefaults({ queue: 'q' })<null, Date>()({ name: 'd', result: true, steps: [] });
+const timeout = { timeout: '1d' } as const;
+
+export function definitions(): void {
+  expectType<'order.fulfil'>()(fulfil.name);
+  expectType<ReadonlyArray<'one'>>()(withSchema.steps);
+  expectType<ReadonlyArray<'one'>>()(withResultSchema.steps);
+  expectType<readonly never[]>()(onlySignals.steps);
+  expectType<string>()({} as JobResult<typeof withResultType>);
+  expectType<{ orderId: string }>()({} as Payload<typeof fulfil>);
+  expectType<JobDefinition<null, null, 'e'>>()(defineJob<null>()({ name: 'e' }));
+  void ([fulfil, withSchema, onlySignals, withResultType] satisfies Array<AnyDefinition & WithSteps>);
+  defineJob<null>()({ name: 'f', onFailure: withSchema });
+  // @ts-expect-error a list of names
+  defineJob<null>()({ name: 'a', steps: 'one' });
+  // @ts-expect-error a schema or `true`
+  defineJob<null>()({ name: 'a', signals: { go: false } });
+  // @ts-expect-error steps belong to one definition
+  defineJob.withDefaults({ steps: ['one'] });
+}
+
+export function handlers(id: number): void {
+  const { pg } = makeJobs();
+  const handler = pg.handler(fulfil, async job => {
+    expectType<{ at: string }>()(await job.step('charge', async () => ({ at: new Date() })));
+    expectType<number>()(await job.step(`charge:${id}`, () => id));
+    expectType<void>()(await job.transactionalStep('book', em => (em satisfies PgEntityManager).flush()));
+    await job.sleep('charge:pause', '1h');
+    await job.sleep('charge:until', new Date());
+
+    expectType<{ by: string; level: number } | undefined>()((await job.waitForSignal('approved', timeout))?.value);
+    expectType<string | undefined>()((await job.waitForSignal(`approved:${id}`, timeout))?.value.by);
+    expectType<unknown>()((await job.waitForSignal('poked', timeout))?.value);
+
+    const last = await job.iterate('lines', 0, async (em, after) => {
+      expectType<number>()(after);
+      expectType<string[]>()(await job.stageBatch(em, 'labels', [sendInvoiceV1.create({ id })]));
+      return [after + 1].at(-1);
+    });
+    expectType<number>()(last);
+    expectType<string | null>()(await job.iterate<string | null>('lines:2', null, async (_, after) => after?.slice(1)));
+    expectType<BatchCounts>()(await job.waitForBatch('labels', timeout));
+
+    // @ts-expect-error a typo
+    await job.step('chrage', () => 1);
+    // @ts-expect-error a signal is no step
+    await job.step('approved', () => 1);
+    // @ts-expect-error a step is no signal
+    await job.waitForSignal('charge', timeout);
+    // @ts-expect-error every wait has a timeout
+    await job.waitForSignal('approved', {});
+    // @ts-expect-error the result is null after the timeout
+    void (await job.waitForSignal('approved', timeout)).value;
+    // @ts-expect-error a cursor keeps its type
+    await job.iterate('lines', 0, async () => 'next');
+
+    return job.transactional(async () => ({ failed: 0 }));
+  });
+  pg.executor({ handlers: [handler] });
+
+  new MemoryJobs().handler(withSchema, job => job.transactionalStep('one', async em => expectType<undefined>()(em)));
+  // @ts-expect-error this definition has no steps
+  pg.handler(sendInvoice, job => job.step('one', () => 1));
+  // @ts-expect-error this one lists none
+  pg.handler(onlySignals, job => job.step('one', () => 1));
+  // @ts-expect-error this one has no signals
+  pg.handler(withSchema, job => job.waitForSignal('go', timeout));
+}
+
+declare function plainHelper(job: RunningJob<null, EntityManager>): void;
+declare function stepHelper(job: StepMethods<EntityManager, 'charge'>): Promise<void>;
+declare function payloadOf<D extends AnyDefinition>(job: JobOf<D>): Payload<D>;
+declare function logged<D extends AnyDefinition>(definition: D, inner: JobHandler<D>): JobHandler<D>;
+
+export function helpers(
+  plain: JobOf<typeof sendInvoiceV1>,
+  job: JobOf<typeof fulfil>,
+  other: JobOf<typeof withSchema>,
+): void {
+  plainHelper(other);
+  void stepHelper(job);
+  // @ts-expect-error its definition doesn't list that step
+  void stepHelper(other);
+  expectType<{ id: number }>()(payloadOf(plain));
+  expectType<{ orderId: string }>()(payloadOf(job));
+  makeJobs().core.handler(
+    withSchema,
+    logged(withSchema, job => job.sleep('one', '1s')),
+  );
+}
+
+class Orders {
+  async right(job: JobOf<typeof withSchema, PgEntityManager>): Promise<void> {
+    await job.transactionalStep('one', async em => void (await em.execute('select 1')));
+  }
+}
+
+export function decorators(): void {
+  const { right } = Object.getOwnPropertyDescriptors(Orders.prototype);
+  HandleJob(withSchema)(Orders.prototype, 'right', right);
+  // @ts-expect-error the jobs of this definition have no step methods
+  HandleJob(defineJob<null>()({ name: 'plain' }))(Orders.prototype, 'right', right);
+}
