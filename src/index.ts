@@ -40,14 +40,13 @@ export { failureReasons, type FailureReason } from './core/job/failure-reason.ts
 export type { JobDetails, JobEdge, JobFamily } from './core/job/job-details.ts';
 export type { AttemptSnapshot, JobSnapshot, Matched, StageResult } from './core/job/snapshot.ts';
 export type { Control, JobsById, ScopedJobs } from './control/control.ts';
+export type { JobControl, SingleJobs } from './control/jobs/job-control.ts';
 export type {
   ChildrenOption,
-  JobControl,
   RepairOptions,
   ResurrectOptions,
   RetryOptions,
-  SingleJobs,
-} from './control/jobs/job-control.ts';
+} from './control/jobs/job-control-options.ts';
 export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letters/dead-letter-groups.ts';
 export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters/dead-letters.ts';
 export type { Retention } from './core/attempts/retention.ts';

@@ -1,6 +1,8 @@
 import { systemClock } from '../core/basics/clock.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkDefinition, type AnyDefinition, type PayloadInput, type Returned } from '../core/job/definition.ts';
+import { hasSteps } from '../core/job/steps/step-definition.ts';
 import { declaredSchedule, type DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
 import {
   scheduleOptions,
@@ -13,6 +15,7 @@ import { recordMethod } from './method-metadata.ts';
 export interface HandleJobOptions {
   /**
    * Whether the method runs inside `job.transactional()`, so that its writes commit together with the job's completion.
+   * Not for a definition with `steps` or `signals`, because a step can't run inside a transaction.
    * @default false
    */
   readonly transactional?: boolean;
@@ -48,6 +51,10 @@ export function HandleJob<D extends AnyDefinition>(
   checkDefinition(definition);
   checkKnown(options, ['transactional', 'contextName', ...scheduleOptions, 'payload']);
   const { transactional: isTransactional = false, contextName, ...others } = options;
+  if (isTransactional && hasSteps(definition)) {
+    const rule = 'be omitted for a job with `steps` or `signals`; use `job.transactionalStep()` in the method';
+    throw new InvalidOptionError('transactional', rule, isTransactional);
+  }
   const schedule = scheduleOf(definition, others);
 
   return <M extends HandlerMethod<D>>(

@@ -11,7 +11,9 @@ import {
   type JobResult,
   type Payload,
   type RunningJob,
+  type SignalAnswer,
   type StepMethods,
+  type StepSnapshot,
   type WithSteps,
 } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
@@ -97,6 +99,29 @@ export function handlers(id: number): void {
   pg.handler(onlySignals, job => job.step('one', () => 1));
   // @ts-expect-error this one has no signals
   pg.handler(withSchema, job => job.waitForSignal('go', timeout));
+}
+
+export async function senders(em: PgEntityManager, round: number): Promise<void> {
+  const { pg } = makeJobs();
+  expectType<SignalAnswer>()(await pg.signal(fulfil, 'a', 'approved', { by: 'ann' }));
+  await pg.scope('s').signal(fulfil, 'a', `approved:${round}`, { by: 'ann', level: 2 });
+  await pg.in(em).signal(fulfil, 'a', 'poked');
+  await new MemoryJobs().signal(onlySignals, 'a', 'go', [1]);
+  expectType<StepSnapshot[]>()(await pg.in(em).steps('a', { payload: true }));
+  await pg.resurrect('a', { redo: fulfil.steps });
+
+  // @ts-expect-error a typo
+  await pg.signal(fulfil, 'a', 'aproved', { by: 'ann' });
+  // @ts-expect-error another value
+  await pg.signal(fulfil, 'a', `approved:${round}`, { by: 5 });
+  // @ts-expect-error its schema needs a value
+  await pg.signal(fulfil, 'a', 'approved');
+  // @ts-expect-error this definition has no signals
+  await pg.signal(withSchema, 'a', 'one');
+  // @ts-expect-error nor has this one
+  await pg.signal(sendInvoice, 'a', 'go');
+  // @ts-expect-error a retry keeps all steps
+  await pg.retry('a', { redo: ['charge'] });
 }
 
 declare function plainHelper(job: RunningJob<null, EntityManager>): void;

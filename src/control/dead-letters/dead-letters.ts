@@ -3,7 +3,7 @@ import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadStat
 import { isWithChildren } from '../jobs/requeue.ts';
 import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
 import { bulk, knownBulkOptions } from '../jobs/bulk.ts';
-import type { ChildrenOption } from '../jobs/job-control.ts';
+import type { ChildrenOption } from '../jobs/job-control-options.ts';
 import { purgeFinished } from '../jobs/purge-finished.ts';
 import { resurrectMany, retryMany, requeueManyWithDescendants } from '../jobs/change-many.ts';
 import { checkedFilter, filterFieldsInScope, isListOf } from '../jobs/job-filter.ts';

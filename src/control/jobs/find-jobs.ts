@@ -15,12 +15,17 @@ const defaultFamily = 200;
 const maxFamily = 1000;
 
 export async function getJob(store: Store, key: JobKey, options: GetOptions): Promise<JobSnapshot | JobDetails | null> {
+  return wantsPayload(options) ? store.details(key) : store.get(key);
+}
+
+/** @throws InvalidOptionError */
+export function wantsPayload(options: GetOptions): boolean {
   const { payload = false } = checkKnown(options, ['payload']);
   if (typeof payload !== 'boolean') {
     throw new InvalidOptionError('payload', 'be true or false', payload);
   }
 
-  return payload ? store.details(key) : store.get(key);
+  return payload;
 }
 
 export async function findJobs(store: Store, id: string): Promise<JobSnapshot[]> {

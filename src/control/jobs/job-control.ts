@@ -15,6 +15,7 @@ import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { Conditional } from '../../core/contracts/bulk-changes.ts';
 import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { OnlyIfOption, RepairOptions, ResurrectOptions, RetryOptions } from './job-control-options.ts';
 import { checkedFilter } from './job-filter.ts';
 import { getJob, type GetOptions } from './find-jobs.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
@@ -37,10 +38,12 @@ import {
 import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
 import { getTypedJob, type TypedJob } from './typed-job.ts';
 import { undefinedKeysOf } from './undefined-filter.ts';
+import { checkedRedo } from '../steps/redo.ts';
+import { stepControlOf, type StepControl } from '../steps/step-control.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 
 /** Reads and controls single jobs by id. */
-export interface SingleJobs {
+export interface SingleJobs extends StepControl {
   /**
    * Returns the job with its parsed, current payload and its result, or null if there is no job of this definition
    * (name and version) with this id.
@@ -125,48 +128,6 @@ export interface JobControl extends SingleJobs {
   readonly scope: string;
 }
 
-/**
- * A condition for `markSucceeded()` and `runNow()`, which have no bulk form. Code that loops over a job list passes the
- * list's filter, so that it can't change a job that has stopped matching since the list was read.
- */
-interface OnlyIfOption {
-  /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
-  readonly onlyIf?: JobFilter;
-}
-
-/** Extends a retry or resurrection to dependent jobs. */
-export interface ChildrenOption {
-  /**
-   * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
-   * was cancelled directly, or if another of its parents failed or was cancelled. This also works later, when the job
-   * itself is running or has succeeded.
-   * @default false
-   */
-  readonly children?: boolean;
-}
-
-/** The options of `retry()`. */
-export interface RetryOptions extends ActorOption, ChildrenOption {
-  /** The earliest start time. @default now */
-  readonly at?: Date;
-}
-
-/** The options of `resurrect()`. */
-export interface ResurrectOptions extends RepairOptions, ChildrenOption {}
-
-/** The options of `repair()`. */
-export interface RepairOptions extends ActorOption {
-  /**
-   * A submission with the new payload, created by the job's own definition: `chargeCard.create({ … })`. Only its
-   * payload is used, for all further attempts.
-   */
-  readonly repaired?: Submission;
-  /** The new priority. @default unchanged */
-  readonly priority?: number;
-  /** Moves the job to another queue. @default unchanged */
-  readonly queue?: string;
-}
-
 /** What the methods of `SingleJobs` need: the job store and the event emitter. */
 type JobStores = Pick<ControlStores, 'jobs' | 'events'>;
 
@@ -176,6 +137,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
 
   return Object.freeze({
     scope: checked,
+    ...stepControlOf(keyOf, withStores),
     get: ((first: string | AnyDefinition, second: string | GetOptions | number | undefined) => {
       return withStores('get()', async ({ jobs }) => {
         if (isDefinition(first)) {
@@ -216,9 +178,10 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     resurrect: (id: string, options: ResurrectOptions = {}) => {
       return withStores('resurrect()', async ({ jobs, events }) => {
         const key = keyOf(id);
-        const { children, ...others } = checkKnown(options, [...knownRepairOptions, 'children']);
-        const how = checkedRepair(others);
-        return isWithChildren(children)
+        const { children, redo, ...others } = checkKnown(options, [...knownRepairOptions, 'children', 'redo']);
+        const hasChildren = isWithChildren(children);
+        const how = { ...checkedRepair(others), ...(await checkedRedo(jobs, key, redo)) };
+        return hasChildren
           ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
           : requeueWithoutChildren(jobs, events, key, () => resurrectAndEmit(jobs, events, key, how));
       });

@@ -12,6 +12,8 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   repair: true,
   reschedule: true,
   runNow: true,
+  signal: true,
+  steps: true,
   whyWaiting: true,
   family: true,
   wait: true,

@@ -9,6 +9,7 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { microsOf, type Micros } from '../../core/basics/time.ts';
 import type { KeyReason } from '../limits/key-reason.ts';
+import type { AwaitedStep } from '../steps/awaited-step.ts';
 
 /**
  * Why a job isn't running, with details. If several reasons apply, the first in this order is reported. Later versions
@@ -27,8 +28,8 @@ export type WaitingReason =
   | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }
   /** The job `holderId` has its `dedupe` key. It is queued when that job has finished. */
   | { readonly reason: 'dedupe'; readonly holderId: string }
-  /** It is delayed, or was snoozed. */
-  | { readonly reason: 'due_later'; readonly dueAt: Date }
+  /** It is delayed, was snoozed, or is suspended in the wait `step`. */
+  | { readonly reason: 'due_later'; readonly dueAt: Date; readonly step?: AwaitedStep }
   /** Its last attempt failed, and it is retried at `dueAt`. */
   | { readonly reason: 'waits_for_retry'; readonly dueAt: Date; readonly failureReason: FailureReason }
   /** Its queue is paused. `changedBy` and `changedAt` describe the queue's last change, usually the pause. */

@@ -2,6 +2,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { Hindrances, NotServed, WaitingReason } from './waiting-reason.ts';
 import type { KeyReason } from '../limits/key-reason.ts';
+import type { AwaitedStep } from '../steps/awaited-step.ts';
 
 /** Explains in a few sentences why a job isn't running, and what to do about it. */
 export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot | null): string {
@@ -28,7 +29,9 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     case 'dedupe':
       return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
     case 'due_later':
-      return `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
+      return found.step
+        ? stepText(found.step)
+        : `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
     case 'waits_for_retry':
       return (
         `Its last attempt didn't succeed (${found.failureReason}), and the next one is due at ${found.dueAt.toISOString()}. ` +
@@ -67,6 +70,22 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
       return (
         'Nothing is blocking it: an executor will start it on its next poll. If it is still waiting in a minute, check that the ' +
         "executor's process is running, and read its log."
+      );
+  }
+}
+
+function stepText({ name, kind, deadline }: AwaitedStep): string {
+  const until = deadline.toISOString();
+
+  switch (kind) {
+    case 'sleep':
+      return `It is sleeping in the step "${name}" until ${until}. \`runNow()\` doesn't shorten a sleep.`;
+    case 'signal':
+      return `It is waiting for the signal "${name}", until ${until} at the latest. To send it, call \`signal()\`.`;
+    case 'batch':
+      return (
+        `It is waiting for the members of the batch "${name}", until ${until} at the latest. ` +
+        'To count them, call `steps()`; to list them, use the filter `batchOf`.'
       );
   }
 }

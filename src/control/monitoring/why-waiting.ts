@@ -17,6 +17,7 @@ import type { BoundedCount } from '../../core/contracts/queries/lane-queries.ts'
 import type { LaneName } from '../../core/contracts/queries/limit-queries.ts';
 import { KeyReader } from '../limits/key-reader.ts';
 import { keyReason, type KeyReason } from '../limits/key-reason.ts';
+import { awaitedStepOf } from '../steps/awaited-step.ts';
 
 /** Why a job isn't running, and what to do about it. */
 export type WhyWaiting = WaitingReason & {
@@ -24,7 +25,7 @@ export type WhyWaiting = WaitingReason & {
   readonly text: string;
 };
 
-type Stores = Pick<ControlStores, 'jobs' | 'queues' | 'limits'>;
+type Stores = Pick<ControlStores, 'jobs' | 'queues' | 'limits' | 'checkSchema'>;
 
 /** The jobs ahead of a job are counted up to this number, because the exact size of a larger backlog isn't useful. */
 const maxCount = 10_000;
@@ -55,6 +56,10 @@ async function reasonFor(stores: Stores, key: JobKey, job: JobSnapshot | null, c
   const byKey = isDue ? await keyReasonOf(job, keys) : null;
 
   const obstacle = blockingReason(job, { parents, holderId, settings, running, byKey, executors, now });
+  if (obstacle?.reason === 'due_later') {
+    const step = await awaitedStepOf(stores, job, now);
+    return { ...obstacle, ...(step && { step }) };
+  }
   if (obstacle !== null) {
     return obstacle;
   }

@@ -10,13 +10,14 @@ import type { RescheduleAnswer } from './operator-answers.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
 import type { RecurringJob, RecurringStore } from './recurring-store.ts';
+import type { StoresSteps } from './step-store.ts';
 
 /**
  * The internal contract of the built-in job stores: the public `JobStore` and `JobQueries`, with their optional members
  * required. The admin API (`src/control`) runs only on these stores, so it needs no fallbacks. New store operations are
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
-export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore {
+export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore, StoresSteps {
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
   /** Changes the due time of a queued or awaiting job. */

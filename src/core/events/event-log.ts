@@ -70,6 +70,7 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
     case 'job_retried':
     case 'job_resurrected':
     case 'job_marked_succeeded':
+    case 'signal_sent':
     case 'job_resolved':
     case 'job_merged':
     case 'attempt_started':

@@ -57,6 +57,8 @@ export interface EventFields {
   readonly children_left_cancelled: JobKey & { readonly children: number };
   /** An operator marked a failed or interrupted job as succeeded. */
   readonly job_marked_succeeded: JobKey & { readonly resultRef: string | null; readonly actor: string | null };
+  /** A signal was committed. `name` is that of the job's definition. Events never contain a signal's value. */
+  readonly signal_sent: JobKey & { readonly name: string; readonly signal: string };
   /** A job no longer waits for its parents or its `dedupe` key: it was `queued`, or `cancelled` because of a parent. */
   readonly job_resolved: EventJob & { readonly state: 'queued' | 'cancelled' };
   /** A job was deleted before it started, because the job with the id `into` runs for its `dedupe` key instead. */

@@ -64,12 +64,18 @@ export function resultText(value: unknown, option: ResultOption): string {
   }
 
   try {
-    const text = payloadTextWithoutEntities(value);
-    checkAgainstSchema(text, schemaOf(option), value);
-    return text;
+    return validatedText(value, option);
   } catch (error) {
-    throw new ResultInvalidError(`Invalid result: ${brokenRule(error)}.`, { cause: (error as Error).cause });
+    throw new ResultInvalidError(`Invalid result: ${brokenRule(error, 'result')}.`, { cause: (error as Error).cause });
   }
+}
+
+/** Serializes and validates a result, or the value of a signal. `brokenRule` describes what it throws. */
+export function validatedText(value: unknown, option: ResultOption): string {
+  const text = payloadTextWithoutEntities(value);
+  checkAgainstSchema(text, schemaOf(option), value);
+
+  return text;
 }
 
 /** Returns the result of a job that has succeeded, as the definition's schema outputs it. @throws NoResultError */
@@ -108,13 +114,13 @@ function schemaOf(option: ResultOption): StandardSchema | undefined {
   return option === true ? undefined : option;
 }
 
-/** Restates a broken rule for payloads as one for results. */
-function brokenRule(error: unknown): string {
+/** Restates a broken rule for payloads as one for results or other values. */
+export function brokenRule(error: unknown, subject: 'result' | 'value'): string {
   if (!(error instanceof InvalidSubmissionError)) {
     return 'it could not be validated';
   }
 
   return error.field === 'schema'
     ? 'its schema must be synchronous'
-    : `it must ${error.rule.replace('; the payload is', '; the result is')}`;
+    : `it must ${error.rule.replace('; the payload is', `; the ${subject} is`)}`;
 }
