@@ -10,11 +10,11 @@ const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'ut
 await inTemporaryFolder(folder => {
   const { tarball, files, unpackedSize } = pack(folder);
 
-  report('package', [
+  report(`package of ${unpackedSize} bytes`, [
     ...(unpackedSize > maxUnpackedBytes ? [`unpacks to ${unpackedSize} bytes; the limit is ${maxUnpackedBytes}`] : []),
     ...filesProblems(files),
     ...files.filter(file => file.endsWith('.md')).flatMap(page => deadLinks(page, files)),
-    ...files.filter(file => file.endsWith('.d.mts')).flatMap(shortenedNames),
+    ...files.filter(file => /\.d\.[cm]ts$/.test(file)).flatMap(shortenedNames),
     ...attempt(() => run('publint', ['run', tarball, '--strict'])),
     ...attempt(() => run('attw', [tarball, '--format', 'ascii', '--no-emoji'])),
   ]);

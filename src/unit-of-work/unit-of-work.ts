@@ -44,7 +44,10 @@ export class UnitOfWork<Em extends EntityManager> {
   readonly #consumer: MessageConsumer<Em>;
   readonly #clockGuard: ClockJumpGuard;
 
-  /** @throws InvalidOptionError */
+  /**
+   * @internal Only `Jobs` creates one. Declaring the constructor would publish the SQL adapter's types.
+   * @throws InvalidOptionError
+   */
   constructor(dependencies: UnitOfWorkDependencies<Em>) {
     this.#dependencies = dependencies;
     this.#clockGuard = new ClockJumpGuard(dependencies.clock, dependencies.logger);
