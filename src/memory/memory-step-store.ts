@@ -50,7 +50,8 @@ export class MemoryStepStore implements StepStore {
       return false;
     }
     if (stored !== undefined && stored.state !== from) {
-      return false;
+      const isRepeated = stored.kind === step.kind && stored.state === step.state && stored.value === step.value;
+      return isRepeated && !this.#isInHandlerTransaction;
     }
 
     this.#database.atomically(() => this.#put(job, step));
