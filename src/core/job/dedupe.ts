@@ -16,7 +16,7 @@ export interface DedupeOptions {
    *
    * `'waiting'`: the job is always inserted, and after the commit it is merged with a job of the key that hasn't
    * started. So a run starts after every commit, and runs of a key don't overlap. A job that is merged into another is
-   * deleted, so it can't have `id` or `after`, or be a parent.
+   * deleted, so it can't have `id`, `after` or `signals`, or be a parent.
    * @default 'waiting' with `replace`, otherwise 'active'
    */
   readonly while?: 'active' | 'waiting';
@@ -52,6 +52,7 @@ export function checkedDedupe(
   options: DedupeOptions,
   { uniqueKey, after }: { readonly uniqueKey: string | null; readonly after: readonly string[] },
   hasExplicitId: boolean,
+  hasSignals = false,
 ): Dedupe {
   const dedupe = resolveDedupe(options);
   if (uniqueKey !== null) {
@@ -59,6 +60,11 @@ export function checkedDedupe(
   }
   if (dedupe.while === 'waiting' && (hasExplicitId || after.length > 0)) {
     throw new InvalidSubmissionError(hasExplicitId ? 'id' : 'after', `be omitted with ${whyMergeable}`);
+  }
+  if (dedupe.while === 'waiting' && hasSignals) {
+    const rule =
+      "have neither `while: 'waiting'` nor `replace` for a job with `signals`, because a merge would lose them";
+    throw new InvalidSubmissionError('dedupe', rule);
   }
 
   return dedupe;

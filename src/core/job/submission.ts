@@ -131,6 +131,7 @@ export interface SubmissionDefaults<Name extends string = string> {
   readonly onInterrupt: OnInterrupt;
   readonly keep: Keep;
   readonly hasSteps?: boolean;
+  readonly hasSignals?: boolean;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 
@@ -195,7 +196,8 @@ export function createSubmission<Name extends string>(
     refuseMergeableParents(after);
   }
   if (options.dedupe !== undefined) {
-    Object.assign(submission, { dedupe: checkedDedupe(options.dedupe, submission, id !== undefined) });
+    const dedupe = checkedDedupe(options.dedupe, submission, id !== undefined, defaults.hasSignals);
+    Object.assign(submission, { dedupe });
   }
   Object.assign(submission, keysOf?.(submission));
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);

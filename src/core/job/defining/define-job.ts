@@ -131,7 +131,7 @@ const knownOptions: ReadonlyArray<keyof GivenOptions> = [
 
 function definitionOf(options: GivenOptions, schema: StandardSchema | undefined): JobDefinition<unknown, unknown> {
   const stepFields = stepFieldsOf(options);
-  const defaults = defaultsOf(options, stepFields !== undefined);
+  const defaults = defaultsOf(options, stepFields);
   const { fields, keysOf } = limitsOf(options, schema);
   const make = (text: string, given: SubmissionOptions & Identity = {}, payload?: unknown): Submission => {
     return createSubmission(defaults, text, given, systemClock.now(), submission => keysOf(submission, payload));
@@ -153,7 +153,8 @@ function definitionOf(options: GivenOptions, schema: StandardSchema | undefined)
   });
 }
 
-function defaultsOf(options: DefinitionOptions<string>, hasSteps: boolean): SubmissionDefaults {
+function defaultsOf(options: DefinitionOptions<string>, stepFields: WithSteps | undefined): SubmissionDefaults {
+  const hasSteps = stepFields !== undefined;
   const { name, version = '1', queue = 'default', priority = 0, maxAttempts = 10 } = options;
   const { onInterrupt = hasSteps ? 'requeue' : 'hold', keep = 'everything' } = options;
 
@@ -166,6 +167,7 @@ function defaultsOf(options: DefinitionOptions<string>, hasSteps: boolean): Subm
     onInterrupt: asOption('onInterrupt', onInterrupt, checkedOnInterrupt),
     keep: asOption('keep', keep, value => checkedKeep(value, hasSteps)),
     hasSteps,
+    hasSignals: Object.keys(stepFields?.signals ?? {}).length > 0,
     retryPolicy: resolveRetryPolicy(options.retry),
   };
 }
