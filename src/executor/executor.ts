@@ -173,7 +173,8 @@ export class Executor<Em = any> {
   }
 
   async #start(stopped: Promise<void>, idleRun: IdleRun | null): Promise<StartedExecutor<Em>> {
-    const { connections } = await this.#host.environment.check({ hasLimits: 'limits' in this.#handlers.metadata });
+    const { metadata, hasSteps } = this.#handlers;
+    const { connections } = await this.#host.environment.check({ hasLimits: 'limits' in metadata, hasSteps });
     await stopped;
     const concurrency = this.#concurrencyWith(connections);
     const options = { ...this.#options, concurrency };

@@ -25,6 +25,7 @@ const tables = [
   'durable_job_audit',
   'durable_job_statistics',
   'durable_job_key',
+  'durable_job_step',
 ];
 
 /** @param file SQLite only: a file in place of `:memory:`, so that each handle has a connection of its own */

@@ -178,6 +178,7 @@ async function rowsOf(): Promise<unknown> {
     'durable_job_dependency',
     'durable_job_queue',
     'durable_job_key',
+    'durable_job_step',
   ];
   return Promise.all(tables.map(table => on.orm.em.fork().execute(`select * from ${table}`)));
 }

@@ -72,6 +72,12 @@ const indexes = [
     serves: [`select limit_key from durable_job_key where paused or max_running is not null or max_starts is not null`],
   },
   {
+    name: 'durable_job_step_batch',
+    columns: 'state, batch_id',
+    predicate: 'batch_id is not null',
+    serves: [`select job_id from durable_job_step where state = 'open' and batch_id = 'batch 500'`],
+  },
+  {
     name: 'durable_job_awaiting',
     columns: 'scope_hash, id',
     predicate: `state = 'awaiting'`,
@@ -335,6 +341,10 @@ async function fill(orm: TestOrm): Promise<void> {
   );
   await orm.em.execute(
     `insert into durable_job_key (limit_key, paused) ${numbers} select 'key-' || i, i % 500 = 0 from n`,
+  );
+  await orm.em.execute(
+    `insert into durable_job_step (scope_hash, job_id, job_created_at, name, kind, state, total, batch_id, created_at, updated_at)
+       ${numbers} select 'hash', 'job-' || i, i, 'labels', 'batch', 'open', 0, 'batch ' || i, i, i from n`,
   );
   await orm.em.execute(
     `insert into durable_job_dependency (scope_hash, job_id, parent_id)

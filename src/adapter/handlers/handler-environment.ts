@@ -51,9 +51,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     this.#context = context;
   }
 
-  async check({ hasLimits = false } = {}): Promise<{ readonly connections: number | null }> {
+  async check({ hasLimits = false, hasSteps = false } = {}): Promise<{ readonly connections: number | null }> {
     assertNoAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
-    await this.#schema.beforeStart(this.#session, 'executor', ...(hasLimits ? (['limits'] as const) : []));
+    const features = [...(hasLimits ? (['limits'] as const) : []), ...(hasSteps ? (['steps'] as const) : [])];
+    await this.#schema.beforeStart(this.#session, 'executor', ...features);
     if (this.#dialect.hasOneWriter) {
       yieldToTimers(this.#em);
     } else {

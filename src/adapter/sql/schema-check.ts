@@ -5,8 +5,8 @@ import type { Session } from './session.ts';
 import { definitionsOf, type TableDefinition, type Tables } from './tables.ts';
 
 type Privilege = 'select' | 'insert' | 'update';
-/** `limits`: an executor that has a definition with `limit`. */
-type Worker = 'executor' | 'limits' | 'relay';
+/** `limits`: an executor that has a definition with `limit`. `steps`: one that has a definition with steps. */
+type Worker = 'executor' | 'limits' | 'steps' | 'relay';
 
 /**
  * The privileges without which a worker (a job executor or an outbox relay) makes no progress. Others may be withheld
@@ -23,6 +23,7 @@ const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, r
     idempotency: ['select'],
   },
   limits: { limitKey: ['select', 'insert', 'update'] },
+  steps: { step: ['select', 'insert', 'update'] },
   relay: { outbox: ['select', 'update'] },
 };
 

@@ -20,13 +20,16 @@ export interface ExecutorEnvironment<Em> {
   /**
    * Checks that an executor may start.
    *
-   * @param executor `hasLimits`: one of its definitions has the `limit` option
+   * @param executor `hasLimits`: one of its definitions has the `limit` option. `hasSteps`: one has steps or signals
    * @throws AmbientTransactionError inside a transaction, because the executor's background loops would keep using that
    *   transaction's context after it has ended
    * @throws SchemaMissingError if the tables are missing
    * @returns the size of the application's connection pool; null if unknown
    */
-  check(executor?: { readonly hasLimits: boolean }): Promise<{ readonly connections: number | null }>;
+  check(executor?: {
+    readonly hasLimits: boolean;
+    readonly hasSteps?: boolean;
+  }): Promise<{ readonly connections: number | null }>;
 
   /** Whether the database is closed: nothing can be written, and pending calls may never settle. @default false */
   readonly isClosed?: boolean;

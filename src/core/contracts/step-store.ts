@@ -54,6 +54,23 @@ export interface BatchStore {
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
 }
 
+/** What the built-in stores accept when they resurrect one job. */
+export interface Redo {
+  /** The steps to forget (see `isRedone`), in the transaction that requeues the job. A batch keeps its members. */
+  readonly redo?: readonly string[] | undefined;
+}
+
+/** A store that older releases share. They delete a job without its steps. */
+export interface PrunesOrphanedSteps {
+  /**
+   * Examines up to `limit` steps, and deletes the steps and batches of those of their jobs that no longer exist.
+   *
+   * @param after `''`, or the result of the previous call
+   * @returns where to continue; null after the last page
+   */
+  pruneOrphanedSteps(after: string, limit: number): Promise<string | null>;
+}
+
 export interface StoresSteps {
   readonly steps: StepStore;
 }

@@ -10,6 +10,7 @@ import type {
   RunNowAnswer,
 } from '../contracts/operator-answers.ts';
 import type { Repair, RepairAnswer } from '../contracts/repair.ts';
+import type { Redo } from '../contracts/step-store.ts';
 import { limitKeysOf } from '../job/limit-key.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
@@ -31,7 +32,7 @@ import {
  * the children that wait for the job, and notifies executors.
  */
 export interface OperatorAction<Result> {
-  readonly options: DoneBy & Conditional;
+  readonly options: DoneBy & Conditional & Redo;
   /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
   readonly needsParents?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
@@ -136,7 +137,7 @@ export function markSucceeded(
 }
 
 /** `children` only appears in the audit entry: it says that the call includes the job's descendants. */
-export type RequeueOptions = FamilyReturn & Conditional & { readonly children?: true };
+export type RequeueOptions = FamilyReturn & Conditional & Redo & { readonly children?: true };
 
 /**
  * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and

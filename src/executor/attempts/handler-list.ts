@@ -4,6 +4,7 @@ import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { EnforcesLimits, LimitedDefinition } from '../../core/contracts/limit-store.ts';
 import { limitOf } from '../../core/job/limit.ts';
+import { hasSteps } from '../../core/job/steps/step-definition.ts';
 import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
@@ -18,6 +19,8 @@ export class HandlerList<Em> {
   readonly definitions: readonly LimitedDefinition[];
   /** What the executor's row says about the definitions. */
   readonly metadata: ReturnType<typeof definitionsMetadata> & Pick<ExecutorMetadata, 'schedules'>;
+  /** Whether a definition has `steps` or `signals`. */
+  readonly hasSteps: boolean;
   /** The schedules that the handlers declare. */
   readonly schedules: readonly DeclaredSchedule[];
   /** The definitions for which the warning `result_dropped` was logged. */
@@ -34,6 +37,7 @@ export class HandlerList<Em> {
       this.#add(handler);
     }
     const all = [...this.#byName.values()].flatMap(byVersion => [...byVersion.values()]);
+    this.hasSteps = all.some(({ definition }) => hasSteps(definition));
     this.schedules = declaredBy(all);
     this.metadata = {
       ...definitionsMetadata(all.map(({ definition }) => definition)),

@@ -8,26 +8,30 @@ import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
 import type { PrunesLimitKeys } from '../../core/contracts/queries/limit-queries.ts';
+import type { PrunesOrphanedSteps } from '../../core/contracts/step-store.ts';
 import type { ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
 const statisticsKeptMs = 7 * 86_400_000;
 
 export interface AuxiliaryPrunerParts {
-  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'> & Partial<PrunesLimitKeys>;
-  readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'> };
+  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'> &
+    Partial<PrunesLimitKeys & PrunesOrphanedSteps>;
+  readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'>; readonly hasSteps: boolean };
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
 }
 
-/** Prunes idempotency keys, unused limit keys, statistics and the audit trail. */
+/** Prunes idempotency keys, unused limit keys, orphaned steps, statistics and the audit trail. */
 export class AuxiliaryPruner {
   readonly #parts: AuxiliaryPrunerParts;
   readonly #keys = new PruneBatches();
   readonly #limitKeys = new PruneBatches();
   readonly #statistics = new PruneBatches();
   readonly #audit = new PruneBatches();
+  readonly #steps = new PruneBatches();
   #lastLimitKey = '';
+  #lastStep = '';
 
   constructor(parts: AuxiliaryPrunerParts) {
     this.#parts = parts;
@@ -47,7 +51,7 @@ export class AuxiliaryPruner {
     return ofOnce === 'done' ? ofLimits : ofOnce;
   }
 
-  /** Prunes statistics after a week, and the audit trail after its retention period. */
+  /** Prunes statistics after a week, the audit trail after its retention period, and the steps of deleted jobs. */
   async pruneHistory(mayContinue: () => boolean): Promise<TaskProgress> {
     const { store, retention } = this.#parts;
     const { audit } = retention;
@@ -58,8 +62,22 @@ export class AuxiliaryPruner {
     const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
       return audit === null ? 0 : ((await store.pruneAudit?.(at - microsOfMs(audit), limit)) ?? 0);
     });
+    const ofSteps = await this.#pruneOrphanedSteps(mayContinue);
 
-    return ofStatistics === 'done' ? ofAudit : ofStatistics;
+    return [ofStatistics, ofAudit].find(progress => progress !== 'done') ?? ofSteps;
+  }
+
+  /** Only executors that have a definition with steps look for any. */
+  async #pruneOrphanedSteps(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { store, handlers } = this.#parts;
+    if (!handlers.hasSteps) {
+      return 'done';
+    }
+
+    return this.#prune(this.#steps, mayContinue, async (_, limit) => {
+      this.#lastStep = (await store.pruneOrphanedSteps?.(this.#lastStep, limit)) ?? '';
+      return this.#lastStep === '' ? 0 : limit;
+    });
   }
 
   /** Only executors with a `limit` create rows for keys, so the others needn't look for any. */

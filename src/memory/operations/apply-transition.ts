@@ -14,6 +14,7 @@ import type { StoredJob } from '../tables/stored-job.ts';
 import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
 import { matcherOf } from './matcher-of.ts';
 import { mergeKeyOf } from './merge-key.ts';
+import { redoSteps } from './redo-steps.ts';
 import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
 import { wakeOwnersOf } from './wake-jobs.ts';
 import { withFailureJob } from './with-failure-job.ts';
@@ -50,6 +51,7 @@ export function applyAction<Result>(
   const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored) });
   if (job !== undefined) {
     writeJob(database, stored, job, now);
+    redoSteps(database, key, options, now);
     database.audit.note(options, auditNote(stored, result), now);
   }
   return result;

@@ -1,12 +1,13 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable } from '../dialect.ts';
 import { dependenciesBy } from './dependencies-by.ts';
+import { stepDeletion } from './delete-steps.ts';
 import { hasKey } from './key-joins.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**
- * Deletes finished jobs with their attempts and their dependencies on parents. The conditions are rechecked under the
+ * Deletes finished jobs with their attempts, steps and dependencies on parents. The conditions are rechecked under the
  * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies
  * on a succeeded job are deleted too; those on other jobs remain, so that the children see a missing parent, which
  * counts as cancelled.
@@ -30,6 +31,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
         where x.state = 'succeeded'
       ))
     ),
+    ${prunable.ignoresSteps ? sql`` : sql`${stepDeletion(t)},`}
     attempts as (
       delete from ${t.attempt} a using prunable x where ${hasKey('a', 'x', 'job_id')}
     )

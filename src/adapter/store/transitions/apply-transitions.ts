@@ -30,8 +30,8 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   readonly onConflict: 'skip' | 'wait briefly' | 'wait';
   /** Whether the statements run often enough to be sent as prepared statements. */
   readonly isFrequent?: boolean;
-  /** Writes the audit log entries for the changed jobs, in the transaction that changes them. */
-  readonly audit?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
+  /** Further writes for the changed jobs, such as audit entries, in the transaction that changes them. */
+  readonly alongside?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
   /** Required if `decide` can make a job `failed` or `interrupted`. */
   readonly failureJobs?: FailureJobs;
 }
@@ -119,7 +119,7 @@ async function optimisticPass<Item extends JobKey, Result>(
     return withIdleTimeout(session, deps.dialect, run => write(deps, run, planned, request));
   }
 
-  const needsTransaction = request.audit !== undefined && planned.some(({ job }) => job !== undefined);
+  const needsTransaction = request.alongside !== undefined && planned.some(({ job }) => job !== undefined);
 
   return needsTransaction
     ? session.atomically(run => write(deps, run, planned, request))
@@ -182,7 +182,7 @@ async function write<Item, Result>(
   { session: { tables }, dialect }: Deps,
   run: Run,
   planned: ReadonlyArray<Planned<Item, Result>>,
-  { audit, failureJobs, isFrequent = false }: TransitionRequest<Item, Result>,
+  { alongside, failureJobs, isFrequent = false }: TransitionRequest<Item, Result>,
 ): Promise<Applied<Item, Result>> {
   const changes = planned.flatMap(({ row, job, attempt }) => (job === undefined ? [] : [{ row, job, attempt }]));
   const updated = changes.length === 0 ? [] : await dialect.writeJobs(run, tables, patchBatch(changes), isFrequent);
@@ -205,7 +205,7 @@ async function write<Item, Result>(
   }
   // Only for the rows that the update returned: concurrent callers may all have read the job as running.
   await failureJobs?.insert(run, failureJobsOf(decisions));
-  await audit?.(run, decisions.filter(isWritten));
+  await alongside?.(run, decisions.filter(isWritten));
 
   return { decisions, skipped };
 }

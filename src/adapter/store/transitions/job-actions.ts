@@ -3,6 +3,7 @@ import type { OperatorAction } from '../../../core/transitions/operator-actions.
 import { rowKeyOf } from '../../sql/job-row.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
+import { redoSteps } from '../steps/redo-steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows, type Applied, type TransitionRequest } from './apply-transitions.ts';
 
@@ -53,16 +54,20 @@ export class JobActions {
     onConflict: 'skip' | 'wait',
   ): Promise<Applied<JobKey, Result>> {
     const { options } = action;
-    const audit: TransitionRequest<JobKey, Result>['audit'] = (run, written) =>
-      this.#audit.note(
+    const alongside: TransitionRequest<JobKey, Result>['alongside'] = async (run, written) => {
+      for (const { item } of written) {
+        await redoSteps(this.#deps, run, item, options);
+      }
+      await this.#audit.note(
         run,
         options,
         written.map(({ item, result }) => action.auditNote(item, result)),
       );
+    };
     const applied = await applyTransitions(this.#deps, keys, {
       ...requestFor(action),
       onConflict,
-      audit: options.actor ? audit : undefined,
+      alongside: options.actor || options.redo ? alongside : undefined,
     });
 
     // Assume that every job has children. `is_parent` is reliable only for jobs that were running, because

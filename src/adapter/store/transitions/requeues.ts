@@ -14,6 +14,7 @@ import { sessionWithin } from '../../sql/session.ts';
 import { cancelledChildren } from '../../sql/dependencies/cancelled-children.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
+import { redoSteps } from '../steps/redo-steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, isWritten } from './apply-transitions.ts';
 import { requestFor, type JobActions } from './job-actions.ts';
@@ -76,6 +77,9 @@ export class Requeues {
       const within = { ...this.#deps, session: sessionWithin(session, run) };
       const [root] = (await applyTransitions(within, [key], requestFor(action))).decisions;
       const answer = root?.result ?? 'not_found';
+      if (isRequeued(answer)) {
+        await redoSteps(within, run, key, options);
+      }
       const children =
         isRequeued(answer) || !needsRootRequeued(options) ? await requeueDescendants(within, key, options) : [];
 

@@ -69,3 +69,8 @@ export const maxBatchMembers = 100_000;
 export function listedName(name: string): string {
   return name.split(':', 1)[0]!;
 }
+
+/** Whether the `redo` option names this step. A listed name stands for all its suffixes too. */
+export function isRedone(name: string, redo: readonly string[]): boolean {
+  return redo.includes(name) || redo.includes(listedName(name));
+}

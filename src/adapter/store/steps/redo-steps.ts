@@ -1,0 +1,29 @@
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import type { Redo } from '../../../core/contracts/step-store.ts';
+import { isRedone } from '../../../core/job/steps/step.ts';
+import { hashedKey } from '../../sql/job-row.ts';
+import type { Run } from '../../sql/session.ts';
+import { forgetSteps, readStepNames, reopenBatches } from '../../sql/steps/redo-steps.ts';
+import type { StoreDeps } from '../store-deps.ts';
+
+/** Implements `Redo`. Call it in the transaction that has requeued the job. */
+export async function redoSteps(
+  { session: { tables }, creationClock }: StoreDeps,
+  run: Run,
+  key: JobKey,
+  { redo }: Redo,
+): Promise<void> {
+  if (redo === undefined) {
+    return;
+  }
+
+  const job = hashedKey(key);
+  const names = (await run(readStepNames(tables, job)))
+    .map(row => row.name as string)
+    .filter(name => isRedone(name, redo));
+
+  if (names.length > 0) {
+    await run(forgetSteps(tables, job, names));
+    await run(reopenBatches(tables, job, names, creationClock.next()));
+  }
+}
