@@ -98,5 +98,5 @@ export function useShop(driver: Driver): Shop {
 }
 
 export const tables = [
-  'durable_job', 'durable_job_attempt', 'durable_job_dependency', 'durable_executor', 'durable_job_queue', 'durable_job_key', 'durable_recurring_job', 'entry',
+  'durable_job', 'durable_job_attempt', 'durable_job_dependency', 'durable_executor', 'durable_job_queue', 'durable_job_key', 'durable_job_step', 'durable_recurring_job', 'entry',
 ]; // prettier-ignore

@@ -23,7 +23,7 @@ export interface Several {
   readonly clock: ManualClock;
 }
 
-const tables = ['durable_job_dependency', 'durable_job_attempt', 'durable_job', 'durable_executor', 'durable_job_queue', 'durable_job_key', 'durable_recurring_job', 'durable_idempotency_claim', 'durable_job_audit', 'durable_job_statistics']; // prettier-ignore
+const tables = ['durable_job_dependency', 'durable_job_attempt', 'durable_job', 'durable_executor', 'durable_job_queue', 'durable_job_key', 'durable_job_step', 'durable_recurring_job', 'durable_idempotency_claim', 'durable_job_audit', 'durable_job_statistics']; // prettier-ignore
 
 /** Several hosts on one database shared by a describe block. Each test starts empty. SQLite uses one file. */
 export function useSeveral(driver: Driver, count: number, given: { readonly clock?: Clock } = {}): Several {
