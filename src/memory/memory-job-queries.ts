@@ -164,7 +164,7 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
   }
 
   #matching(filter: JobFilter): StoredJob[] {
-    return this.#database.jobs.all().filter(matcherOf(filter));
+    return this.#database.jobs.all().filter(matcherOf(this.#database, filter));
   }
 }
 

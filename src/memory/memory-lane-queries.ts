@@ -54,13 +54,13 @@ export class MemoryLaneQueries implements LaneQueries {
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
-    const count = this.#database.jobs.all().filter(matcherOf(filter)).length;
+    const count = this.#database.jobs.all().filter(matcherOf(this.#database, filter)).length;
     return Object.freeze({ count: Math.min(count, upTo), isMore: count > upTo });
   }
 
   async countByState(filter: StateCountFilter): Promise<StateCounts> {
     const now = this.#clock.now();
-    const jobs = this.#database.jobs.all().filter(matcherOf(filter));
+    const jobs = this.#database.jobs.all().filter(matcherOf(this.#database, filter));
     const later = jobs.filter(job => job.state === 'queued' && job.nextRunAt > now);
     const states = jobStates.map(state => [state, boundedCountOf(jobs.filter(job => job.state === state).length)]);
 

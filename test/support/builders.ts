@@ -129,7 +129,13 @@ export function whenMade(driver: Driver, made: () => TestJobs): TestJobs {
 }
 
 async function deleteJobs(orm: TestOrm): Promise<void> {
-  for (const table of ['durable_job_step', 'durable_job_dependency', 'durable_job_attempt', 'durable_job', 'durable_executor']) {
+  for (const table of [
+    'durable_job_step',
+    'durable_job_dependency',
+    'durable_job_attempt',
+    'durable_job',
+    'durable_executor',
+  ]) {
     await orm.em.fork().execute(`delete from ${table}`);
   }
 }

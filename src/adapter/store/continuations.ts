@@ -17,6 +17,7 @@ import type { Session } from '../sql/session.ts';
 import type { Candidates, JobStateRow, SqlDialect } from '../sql/dialect.ts';
 import { Merges } from './dedupe/merges.ts';
 import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
+import { WaitingOwners } from './steps/waiting-owners.ts';
 import type { TransitionDeps } from './store-deps.ts';
 import type { ChangedJob } from './transitions/apply-transitions.ts';
 
@@ -42,7 +43,7 @@ const maxKeys = 5000;
 
 /**
  * Continues awaiting jobs, in statements that follow the commit that they waited for: queues or cancels them according
- * to their parents' states, or merges them with the other jobs of their `dedupe` key.
+ * to their parents' states, or merges them with the other jobs of their `dedupe` key. Also wakes the owners of batches.
  */
 export class Continuations {
   readonly #session: Session;
@@ -54,10 +55,12 @@ export class Continuations {
   readonly #emitResolved: TransitionDeps['emitResolved'];
   readonly #deferUntilCommit: TransitionDeps['deferUntilCommit'];
   readonly #merges: Merges;
+  readonly #owners: WaitingOwners;
 
   constructor(deps: TransitionDeps) {
     const { session, dialect, clock, hints, logger, emitStaged, emitResolved, deferUntilCommit } = deps;
     this.#merges = new Merges(deps);
+    this.#owners = new WaitingOwners(deps);
     this.#session = session;
     this.#dialect = dialect;
     this.#clock = clock;
@@ -69,7 +72,13 @@ export class Continuations {
   }
 
   async resolve(keys: readonly JobKey[] | undefined, limit: number): Promise<ResolveAnswer> {
-    return this.#resolve(keys === undefined ? { of: 'all', limit } : { of: 'keys', keys: keys.map(hashedKey), limit });
+    if (keys !== undefined) {
+      return this.#resolve({ of: 'keys', keys: keys.map(hashedKey), limit });
+    }
+
+    const answer = await this.#resolve({ of: 'all', limit });
+    await this.#owners.sweep();
+    return answer;
   }
 
   async mergePage(after: string): Promise<MergedPage> {
@@ -179,7 +188,8 @@ export class Continuations {
     const answer = { queued: 0, cancelled: 0 };
 
     for (const keys of slicesOf(parents, maxKeys)) {
-      for (;;) {
+      const hasChildren = await this.#owners.afterEnd(keys);
+      while (hasChildren) {
         const { queued, cancelled } = await this.#resolve({ of: 'children', keys, limit: pageSize });
         answer.queued += queued;
         answer.cancelled += cancelled;

@@ -22,7 +22,6 @@ import type { JobState } from '../../core/job/states.ts';
 import { dateOf, type Micros } from '../../core/basics/time.ts';
 import { hashedKey, rowKey, rowKeyOf, toAttemptSnapshot, toBriefJob, toSnapshot } from '../sql/job-row.ts';
 import { briefSearch } from '../sql/search/brief-search.ts';
-import { matching } from '../sql/search/matching.ts';
 import type { SearchStatements } from '../sql/search/search-statements.ts';
 import { readTogether, type Row, type Session } from '../sql/session.ts';
 import { listByKey } from '../sql/dedupe/jobs-of-keys.ts';
@@ -30,7 +29,6 @@ import { parentsAmong } from '../sql/dependencies/is-parent.ts';
 import { countCancelledChildren } from '../sql/dependencies/cancelled-children.ts';
 import { countJobs, countJobsByReason, readExecutors } from '../sql/jobs/list-jobs.ts';
 import { readAttempts, readJob } from '../sql/jobs/read-jobs.ts';
-import type { Statement } from '../sql/statement.ts';
 import { AuditTrail, type AuditDeps } from './audit/audit-trail.ts';
 import { JobSearch } from './search/job-search.ts';
 import { findJobs, readDependencyGraph, readJobDetails, readStoredResults } from './search/single-jobs.ts';
@@ -46,7 +44,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   readonly #audit: AuditTrail;
   readonly #statistics: StoredStatistics;
   readonly #statements: SearchStatements;
-  readonly #matching: (filter: JobFilter) => Statement;
 
   constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching'>) {
     const { searching = deps.session } = deps;
@@ -58,7 +55,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#childrenOf = childrenOf;
     this.#session = deps.session;
     this.#statements = search;
-    this.#matching = filter => matching(filter, search);
   }
 
   async get(key: JobKey): Promise<JobSnapshot | null> {
@@ -111,12 +107,12 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
 
   async counts(filter: JobFilter): Promise<JobCount[]> {
     const { read, tables } = this.#session;
-    return (await read(countJobs(tables, this.#matching(filter)))).map(toCount);
+    return (await read(countJobs(tables, filter, this.#statements))).map(toCount);
   }
 
   async countsByReason(filter: JobFilter): Promise<ReasonCount[]> {
     const { read, tables } = this.#session;
-    return (await read(countJobsByReason(tables, this.#matching(filter)))).map(row =>
+    return (await read(countJobsByReason(tables, filter, this.#statements))).map(row =>
       Object.freeze({ reason: row.failure_reason as FailureReason, count: Number(row.count) }),
     );
   }

@@ -8,7 +8,7 @@ import { jobStates } from '../../core/job/states.ts';
 import { checkedId, checkedMetadata, checkedName } from '../../core/job/submission-checks.ts';
 
 export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
-  'states', 'queues', 'names', 'reasons', 'recurringId', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed',
+  'states', 'queues', 'names', 'reasons', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed',
   ...searchConditions,
 ]; // prettier-ignore
 const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
@@ -32,6 +32,9 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
   }
   if (filter.recurringId !== undefined) {
     checkedText('recurringId', filter.recurringId);
+  }
+  if (filter.batchOf !== undefined) {
+    asOption('batchOf', filter.batchOf, checkedId);
   }
   if (filter.scope !== undefined) {
     asOption('scope', filter.scope, checkedScope);

@@ -44,7 +44,7 @@ export function applyAction<Result>(
   now: Micros,
 ): Result | 'not_found' {
   const stored = database.jobs.get(key);
-  if (stored === undefined || !matcherOf(options.onlyIf ?? {})(stored)) {
+  if (stored === undefined || !matcherOf(database, options.onlyIf ?? {})(stored)) {
     return 'not_found';
   }
 

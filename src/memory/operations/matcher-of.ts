@@ -1,10 +1,11 @@
 import { type JobFilter, searchedTexts, type SearchedText } from '../../core/contracts/queries/job-filter.ts';
 import { microsOf, type Micros } from '../../core/basics/time.ts';
 import { textMatcher } from '../../core/input/text-search.ts';
+import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /** Returns a predicate for all conditions of a filter. An empty list matches nothing. */
-export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
+export function matcherOf(database: MemoryDatabase, filter: JobFilter): (job: StoredJob) => boolean {
   const { scope, states, queues, names, reasons, recurringId, ids, idPrefix = '', metadata = {} } = filter;
   const isCreatedInTime = within(filter.createdFrom, filter.createdBefore);
   const isFinishedInTime = within(filter.finishedFrom, filter.finishedBefore);
@@ -17,6 +18,7 @@ export function matcherOf(filter: JobFilter): (job: StoredJob) => boolean {
     (names?.includes(job.name) ?? true) &&
     (reasons === undefined || (job.failureReason !== null && reasons.includes(job.failureReason))) &&
     (recurringId === undefined || job.recurringId === recurringId) &&
+    (filter.batchOf === undefined || database.ownersOf(job).some(({ id }) => id === filter.batchOf)) &&
     isCreatedInTime(job.createdAt) &&
     isFinishedInTime(job.finishedAt) &&
     (filter.dueAfter === undefined || job.nextRunAt > microsOf(filter.dueAfter)) &&

@@ -9,8 +9,8 @@ import { sparedJobs, type SparedJobs } from '../../core/stores/limit-keys.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /**
- * Deletes finished jobs past their retention period, earliest finished first. Spares a result that an active child or
- * batch owner may read, and the jobs that a limit still needs.
+ * Deletes finished jobs past their retention period, earliest finished first. Spares a result that an active child may
+ * read, the members of an active job's batches, and the jobs that a limit still needs.
  *
  * @returns how many were deleted
  */
@@ -18,16 +18,15 @@ export function pruneJobs(database: MemoryDatabase, { finishedBefore, limit }: P
   const spared = sparedIn(database, now);
   const kept = finishedStates
     .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, finishedBefore[state])))
-    .filter(job => job.result === undefined || readersOf(database, job).every(({ state }) => isFinished(state)))
+    .filter(job => readersOf(database, job).every(({ state }) => isFinished(state)))
     .filter(job => !isSpared(job, spared))
     .sort((a, b) => a.finishedAt! - b.finishedAt!);
 
   return deleteFinishedJobs(database, kept, limit, now).length;
 }
 
-function readersOf({ jobs, members, steps }: MemoryDatabase, job: StoredJob): StoredJob[] {
-  const batches = members.batchesOf(job).flatMap(batchId => steps.ofBatch(batchId) ?? []);
-  return [...jobs.childrenOf(job), ...batches.map(batch => jobs.get(batch.job)!)];
+function readersOf(database: MemoryDatabase, job: StoredJob): StoredJob[] {
+  return [...(job.result === undefined ? [] : database.jobs.childrenOf(job)), ...database.ownersOf(job)];
 }
 
 function sparedIn({ executors, limitKeys }: MemoryDatabase, now: Micros): SparedJobs {

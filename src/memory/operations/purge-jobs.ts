@@ -19,7 +19,7 @@ export function purgeJobs(
   now: Micros,
 ): number {
   const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
-  const matching = jobs.filter(matcherOf({ states })).filter(matcherOf(by.onlyIf ?? {}));
+  const matching = jobs.filter(matcherOf(database, { states })).filter(matcherOf(database, by.onlyIf ?? {}));
 
   const deleted = deleteFinishedJobs(database, matching, Infinity, now);
   deleted.forEach(job => database.audit.note(by, noteOf('purge', job, 'deleted'), now));

@@ -126,6 +126,12 @@ export class MemoryDatabase {
     this.attempts.delete(attemptKeyOf(attempt));
   }
 
+  /** The jobs whose batches have this member. */
+  ownersOf(member: StoredJob): StoredJob[] {
+    const batches = this.members.batchesOf(member).flatMap(batchId => this.steps.ofBatch(batchId) ?? []);
+    return batches.map(batch => this.jobs.get(batch.job)!);
+  }
+
   /** Deletes a job with its attempts, steps and batches. Jobs that depend on it are kept, and still reference it. */
   deleteJob({ scope, id }: JobKey): void {
     for (let attempt = this.jobs.get({ scope, id })?.attemptCount ?? 0; attempt > 0; attempt--) {

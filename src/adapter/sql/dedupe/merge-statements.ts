@@ -10,7 +10,7 @@ export interface MergeStatements {
   lockKeys(tables: Tables, hashes: readonly string[], waitMs: number): Statement;
   /** Locks the mergeable awaiting jobs of these keys, and reads them for `toMergedRow` and `SqlDialect.writeJobs`. */
   lockAwaiting(tables: Tables, hashes: readonly string[]): Statement;
-  /** Deletes those of the jobs that still have this revision, and returns their `scope_hash` and `id`. */
+  /** Deletes those of the jobs that still have this revision, and returns their `scope_hash`, `id` and `is_parent`. */
   deleteUnchanged(tables: Tables, jobs: readonly JobRevision[]): Statement;
 }
 

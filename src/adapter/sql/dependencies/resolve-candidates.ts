@@ -1,5 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Candidates, SqlDialect } from '../dialect.ts';
+import { isBatch } from './is-batch.ts';
 import { sql, values, type Statement } from '../statement.ts';
 
 /**
@@ -15,7 +16,8 @@ export function resolveCandidates(
     case 'keys':
       return values(keys);
     case 'children':
-      return childrenOf(t, keys);
+      // As a candidate, a batch would have all its members read.
+      return sql`select * from (${childrenOf(t, keys)}) c where not ${isBatch('c.job_id')}`;
     case 'all':
       return sql`select j.scope_hash, j.id from ${t.job} j where j.state = 'awaiting'`;
   }

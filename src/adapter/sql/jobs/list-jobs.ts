@@ -1,25 +1,40 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import { memberSetOf } from '../search/batch-filter.ts';
+import { matching } from '../search/matching.ts';
+import type { SearchStatements } from '../search/search-statements.ts';
+import { jobsOfSet } from '../search/small-sets.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
-export function countJobs(t: Tables, matching: Statement): Statement {
+export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
   return sql`
     select queue, name, version, state, count(*) as count
-    from ${t.job}
-    where 1 = 1 ${matching}
+    ${fromMatching(t, filter, search)}
     group by queue, name, version, state
     order by queue, name, version, state
   `;
 }
 
-export function countJobsByReason(t: Tables, matching: Statement): Statement {
+export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
   return sql`
     select failure_reason, count(*) as count
-    from ${t.job}
-    where failure_reason is not null ${matching}
+    ${fromMatching(t, filter, search)} and failure_reason is not null
     group by failure_reason
     order by failure_reason
   `;
+}
+
+/** The members of a batch are read by key, instead of testing every job of the scope. */
+function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
+  const members = memberSetOf(t, search, filter);
+
+  return members === null
+    ? sql`from ${t.job} where 1 = 1 ${matching(t, filter, search)}`
+    : sql`
+        from (${jobsOfSet(t, members.jobs, null, Number.MAX_SAFE_INTEGER)}) as members
+        where 1 = 1 ${matching(t, { ...filter, batchOf: undefined }, search)}
+      `;
 }
 
 /** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */

@@ -1,5 +1,6 @@
 import { awaitingOfKeys, mergedColumns } from '../dedupe/jobs-of-keys.ts';
 import type { MergeStatements } from '../dedupe/merge-statements.ts';
+import { isParent } from '../dependencies/is-parent.ts';
 import { sql } from '../statement.ts';
 import { inScope, keyLimit } from './key-joins.ts';
 
@@ -23,6 +24,6 @@ export const postgresqlMerge: MergeStatements = {
       limit ${keyLimit(jobs.length)}
     ) as seen
     where ${inScope('j', 'seen.scope_hash')} and j.id = seen.id and (j.revision = seen.revision) is true
-    returning j.scope_hash, j.id
+    returning j.scope_hash, j.id, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
   `,
 };

@@ -1,9 +1,11 @@
 import { regExpSource } from '../../../core/input/text-search.ts';
 import { beforeAllLanes } from '../dialect.ts';
+import { isBatch } from '../dependencies/is-batch.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { lastIdCharacter } from '../search/last-id-character.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { nextDueJobs } from './next-due-jobs.ts';
 import { nextLanes } from './next-lanes.ts';
 import { dueTimes } from '../search/due-times.ts';
@@ -33,6 +35,12 @@ export const postgresqlSearch: SearchStatements = {
 
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
+  dependenciesBy,
+  // An array, because `in` may become a join that reads all jobs of the scope.
+  isMemberOf: (t, batches) => sql`id = any(array(
+    select d.parent_id
+    from (${batches}) b cross join lateral (${dependenciesBy(t, 'job_id', { scopeHash: 'b.scope_hash', id: 'b.batch_id' })}) d
+  ))`,
 
   created: (t, { range, after, matching, limit }) => sql`
     select * from (
@@ -104,7 +112,8 @@ export const postgresqlSearch: SearchStatements = {
       select near.id from member cross join lateral (
         (select parent_id as id from ${t.dependency} where scope_hash = ${scopeHash} and job_id = member.id limit ${limit})
         union all
-        (select job_id from ${t.dependency} where scope_hash = ${scopeHash} and parent_id = member.id limit ${limit})
+        (select job_id from ${t.dependency}
+         where scope_hash = ${scopeHash} and parent_id = member.id and not ${isBatch('job_id')} limit ${limit})
       ) as near
     )
     select ${snapshotColumns('j')}

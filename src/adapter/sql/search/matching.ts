@@ -4,6 +4,8 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import { isFinished } from '../../../core/job/states.ts';
 import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { isInBatchOf, type BatchLookups } from './batch-filter.ts';
 
 /** A database's substring tests. */
 export interface TextFunctions {
@@ -18,8 +20,8 @@ export interface TextFunctions {
  * search must recheck the results: a metadata key made only of punctuation could match the JSON between two other
  * entries.
  */
-export function matching(filter: JobFilter, search: TextFunctions): Statement {
-  const { scope, states, queues, names, reasons, recurringId, ids, idPrefix } = filter;
+export function matching(t: Tables, filter: JobFilter, search: TextFunctions & BatchLookups): Statement {
+  const { scope, states, queues, names, reasons, recurringId, batchOf, ids, idPrefix } = filter;
   const { createdFrom, createdBefore, finishedFrom, finishedBefore, dueAfter, hasFailed } = filter;
 
   return all([
@@ -41,6 +43,7 @@ export function matching(filter: JobFilter, search: TextFunctions): Statement {
     idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
     hasLabels(filter, search.positionOf),
     hasText(filter, search),
+    batchOf === undefined ? sql`` : sql`and ${isInBatchOf(t, search, batchOf)}`,
   ]);
 }
 

@@ -5,6 +5,7 @@ import type { RowKey } from '../job-row.ts';
 import type { Run } from '../session.ts';
 import type { Raw, Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import type { BatchLookups } from './batch-filter.ts';
 import type { TextFunctions } from './matching.ts';
 import type { SmallSet } from './small-sets.ts';
 
@@ -12,7 +13,7 @@ import type { SmallSet } from './small-sets.ts';
  * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
  * because a wrong estimate of the number of matches makes the planner read all jobs.
  */
-export interface SearchStatements extends TextFunctions {
+export interface SearchStatements extends TextFunctions, BatchLookups {
   /** The default of the list option `examine`: how many jobs one call tests against its filter before it returns. */
   readonly examined: number;
   /**

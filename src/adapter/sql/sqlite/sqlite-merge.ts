@@ -1,7 +1,9 @@
 import { awaitingOfKeys, mergedColumns } from '../dedupe/jobs-of-keys.ts';
 import type { MergeStatements } from '../dedupe/merge-statements.ts';
+import { isParent } from '../dependencies/is-parent.ts';
 import { prepared, sql } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
+import { columnOf } from './patch-jobs.ts';
 
 export const sqliteMerge: MergeStatements = {
   // An update that matches no row takes the write lock, which covers every key and job.
@@ -15,6 +17,7 @@ export const sqliteMerge: MergeStatements = {
       select j.rowid from ${jsonRows(jobs, ['scope_hash', 'id', 'revision'])} as seen cross join ${t.job} j
       where j.scope_hash = seen.scope_hash and j.id = seen.id and j.revision = seen.revision
     )
-    delete from ${t.job} where rowid in (select row_id from unchanged) returning scope_hash, id
+    delete from ${t.job} where rowid in (select row_id from unchanged)
+    returning scope_hash, id, ${isParent(t, { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') })} as is_parent
   `,
 };

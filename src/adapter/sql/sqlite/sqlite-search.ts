@@ -1,8 +1,10 @@
 import { caseVariants } from '../../../core/input/text-search.ts';
 import { beforeAllLanes } from '../dialect.ts';
+import { isBatch } from '../dependencies/is-batch.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { dependenciesBy } from './dependencies-by.ts';
 import { nextLanes } from './next-lanes.ts';
 import { dueTimes } from '../search/due-times.ts';
 import { allLanes, afterCursor, orders } from '../search/positions.ts';
@@ -27,6 +29,12 @@ export const sqliteSearch: SearchStatements = {
   },
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
+  dependenciesBy,
+  isMemberOf: (t, batches) => sql`id in (
+    select d.parent_id
+    from (${batches}) b cross join ${t.dependency} d
+    where d.scope_hash = b.scope_hash and d.job_id = b.batch_id
+  )`,
 
   created: (t, { range, after, matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
@@ -83,7 +91,7 @@ export const sqliteSearch: SearchStatements = {
       union
       select d.job_id from member cross join ${t.dependency} d on d.rowid in (
         select n.rowid from ${t.dependency} n indexed by durable_job_dependency_resolve
-        where n.scope_hash = ${scopeHash} and n.parent_id = member.id
+        where n.scope_hash = ${scopeHash} and n.parent_id = member.id and not ${isBatch('n.job_id')}
         limit ${limit}
       )
       limit ${limit}

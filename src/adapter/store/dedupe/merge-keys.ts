@@ -8,7 +8,7 @@ import { mergeOf, type Merge, type MergedJob } from '../../../core/transitions/m
 import { holdersOfKeys } from '../../sql/dedupe/jobs-of-keys.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { patchBatch } from '../../sql/job-patch.ts';
-import { numberOrNull, rowKey } from '../../sql/job-row.ts';
+import { numberOrNull, rowKey, type RowKey } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import type { Tables } from '../../sql/tables.ts';
 
@@ -26,6 +26,8 @@ interface Transaction {
   readonly run: Run;
   readonly tables: Tables;
   readonly dialect: SqlDialect;
+  /** Collects the deleted jobs that are members of a batch. A mergeable job has no children. */
+  readonly deletedMembers: RowKey[];
 }
 
 /**
@@ -82,13 +84,15 @@ async function apply(transaction: Transaction, merges: ReadonlyArray<Merge<Merge
 
 /** @returns the jobs that weren't deleted */
 async function deleteUnchanged(
-  { run, tables, dialect }: Transaction,
+  { run, tables, dialect, deletedMembers }: Transaction,
   jobs: readonly MergedRow[],
 ): Promise<MergedRow[]> {
   const left: MergedRow[] = [];
   for (const slice of slicesOf(jobs, maxDeleted)) {
     const seen = slice.map(({ row, id, revision }) => ({ scope_hash: row.scope_hash, id, revision }));
-    left.push(...without(slice, (await run(dialect.merge.deleteUnchanged(tables, seen))) as JobKeyRow[]));
+    const deleted = (await run(dialect.merge.deleteUnchanged(tables, seen))) as JobKeyRow[];
+    deletedMembers.push(...deleted.filter(row => row.is_parent).map(row => [row.scope_hash, row.id] as const));
+    left.push(...without(slice, deleted));
   }
 
   return left;

@@ -14,7 +14,9 @@ import {
   isUniqueViolation,
 } from '../../sql/database-errors.ts';
 import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
+import type { RowKey } from '../../sql/job-row.ts';
 import type { Statement } from '../../sql/statement.ts';
+import { WaitingOwners } from '../steps/waiting-owners.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
 import { mergeKeys } from './merge-keys.ts';
@@ -131,12 +133,13 @@ export class Merges {
   async #merge(hashes: readonly string[], waitMs: number): Promise<void> {
     const { session, dialect, clock, hints, emitResolved } = this.#deps;
     const { tables } = session;
+    const deletedMembers: RowKey[] = [];
     const merges = await withIdleTimeout(session, dialect, async run => {
       // The open transaction of a test (`drain({ em })`) would keep the key locks and the timeout until it ends.
       if (!session.isTransaction) {
         await run(dialect.merge.lockKeys(tables, hashes, waitMs));
       }
-      return mergeKeys({ run, tables, dialect }, hashes, () => clock.now());
+      return mergeKeys({ run, tables, dialect, deletedMembers }, hashes, () => clock.now());
     });
 
     emitResolved?.(merges.flatMap(resolvedBy));
@@ -147,6 +150,9 @@ export class Merges {
     );
     if (lanes.length > 0) {
       hints.send(dueHint(lanes));
+    }
+    if (deletedMembers.length > 0) {
+      await new WaitingOwners(this.#deps).afterEnd(deletedMembers);
     }
   }
 }

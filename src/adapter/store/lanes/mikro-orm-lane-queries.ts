@@ -17,7 +17,7 @@ import { hashedKey } from '../../sql/job-row.ts';
 import { readTogether, type Session } from '../../sql/session.ts';
 import { countLanes } from '../../sql/claims/count-lanes.ts';
 import { countLanesBefore, positionOfJob } from '../../sql/claims/jobs-before.ts';
-import { dueByQueue } from '../../sql/jobs/list-jobs.ts';
+import { countJobs, dueByQueue } from '../../sql/jobs/list-jobs.ts';
 import { awaitedParents } from '../../sql/dependencies/parents-of.ts';
 import { orphanedJobs } from '../../sql/attempts/running-jobs.ts';
 import { boundedCount, countRange } from '../search/bounded-count.ts';
@@ -75,7 +75,14 @@ export class MikroOrmLaneQueries implements LaneQueries {
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
     const { search } = this.#dialect;
-    const looks = { matching: matching(filter, search), atOnce: search.examinedPerStatement };
+    const { read, tables } = this.#session;
+    if (filter.scope !== undefined && filter.batchOf !== undefined) {
+      // The size of a batch bounds this count.
+      const all = (await read(countJobs(tables, filter, search))).reduce((sum, row) => sum + Number(row.count), 0);
+      return Object.freeze({ count: Math.min(all, upTo), isMore: all > upTo });
+    }
+
+    const looks = { matching: matching(tables, filter, search), atOnce: search.examinedPerStatement };
     const count = await boundedCount(filter, upTo, (range, left) => {
       return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#session, range, looks, left);
     });

@@ -37,7 +37,7 @@ export class StateCounter {
     this.#session = session;
     this.#dialect = dialect;
     this.#filter = filter;
-    this.#matching = matching(filter, dialect.search);
+    this.#matching = matching(session.tables, filter, dialect.search);
     this.#now = now;
   }
 

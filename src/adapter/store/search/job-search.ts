@@ -9,6 +9,7 @@ import type {
 import { scopeHash } from '../../../core/job/scope.ts';
 import { storedMetadataOf } from '../../../core/job/stored-fields.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { memberSetOf } from '../../sql/search/batch-filter.ts';
 import { matching } from '../../sql/search/matching.ts';
 import { afterCursor, orders } from '../../sql/search/positions.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
@@ -44,7 +45,13 @@ export class JobSearch {
   }
 
   async find(filter: JobFilter, request: SearchRequest): Promise<Found> {
-    const matches = matching(filter, this.#statements);
+    const members = await this.#fewMembers(filter);
+    if (members !== null) {
+      const others = matching(this.#session.tables, { ...filter, batchOf: undefined }, this.#statements);
+      return this.#inSet(members, others, filter, request);
+    }
+
+    const matches = matching(this.#session.tables, filter, this.#statements);
     const order = searchOrderFor(request.order, {
       session: this.#session,
       statements: this.#statements,
@@ -105,6 +112,17 @@ export class JobSearch {
       }
       await nextTurn();
     }
+  }
+
+  /** The jobs that the filter `batchOf` selects, unless they are too many to sort for each page. */
+  async #fewMembers(filter: JobFilter): Promise<SmallSet | null> {
+    const members = memberSetOf(this.#session.tables, this.#statements, filter);
+    if (members === null) {
+      return null;
+    }
+
+    const [size] = await this.#session.read(members.size);
+    return Number(size!.total) <= this.#statements.maxSmallSetSize ? members.jobs : null;
   }
 
   async #smallSetFor(filter: JobFilter, order: JobOrder): Promise<SmallSet | null> {

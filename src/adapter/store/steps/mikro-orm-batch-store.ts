@@ -1,55 +1,55 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
 import type { BatchStore } from '../../../core/contracts/step-store.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import type { JobState } from '../../../core/job/states.ts';
 import { batchCountsOf } from '../../../core/job/steps/step-rules.ts';
 import type { BatchCounts, Checkpoint } from '../../../core/job/steps/step.ts';
-import { slicesOf } from '../../../core/basics/slices.ts';
-import { stateOfParent } from '../../sql/dependencies/parents-of.ts';
-import type { Session } from '../../sql/session.ts';
-import { sql, values } from '../../sql/statement.ts';
-import type { StoreDeps } from '../store-deps.ts';
+import { sql } from '../../sql/statement.ts';
+import { countMembers, insertMembers, pendingMember, type BatchKey } from '../../sql/steps/batch-members.ts';
+import type { TransitionDeps } from '../store-deps.ts';
 
-/** Stores the members of a batch as the dependencies of the batch's id. */
+const membersPerInsert = 1000;
+
+/** Stores the members of a batch as its dependencies, so that every way in which a job ends already looks for them. */
 export class MikroOrmBatchStore implements BatchStore {
-  readonly #session: Session;
+  readonly #deps: Pick<TransitionDeps, 'session' | 'dialect'>;
 
-  constructor({ session }: StoreDeps) {
-    this.#session = session;
+  constructor(deps: Pick<TransitionDeps, 'session' | 'dialect'>) {
+    this.#deps = deps;
   }
 
   async addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number> {
-    const { write, tables } = this.#session;
-    const hash = scopeHash(scope);
+    const { write, tables } = this.#deps.session;
     let added = 0;
-    for (const slice of slicesOf(ids, 5000)) {
-      const rows = await write(sql`
-        insert into ${tables.dependency} (scope_hash, job_id, parent_id) ${values(slice.map(id => [hash, batchId, id]))}
-        on conflict do nothing returning parent_id
-      `);
-      added += rows.length;
+    for (const some of slicesOf(ids, membersPerInsert)) {
+      added += (await write(insertMembers(tables, scopeHash(scope), batchId, some))).length;
     }
 
     return added;
   }
 
   async count(scope: string, { batchId, total }: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts> {
-    const { read, tables } = this.#session;
-    const rows = await read(sql`
-      select state, count(*) as members
-      from (
-        select ${stateOfParent(tables, 'cancelled')} as state from ${tables.dependency} d
-        where d.scope_hash = ${scopeHash(scope)} and d.job_id = ${batchId}
-      ) m
-      group by state
-    `);
+    const { read, tables } = this.#deps.session;
+    const rows = batchId === null ? [] : await read(countMembers(tables, keyOf(scope, batchId)));
 
     return batchCountsOf(
       total,
-      rows.map(row => [row.state as JobState, Number(row.members)]),
+      rows.map(({ state, count }) => [state as JobState, Number(count)]),
     );
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {
-    return (await this.count(scope, { batchId, total: 0 })).pending > 0;
+    const { session, dialect } = this.#deps;
+    // A job that was running before it became a member may be ending in a transaction that hasn't seen the batch, and
+    // so will wake nobody. The open transaction of a test would keep the locks and their timeout.
+    if (!session.isTransaction) {
+      await dialect.touchParents(session, [[scopeHash(scope), batchId]]);
+    }
+
+    return (await session.read(pendingMember(session.tables, keyOf(scope, batchId)))).length > 0;
   }
+}
+
+function keyOf(scope: string, batchId: string): BatchKey {
+  return { scopeHash: sql`${scopeHash(scope)}`, id: sql`${batchId}` };
 }

@@ -159,7 +159,7 @@ async function readAndDecide<Item extends JobKey, Result>(
   const { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
   const columns = sql`
-    ${recordColumns}, (1 = 1 ${conditionOf(onlyIf, dialect)}) as is_match
+    ${recordColumns}, (1 = 1 ${conditionOf(tables, onlyIf, dialect)}) as is_match
     ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy)} as parents` : sql``}
   `;
   const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });

@@ -10,6 +10,8 @@ export interface JobFilter {
   readonly names?: readonly string[];
   readonly reasons?: readonly FailureReason[];
   readonly recurringId?: string;
+  /** The id of a job: selects the members of all its batches (`job.stageBatch()`). */
+  readonly batchOf?: string;
   /** Created at or after this time. */
   readonly createdFrom?: Date;
   /** Created before this time. */

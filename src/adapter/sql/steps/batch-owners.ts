@@ -1,0 +1,40 @@
+import { isBatch } from '../dependencies/is-batch.ts';
+import type { DependenciesBy } from '../dialect.ts';
+import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/**
+ * The value of `expression` for the job `o` that owns the step `s`; null if that job was deleted. The creation time is
+ * not in the `where` clause, where it would offer the planner another index.
+ */
+export function ofOwner(t: Tables, expression: Statement): Statement {
+  return sql`(
+    select case when o.created_at = s.job_created_at then ${expression} end
+    from ${t.job} o where o.scope_hash = s.scope_hash and o.id = s.job_id
+  )`;
+}
+
+/**
+ * Whether a job of the enclosing query is a member of a batch whose owner `o` meets a condition. Subqueries, because
+ * without statistics a join may read all batches for each job.
+ */
+export function hasOwner(
+  t: Tables,
+  dependenciesBy: DependenciesBy,
+  member: Parameters<DependenciesBy>[2],
+  condition: Statement,
+): Statement {
+  return sql`(
+    select 1
+    from (${dependenciesBy(t, 'parent_id', member)}) d
+    where ${isBatch('d.job_id')} and (
+      select ${ofOwner(t, condition)} from ${t.step} s where s.state in ('open', 'done') and s.batch_id = d.job_id limit 1
+    )
+    limit 1
+  ) is not null`;
+}
+
+/** Selects a row if any job has a batch. */
+export function anyBatch(t: Tables): Statement {
+  return sql`select batch_id from ${t.step} where batch_id is not null order by state, batch_id limit 1`;
+}
