@@ -93,7 +93,8 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
 
     const random = Math.random;
     const events = new EventStream(logger);
-    const adapter = new MikroOrmAdapter<Em>({ em, clock, logger, events, random, ...adapterOptions });
+    const stage = (transaction: unknown, all: readonly Submission[]) => this.stage(transaction as Em, all);
+    const adapter = new MikroOrmAdapter<Em>({ em, clock, logger, events, random, stage, ...adapterOptions });
     warnIfEntityListsDiffer(em, logger);
     const { stores, environment } = adapter;
     const withStores = this.#withStores();
@@ -130,6 +131,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       // Obeys `connectionTimeout`: a handler may await `job.once()` while its `em.begin()` holds the only connection.
       idempotency: adapter.storesFor('job.once()').idempotency,
       environment,
+      stage,
       clock,
       logger,
       events,

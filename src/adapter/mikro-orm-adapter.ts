@@ -5,6 +5,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import type { OutboxStore } from '../core/contracts/messages/outbox-store.ts';
+import type { Stage } from '../core/contracts/step-environment.ts';
 import type { NotificationChannel } from '../core/stores/notification-channel.ts';
 import { SharedKeyWarning } from '../core/stores/shared-key-warning.ts';
 import { resolvedEmitter, emitStaged } from '../core/events/emit-job-events.ts';
@@ -51,6 +52,8 @@ export interface AdapterOptions<Em> {
   readonly clock: SettableClock;
   readonly logger: Logger;
   readonly events: EventStream;
+  /** `jobs.stage()`, with which the testing kit stages the members of batches. */
+  readonly stage: Stage;
   /** Returns a number from 0 (inclusive) to 1. */
   readonly random: () => number;
   /** The `connectionTimeout` option: how long calls such as `jobs.submit()` wait for a pooled connection. */
@@ -118,6 +121,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       parts,
       partsIn: (transaction, tables) => transactionParts(parts, commits, transaction, tables),
       hints: parts.hints,
+      stage: options.stage,
       clock,
       logger,
     });

@@ -8,6 +8,7 @@ import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
+import type { Stage } from '../core/contracts/step-environment.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
 /** The stores and other dependencies of an executor. `Jobs` and `MemoryJobs` provide their own. */
@@ -30,6 +31,8 @@ export interface ExecutorHost<Em> {
 /** `ExecutorHost` as an executor uses it internally, with `events` always set. */
 export type RunningHost<Em> = ExecutorHost<Em> &
   Required<Pick<ExecutorHost<Em>, 'events'>> & {
+    /** Stages the members of batches. Without it, handlers with steps are refused. */
+    readonly stage?: Stage;
     readonly messagingProblems?: MessagingProblems;
     /**
      * Divides the pool's connections among handlers and message callbacks.

@@ -96,6 +96,7 @@ export class StartedExecutor<Em> {
     this.#runner = new AttemptRunner({
       ...shared,
       middleware,
+      stopping: this.#shutdown.stopping,
       abortGraceMs: options.abortGraceMs,
       abandon: (attempt, handler) => this.#claimer.abandoned.add(attempt, handler),
       settle: ended => this.#settler.settle(ended),

@@ -1,11 +1,15 @@
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
+import type { StepEnvironment, StepTransaction } from '../core/contracts/step-environment.ts';
+import type { MemoryStepStore } from './memory-step-store.ts';
+
+type Store = Pick<JobStore, 'settle'> & { readonly steps?: MemoryStepStore };
 
 /** Runs handlers without a database: they get no EntityManager and no transaction to roll back. */
-export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
-  readonly #store: Pick<JobStore, 'settle'>;
+export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEnvironment<undefined> {
+  readonly #store: Store;
 
-  constructor(store: Pick<JobStore, 'settle'>) {
+  constructor(store: Store) {
     this.#store = store;
   }
 
@@ -30,5 +34,16 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined> {
     await settle(this.#store, result);
 
     return result;
+  }
+
+  async stepTransaction<T>(em: undefined, { work, checkpoint }: StepTransaction<undefined, T>): Promise<T> {
+    const result = await work(em);
+    await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);
+
+    return result;
+  }
+
+  resolvesTo(): boolean {
+    return true;
   }
 }

@@ -114,10 +114,11 @@ export class MemoryJobs extends WithoutScope {
     const { jobs, queues, limits, recurring, idempotency } = stores;
     const environment = new MemoryEnvironment(jobs);
     const events = new EventStream(logger);
+    const stage = (em: unknown, submissions: readonly Submission[]) => this.stage(em, submissions);
     database.onResolved = resolvedEmitter(events);
 
     this.#accepted = acceptedBy(clock, logger);
-    this[testBench] = new MemoryTestBench(database, stores, environment, clock, logger);
+    this[testBench] = new MemoryTestBench(database, stores, environment, { clock, logger, stage });
     this.store = jobs;
     this.#jobs = jobs;
     this.#sharedKeys = new SharedKeyWarning(logger);
@@ -133,6 +134,7 @@ export class MemoryJobs extends WithoutScope {
       recurring,
       idempotency,
       environment,
+      stage,
       clock,
       logger,
       events,

@@ -2,6 +2,7 @@ import { jobNotificationsOnly } from '../core/stores/notification-channel.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { SettableClock } from '../core/basics/settable-clock.ts';
+import type { Stage } from '../core/contracts/step-environment.ts';
 import type { StoreHint } from '../core/contracts/store-hint.ts';
 import type { StagedText, TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
@@ -12,6 +13,7 @@ import { snapshotOf } from './tables/snapshots.ts';
 export class MemoryTestBench implements TestBench<undefined> {
   readonly clock: SettableClock;
   readonly logger: Logger;
+  readonly stage: Stage;
   readonly #database: MemoryDatabase;
   readonly #place: TestStores;
 
@@ -19,11 +21,11 @@ export class MemoryTestBench implements TestBench<undefined> {
     database: MemoryDatabase,
     stores: MemoryStores & Pick<TestStores, 'limits'>,
     environment: ExecutorEnvironment<unknown>,
-    clock: SettableClock,
-    logger: Logger,
+    { clock, logger, stage }: Pick<TestBench<undefined>, 'clock' | 'logger' | 'stage'>,
   ) {
     this.clock = clock;
     this.logger = logger;
+    this.stage = stage;
     this.#database = database;
     this.#place = {
       store: () => stores.jobs,

@@ -19,7 +19,7 @@ export interface AttemptEnd {
 export async function runAttempt(
   attempt: Attempt,
   handlers: HandlerList<unknown>,
-  bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear'>,
+  bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear' | 'stage'>,
   stores: TestStores,
 ): Promise<AttemptEnd> {
   const { clock, logger } = bench;
@@ -32,6 +32,7 @@ export async function runAttempt(
     events: new EventStream(logger),
     environment: stores.environment,
     idempotency: stores.idempotency,
+    stage: bench.stage,
     running,
     settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
     // Only a shutdown interrupts attempts, and a drain has none.

@@ -17,6 +17,7 @@ export function adapterOf<Em extends EntityManager>(
     clock: new SettableClock(clock),
     logger,
     events: new EventStream(logger),
+    stage: () => Promise.reject(new Error('Batches need `Jobs`.')),
     random: Math.random,
     connectionTimeoutMs: 30_000,
     notifications: false,

@@ -1,6 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
+import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
@@ -17,11 +19,11 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
 
-type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore;
+type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
 
 /** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
 export class MikroOrmHandlerEnvironment<Em extends EntityManager>
-  implements ExecutorEnvironment<Em>, ResultEnvironment<Em>
+  implements ExecutorEnvironment<Em>, ResultEnvironment<Em>, StepEnvironment<Em>
 {
   readonly #em: Em;
   readonly #session: OwnSession;
@@ -114,6 +116,24 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     signal: AbortSignal,
   ): Promise<T> {
     assertNoAmbientTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
+    return this.#transaction(em, work, settle, signal);
+  }
+
+  stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
+    // Not the option `clear`: MikroORM would still merge the transaction's entities into `em`.
+    return this.#transaction(isClean ? (em.fork() as Em) : em, work, checkpoint, signal);
+  }
+
+  resolvesTo(given: Em, transaction: Em): boolean {
+    return given?.getContext?.(false) === transaction;
+  }
+
+  async #transaction<T>(
+    em: Em,
+    work: (em: Em) => Promise<T>,
+    settle: (store: ReturnType<StoreIn>, result: T) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<T> {
     const options = { ...this.#dialect.transactionOptions, ...cancelOptions(signal, em) };
     const tables = await this.#session.locatedTables();
     const begin = await this.#session.prepareTransaction();

@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { SettableClock } from '../../core/basics/settable-clock.ts';
+import type { Stage } from '../../core/contracts/step-environment.ts';
 import type { StoreHint } from '../../core/contracts/store-hint.ts';
 import type { StagedText, TestBench, TestStores } from '../../core/contracts/test-bench.ts';
 import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
@@ -27,6 +28,7 @@ interface TestBenchDeps {
   readonly parts: StoreDeps;
   readonly partsIn: (transaction: EntityManager, tables?: Tables) => StoreDeps;
   readonly hints: NotificationChannel;
+  readonly stage: Stage;
   readonly clock: SettableClock;
   readonly logger: Logger;
 }
@@ -38,12 +40,14 @@ interface TestBenchDeps {
 export class MikroOrmTestBench implements TestBench<EntityManager> {
   readonly clock: SettableClock;
   readonly logger: Logger;
+  readonly stage: Stage;
   readonly #deps: TestBenchDeps;
 
   constructor(deps: TestBenchDeps) {
     this.#deps = deps;
     this.clock = deps.clock;
     this.logger = deps.logger;
+    this.stage = deps.stage;
   }
 
   hear(listener: (hint: StoreHint) => void): () => void {

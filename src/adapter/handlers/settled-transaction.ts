@@ -1,5 +1,4 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { JobStore } from '../../core/contracts/job-store.ts';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from './cancel-client-errors.ts';
@@ -14,13 +13,13 @@ export function cancelOptions(signal: AbortSignal, em: EntityManager): object {
   return sqlDialectOf(em).canCancelStatements ? { signal, inflightQueryAbortStrategy: 'cancel query' } : {};
 }
 
-/** Runs `work`, flushes, and stores the job attempt's outcome (`settle`), all in one transaction. */
-export function settledTransaction<Em extends EntityManager, T>(
+/** Runs `work`, flushes, and stores the attempt's outcome or a step (`settle`), all in one transaction. */
+export function settledTransaction<Em extends EntityManager, Store, T>(
   em: Em,
   options: TransactionOptions,
-  storeIn: (transaction: EntityManager) => JobStore,
+  storeIn: (transaction: EntityManager) => Store,
   work: (em: Em) => Promise<T>,
-  settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
+  settle: (store: Store, result: T) => Promise<void>,
 ): Promise<T> {
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);

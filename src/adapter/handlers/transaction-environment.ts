@@ -1,6 +1,8 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
+import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
@@ -15,15 +17,15 @@ type Outcome<T> = { readonly threw: false; readonly value: T } | { readonly thre
  * Runs handlers inside a transaction that is already open, for tests. Each gets a clean EntityManager in a savepoint of
  * its own: after a failed statement PostgreSQL refuses all others, but only until that savepoint is rolled back.
  */
-export class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em> {
+export class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em>, StepEnvironment<Em> {
   readonly #em: Em;
-  readonly #storeIn: (em: EntityManager) => JobStore;
+  readonly #storeIn: (em: EntityManager) => JobStore & StoresSteps;
   readonly #context: readonly EntityManager[];
-  /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the attempt's outcome. */
+  /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the outcome, or a step has committed. */
   readonly #settled = new WeakSet<EntityManager>();
 
   /** @param context additional ORMs that handlers may use */
-  constructor(em: Em, storeIn: (em: EntityManager) => JobStore, context: readonly EntityManager[] = []) {
+  constructor(em: Em, storeIn: (em: EntityManager) => JobStore & StoresSteps, context: readonly EntityManager[] = []) {
     this.#em = em;
     this.#storeIn = storeIn;
     this.#context = context;
@@ -65,12 +67,27 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
     const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, work, settle);
-    // An executor would have committed `job.transactional()` by now. If a later statement of the handler fails,
-    // `inSavepoint` rolls back only to this savepoint.
-    await new TransactionSession(em, null).write(sql`savepoint durable_job_settled`);
-    this.#settled.add(em);
+    await this.#keep(em);
 
     return result;
+  }
+
+  async stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
+    const from = isClean ? (em.fork({ keepTransactionContext: true }) as Em) : em;
+    const result = await settledTransaction(from, cancelOptions(signal, em), this.#storeIn, work, checkpoint);
+    await this.#keep(em);
+
+    return result;
+  }
+
+  resolvesTo(given: Em, transaction: Em): boolean {
+    return given?.getContext?.(false) === transaction;
+  }
+
+  /** An executor would have committed by now. If a later statement fails, `inSavepoint` rolls back only to here. */
+  async #keep(em: Em): Promise<void> {
+    await new TransactionSession(em, null).write(sql`savepoint durable_job_settled`);
+    this.#settled.add(em);
   }
 }
 

@@ -8,6 +8,7 @@ import type { JobStore } from './job-store.ts';
 import type { JobQueries } from './queries/job-queries.ts';
 import type { LimitKeyStore } from './queries/limit-queries.ts';
 import type { MergingStore } from './store.ts';
+import type { Stage } from './step-environment.ts';
 import type { StoreHint } from './store-hint.ts';
 
 /**
@@ -29,6 +30,8 @@ export interface TestBench<Em> {
    * @throws TransactionRequiredError, EntityManagerMismatchError if `em` has no usable transaction
    */
   place(em: Em | undefined): Promise<TestStores>;
+  /** Stages the members of batches. */
+  readonly stage: Stage;
   /** Lists the jobs that are visible to `em`, with their payloads, oldest first. */
   staged(em: Em, definition: { readonly name: string; readonly version: string } | null): Promise<StagedText[]>;
 }

@@ -2,6 +2,7 @@ import type { SettlementOutcome } from '../contracts/attempt.ts';
 import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { JobState } from '../job/states.ts';
+import type { StepKind } from '../job/steps/step.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 import type { StopCode } from '../messages/outbox-states.ts';
 
@@ -74,6 +75,12 @@ export interface EventFields {
     /** 0 to 100. */
     readonly progress: number;
     readonly message: string | null;
+  };
+  /** A step, a whole iteration or a wait was completed and stored. Not emitted when a later attempt replays it. */
+  readonly step_done: EventAttempt & {
+    /** The step's name, with its suffix. */
+    readonly step: string;
+    readonly kind: StepKind;
   };
   /** An attempt has ended, and its outcome is stored. */
   readonly attempt_settled: EventAttempt & {

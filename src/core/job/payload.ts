@@ -24,7 +24,12 @@ export function payloadText(value: unknown): string {
 
 /** Like `payloadText`, but also rejects entities, whose JSON depends on which relations happen to be loaded. */
 export function payloadTextWithoutEntities(value: unknown): string {
-  return jsonText(value, maxPayloadBytes, refuseEntity) ?? refuseOversize();
+  return jsonText(value, maxPayloadBytes, refuseEntityOr(refuseLost)) ?? refuseOversize();
+}
+
+/** Like `jsonText`, but also rejects entities, and a value that is too large for a payload. */
+export function jsonTextWithoutEntities(value: unknown): string {
+  return jsonText(value, maxPayloadBytes, refuseEntityOr(refuseChanged)) ?? refuseOversize();
 }
 
 /**
@@ -218,13 +223,15 @@ function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath
   refuseChanged(holder, key, value, path);
 }
 
-function refuseEntity(holder: unknown, key: string, value: unknown, path: JsonPath): void {
-  // `value` is what `toJSON` returned.
-  if (isEntity(Object.getOwnPropertyDescriptor(holder, key)?.value as MaybeEntity)) {
-    throw new InvalidSubmissionError('payload', `contain ids instead of entities; ${String(path)} is an entity`);
-  }
+function refuseEntityOr(refuse: Refuse): Refuse {
+  return (holder, key, value, path) => {
+    // `value` is what `toJSON` returned.
+    if (isEntity(Object.getOwnPropertyDescriptor(holder, key)?.value as MaybeEntity)) {
+      throw new InvalidSubmissionError('payload', `contain ids instead of entities; ${String(path)} is an entity`);
+    }
 
-  refuseLost(holder, key, value, path);
+    refuse(holder, key, value, path);
+  };
 }
 
 type MaybeEntity = {

@@ -53,6 +53,11 @@ export interface JobsTelemetry {
   baggage?(): string | undefined;
   /** Wraps every handler and its middleware. */
   readonly handle: JobMiddleware<unknown>;
+  /**
+   * Wraps each `job.step()`, `job.transactionalStep()` and `job.iterate()` that runs its callback.
+   * @param name the step's name without its suffix
+   */
+  step?<T>(name: string, next: () => Promise<T>): Promise<T>;
   /** Wraps each call of a relay's transport. `next` resolves with one `PublishAnswer` for each message. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
   /** Wraps each message that `jobs.unitOfWork.consume()` handles. The result's `outcome` says how it was handled. */

@@ -8,6 +8,9 @@ import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import { settlementFor } from '../../core/attempts/settlement.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
+import { hasSteps } from '../../core/job/steps/step-definition.ts';
+import { AttemptSteps } from '../steps/attempt-steps.ts';
+import type { StepParts } from '../steps/step-parts.ts';
 import { Completion } from './completion.ts';
 import { Once, type OnceParts } from './once.ts';
 import {
@@ -20,10 +23,13 @@ import {
 import { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 import { runningJob, middlewareJob } from './running-job.ts';
+import { stepPartsOf, type HostStepParts } from './step-support.ts';
 import type { Ended } from './attempt-events.ts';
 import { verdictFor, type Ending } from './verdict.ts';
+import { warnOfUnwritten } from './warn-of-unwritten.ts';
 
-export interface AttemptRunnerParts<Em> extends OnceParts<Em>, Omit<ResultParts<Em>, 'environment'> {
+export interface AttemptRunnerParts<Em>
+  extends OnceParts<Em>, Omit<ResultParts<Em>, 'environment'>, Omit<HostStepParts<Em>, 'events'> {
   readonly middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly running: RunningAttempts;
   /** Receives the settlement (the result to store for the job), and the handler's outcome from which it was derived. */
@@ -44,11 +50,13 @@ export interface AttemptRunnerParts<Em> extends OnceParts<Em>, Omit<ResultParts<
 /** Runs one attempt: parses the payload, calls the handler and determines the outcome. */
 export class AttemptRunner<Em> {
   readonly #parts: AttemptRunnerParts<Em>;
+  readonly #stepParts: StepParts | null;
 
-  /** @throws InvalidOptionError if a handler has a result that the store can't hold */
+  /** @throws InvalidOptionError if a handler has a result or steps that the store can't hold */
   constructor(parts: AttemptRunnerParts<Em>) {
     checkResultsAreStored(parts);
     this.#parts = parts;
+    this.#stepParts = stepPartsOf(parts);
   }
 
   /**
@@ -59,13 +67,15 @@ export class AttemptRunner<Em> {
   async run(attempt: Attempt): Promise<boolean> {
     const handler = this.#parts.handlers.of(attempt);
     const run = new RunningAttempt(attempt);
-    const decide = (outcome: Outcome) => this.#settlementFor(run, handler.definition, outcome);
+    const { definition } = handler;
+    const steps = this.#stepParts && hasSteps(definition) ? new AttemptSteps(run, definition, this.#stepParts) : null;
+    const decide = (outcome: Outcome) => this.#settlementFor(run, definition, outcome, steps);
     const completion = new Completion(run, this.#parts.environment, decide, this.#parts);
 
     this.#parts.running.add(run);
     try {
-      const ending = await this.#execute(run, handler, completion);
-      this.#conclude(run, completion, ending, decide);
+      const ending = await this.#execute(run, handler, completion, steps);
+      this.#conclude(run, completion, ending, decide, steps?.isSuspended);
 
       return completion.isCommitted;
     } finally {
@@ -74,7 +84,12 @@ export class AttemptRunner<Em> {
     }
   }
 
-  #execute(run: RunningAttempt, handler: RegisteredHandler<Em>, completion: Completion<Em>): Ending | Promise<Ending> {
+  #execute(
+    run: RunningAttempt,
+    handler: RegisteredHandler<Em>,
+    completion: Completion<Em>,
+    steps: AttemptSteps | null,
+  ): Ending | Promise<Ending> {
     const { attempt } = run;
     const timeoutMs = attempt.timeoutMs ?? handler.definition.timeoutMs;
     let payload: never;
@@ -87,9 +102,9 @@ export class AttemptRunner<Em> {
 
     const work = async (lazy: LazyEm<Em>) => {
       try {
-        const value = await this.#handle(run, handler, payload, completion, lazy);
+        const value = await this.#handle(run, handler, payload, completion, steps, lazy);
         if (lazy.isMade) {
-          this.#warnOfUnwritten(run, lazy.em);
+          warnOfUnwritten(this.#parts, attempt, lazy.em);
         }
         return value;
       } finally {
@@ -142,21 +157,24 @@ export class AttemptRunner<Em> {
     handler: RegisteredHandler<Em>,
     payload: never,
     completion: Completion<Em>,
+    steps: AttemptSteps | null,
     lazy: LazyEm<Em>,
   ): unknown {
     const { middleware, logger } = this.#parts;
     let made: Once<Em> | null = null;
     const once = () => (made ??= new Once(run, lazy, this.#parts));
     const resultOf = resultReader(this.#parts, run.attempt, lazy);
-    const parts = { run, payload, lazy, completion, once, resultOf, logger };
+    const parts = { run, payload, lazy, completion, once, resultOf, steps, logger };
     const job = runningJob(parts);
 
-    if (middleware.length === 0) {
+    if (middleware.length === 0 && steps === null) {
       return handler.run(job);
     }
 
     const through = hasResult(handler.definition) ? resultThroughMiddleware : throughMiddleware;
-    return through(middleware, middlewareJob(parts), () => handler.run(job));
+    const handle = () => handler.run(job);
+    const around = (next: typeof handle) => through(middleware, middlewareJob(parts), next);
+    return steps === null ? around(handle) : steps.run(handle, around);
   }
 
   #conclude(
@@ -164,13 +182,14 @@ export class AttemptRunner<Em> {
     completion: Completion<Em>,
     ending: Ending,
     decide: (outcome: Outcome) => Settlement,
+    isSuspended?: boolean,
   ): void {
     if (completion.isCommitted) {
       this.#logLate(run, completion, ending);
       return;
     }
 
-    const verdict = verdictFor(run, completion.endingWith(ending));
+    const verdict = verdictFor(run, completion.endingWith(ending), isSuspended);
     run.end();
     switch (verdict.kind) {
       case 'settle':
@@ -185,35 +204,23 @@ export class AttemptRunner<Em> {
     }
   }
 
-  #settlementFor(run: RunningAttempt, definition: AnyDefinition, outcome: Outcome): Settlement {
+  #settlementFor(
+    run: RunningAttempt,
+    definition: AnyDefinition,
+    outcome: Outcome,
+    steps: AttemptSteps | null,
+  ): Settlement {
     warnOfDropped(this.#parts, run.attempt, outcome);
 
-    return settlementFor(run.attempt, outcome, {
+    const settlement = settlementFor(steps?.attempt ?? run.attempt, outcome, {
       result: hasResult(definition) ? definition.result : undefined,
       policy: run.attempt.retryPolicy ?? definition.retryPolicy,
       progress: run.progress.current,
       now: this.#parts.clock.now(),
       random: this.#parts.random(),
     });
-  }
 
-  #warnOfUnwritten({ attempt }: RunningAttempt, em: Em): void {
-    const { environment, logger } = this.#parts;
-
-    if (environment.hasUnflushed?.(em)) {
-      logger.warn(
-        { event: 'unflushed_work', ...attemptFields(attempt) },
-        'a handler created, changed or removed entities without flushing, so those changes were not written; ' +
-          'call `job.em.flush()` or use `job.transactional()`',
-      );
-    }
-    if (environment.hasOpenTransaction?.(em)) {
-      logger.warn(
-        { event: 'open_transaction', ...attemptFields(attempt) },
-        'a handler ended without committing a transaction that it began, so the transaction is rolled back; ' +
-          'commit it, or use `job.transactional()`',
-      );
-    }
+    return steps?.adjusted(settlement) ?? settlement;
   }
 
   #logLate(run: RunningAttempt, completion: Completion<Em>, ending: Ending): void {

@@ -2,6 +2,7 @@ import { AttemptAbortedError, type AbortWhy } from '../../core/attempts/abort-re
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
 import { StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
 import { longestTimerMs } from '../../core/basics/duration.ts';
+import type { Micros } from '../../core/basics/time.ts';
 import { AttemptProgress } from './attempt-progress.ts';
 
 /** The state of an attempt from its start until its outcome is decided: abort signal, timeout and progress. */
@@ -15,6 +16,7 @@ export class RunningAttempt {
   #phase: 'running' | 'completing' | 'settling' | 'over' = 'running';
   #transactionAbort: AbortController | null = null;
   #abandonment: AbortController | null = null;
+  #steppedAt: Micros | null = null;
 
   constructor(attempt: Attempt) {
     this.attempt = attempt;
@@ -62,6 +64,11 @@ export class RunningAttempt {
 
   get hasTimeout(): boolean {
     return this.#abandonment !== null;
+  }
+
+  /** When it last completed a step, page or wait. */
+  get steppedAt(): Micros | null {
+    return this.#steppedAt;
   }
 
   wasAborted(why: AbortWhy): boolean {
@@ -119,18 +126,32 @@ export class RunningAttempt {
     return abandonment.signal;
   }
 
+  /** Restarts the timeout, unless it has expired. */
+  stepped(now: Micros): void {
+    this.#steppedAt = now;
+    if (!this.isOver && !this.wasAborted('timed_out')) {
+      this.#timeout?.refresh();
+    }
+  }
+
+  /**
+   * @returns a signal that fires when the transaction must no longer commit: on a timeout, a cancel request or the loss
+   *   of the job. A shutdown fires it only after the grace period, when the job is lost.
+   */
+  beginTransaction(): AbortSignal {
+    this.#transactionAbort = new AbortController();
+    return this.#transactionAbort.signal;
+  }
+
   /**
    * Marks the start of `job.transactional()`. Earlier aborts don't affect the transaction, so a handler can still save
    * its work after a timeout.
    *
-   * @returns a signal that fires when the transaction can no longer complete the job: on a timeout, a cancel request or
-   *   the loss of the job. A shutdown fires it only after the grace period, when the job is lost.
+   * @returns the signal of `beginTransaction`
    */
   beginCompleting(): AbortSignal {
     this.#phase = 'completing';
-    this.#transactionAbort = new AbortController();
-
-    return this.#transactionAbort.signal;
+    return this.beginTransaction();
   }
 
   /**

@@ -3,6 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import { dateOf } from '../../core/basics/time.ts';
 import { attemptFields } from '../../core/events/attempt-fields.ts';
+import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { Completion } from './completion.ts';
 import type { Once } from './once.ts';
 import type { RunningAttempt } from './running-attempt.ts';
@@ -17,6 +18,7 @@ interface JobParts<P, Em> {
   /** Returns this attempt's implementation of `job.once()`, which is created on the first call. */
   readonly once: () => Once<Em>;
   readonly resultOf: RunningJob<P, Em>['resultOf'];
+  readonly steps: AttemptSteps | null;
   readonly logger: Logger;
 }
 
@@ -45,13 +47,19 @@ const emProperty = {
 
 /** Creates the `job` argument of a handler: a plain, frozen object whose functions can be destructured. */
 export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
-  const { run, lazy, completion, once, resultOf, logger } = parts;
+  const { run, lazy, completion, once, resultOf, steps, logger } = parts;
   const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
     progress: progressOf(run, logger),
     transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
     once: (key, options, work) => once().once(key, options, work),
     resultOf,
   };
+  if (steps !== null) {
+    Object.assign(
+      methods,
+      steps.methods(lazy, work => completion.transactional(lazy.em, work)),
+    );
+  }
 
   return Object.freeze(withGetters(Object.assign(fieldsOf(parts), methods), parts));
 }

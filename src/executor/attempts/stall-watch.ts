@@ -37,7 +37,7 @@ interface IdleSlots {
 
 interface Observation {
   progress: Progress | null;
-  /** When the attempt began or last reported new progress. */
+  /** When the attempt began, or last reported new progress or completed a step. */
   activeAt: Micros;
   cancelledAt: Micros | null;
   isCancelLogged: boolean;
@@ -194,6 +194,7 @@ export class StallWatch {
       seen.progress = progress;
       seen.activeAt = now;
     }
+    seen.activeAt = Math.max(seen.activeAt, run.steppedAt ?? 0);
     if (run.wasAborted('cancelled')) {
       seen.cancelledAt ??= now;
     }

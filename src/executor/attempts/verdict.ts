@@ -11,10 +11,13 @@ export type Verdict =
 /**
  * Decides how to conclude an attempt; the checks are in order of precedence. Only the executor's own aborts count,
  * never an error's name, because a handler may throw an unrelated AbortError.
+ *
+ * @param isSuspended whether the handler ended between two steps, so that a shutdown has interrupted nothing
  */
 export function verdictFor(
   aborted: { wasAborted(why: AbortWhy): boolean; signal: AbortSignal; isAbandoned?: boolean },
   ending: Ending,
+  isSuspended = false,
 ): Verdict {
   const threw = ending.kind === 'threw';
 
@@ -31,7 +34,7 @@ export function verdictFor(
     const error: unknown = threw ? ending.error : aborted.signal.reason;
     return { kind: 'settle', outcome: { kind: 'timed_out', error, ...(aborted.isAbandoned && { isAbandoned: true }) } };
   }
-  if (aborted.wasAborted('stopped') && threw) {
+  if (aborted.wasAborted('stopped') && threw && !isSuspended) {
     return { kind: 'recover' };
   }
 

@@ -1,0 +1,27 @@
+import type { StageResult } from '../job/snapshot.ts';
+import type { Submission } from '../job/submission.ts';
+import type { StoresSteps } from './step-store.ts';
+
+/** What the built-in environments add to `ExecutorEnvironment` for handlers with steps. */
+export interface StepEnvironment<Em> {
+  /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
+  stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
+  /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
+  resolvesTo(given: Em, transaction: Em): boolean;
+}
+
+export interface StepTransaction<Em, T> {
+  /** Whether its EntityManager starts empty, and leaves no entities in the handler's. */
+  readonly isClean: boolean;
+  /** Aborted when the transaction will not commit. */
+  readonly signal: AbortSignal;
+  readonly work: (em: Em) => Promise<T>;
+  readonly checkpoint: (store: StoresSteps, result: T) => Promise<void>;
+}
+
+/** `jobs.stage()` for an array. */
+export type Stage = (em: unknown, submissions: readonly Submission[]) => Promise<StageResult[]>;
+
+export function runsSteps(environment: object): environment is StepEnvironment<unknown> {
+  return 'stepTransaction' in environment;
+}

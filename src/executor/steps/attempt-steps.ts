@@ -1,0 +1,152 @@
+import { storedValue } from '../../core/attempts/once-options.ts';
+import type { StepMethods } from '../../core/attempts/step-methods.ts';
+import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
+import type { LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { ArmedSnooze } from '../../core/contracts/step-store.ts';
+import type { AnyDefinition } from '../../core/job/definition.ts';
+import { parsePayload } from '../../core/job/payload.ts';
+import { checkedStepName, type WithSteps } from '../../core/job/steps/step-definition.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { listedName, type Checkpoint } from '../../core/job/steps/step.ts';
+import { Checkpoints } from './checkpoints.ts';
+import { RetryBudget } from './retry-budget.ts';
+import { StepHistory } from './step-history.ts';
+import type { SteppedAttempt, StepParts } from './step-parts.ts';
+import { StepSequence, Suspension, type StepCall } from './step-sequence.ts';
+import { StepTransactions } from './step-transactions.ts';
+import { Waits } from './waits.ts';
+import { WorkSteps } from './work-steps.ts';
+
+type Transactional = <T>(work: (em: unknown) => Promise<T>) => Promise<T>;
+
+/** The steps of one attempt: provides the handler's step methods, and their part in the attempt's outcome. */
+export class AttemptSteps {
+  readonly #run: SteppedAttempt;
+  readonly #definition: WithSteps;
+  readonly #parts: StepParts;
+  readonly #sequence: StepSequence;
+  readonly #history: StepHistory;
+  readonly #budget: RetryBudget;
+  readonly #checkpoints: Checkpoints;
+
+  constructor(run: SteppedAttempt, definition: AnyDefinition & WithSteps, parts: StepParts) {
+    this.#run = run;
+    this.#definition = definition;
+    this.#parts = parts;
+    this.#sequence = new StepSequence(run, parts);
+    this.#history = new StepHistory(definition);
+    this.#budget = new RetryBudget(run.attempt, run.attempt.retryPolicy ?? definition.retryPolicy);
+    this.#checkpoints = new Checkpoints(run, this.#history, this.#budget, parts);
+  }
+
+  /** The attempt with the retry budget that its progress has earned. */
+  get attempt(): Attempt {
+    return this.#budget.attempt;
+  }
+
+  get isSuspended(): boolean {
+    return this.#sequence.suspension !== null;
+  }
+
+  /**
+   * Runs the handler inside its middleware. If that swallows an error or the `SnoozeError`, it is thrown again, so that
+   * a half-done job doesn't succeed.
+   *
+   * @param throughMiddleware calls `next` to run the handler
+   */
+  async run<T>(
+    handler: () => T | Promise<T>,
+    throughMiddleware: (next: () => Promise<T>) => unknown,
+  ): Promise<unknown> {
+    // Before the middleware, whose transaction could hold the only connection.
+    if (this.#run.attempt.attempt > 1) {
+      await this.#checkpoints.load();
+    }
+
+    const value = await throughMiddleware(() => {
+      return this.#sequence.around(() => {
+        this.#history.refuseUnlisted();
+        return handler();
+      });
+    });
+    this.#sequence.throwUnlessComplete();
+
+    return value;
+  }
+
+  /** Gives the snooze of a suspension its exact time: a `SnoozeError` has only milliseconds. */
+  adjusted(settlement: Settlement): Settlement | ArmedSnooze {
+    const { suspension } = this.#sequence;
+    if (suspension === null || settlement.outcome !== 'snoozed') {
+      return settlement;
+    }
+
+    return { ...settlement, nextRunAt: suspension.until, ...(suspension.isArmed && { keepsDueTime: true }) };
+  }
+
+  /** Returns the step methods, and a `job.transactional()` that can't complete a job with a failed or running step. */
+  methods(
+    lazy: LazyEm<unknown>,
+    transactional: Transactional,
+  ): StepMethods<unknown> & { transactional: Transactional } {
+    const own = { sequence: this.#sequence, history: this.#history, checkpoints: this.#checkpoints };
+    const parts = { ...this.#parts, ...own, run: this.#run, lazy };
+    const transactions = new StepTransactions(parts);
+    const steps = new WorkSteps(parts, transactions);
+    const waits = new Waits(parts);
+    const call = (method: string, is: StepCall['is'], name: string, step: () => Promise<Checkpoint | Suspension>) => {
+      return this.#call({ method, is, name }, lazy, step);
+    };
+
+    return {
+      step: (name, work) => call('step', 'work', name, () => steps.step(name, work)),
+      transactionalStep: (name, work) => {
+        return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work));
+      },
+      iterate: (name, first, page) => call('iterate', 'transaction', name, () => steps.iterate(name, first, page)),
+      sleep: (name, until) => call('sleep', 'wait', name, () => waits.sleep(name, until)),
+      waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
+      stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
+      waitForBatch: (name, options) => call('waitForBatch', 'wait', name, () => waits.forBatch(name, options)),
+      transactional: work => this.#complete(transactional, work),
+    };
+  }
+
+  #complete<T>(transactional: Transactional, work: (em: unknown) => Promise<T>): Promise<T> {
+    const checkedWork = async (em: unknown) => {
+      const value = await work(em);
+      this.#sequence.throwIfFailed();
+      return value;
+    };
+
+    return this.#sequence.complete(() => transactional(checkedWork));
+  }
+
+  #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
+    return this.#sequence.call<never>(call, async () => {
+      checkedStepName('name', call.name);
+      // A transaction may hold the only connection, and a step needs one of its own.
+      this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
+      const step = await run();
+
+      return step instanceof Suspension ? step : (this.#valueOf(step) as never);
+    });
+  }
+
+  #valueOf({ name, kind, value }: Checkpoint): unknown {
+    if (kind !== 'signal') {
+      return storedValue(value);
+    }
+
+    const schema = this.#definition.signals[listedName(name)];
+    try {
+      return value === null ? null : { value: parsePayload(value, schema === true ? undefined : schema) };
+    } catch (error) {
+      const why = (error as Error).message.replace('The stored payload', 'Its stored value').replace(/\.$/, '');
+      throw new StepError(
+        name,
+        `The signal "${name}" can't be read. ${why}. Keep its schema compatible with sent values.`,
+      );
+    }
+  }
+}

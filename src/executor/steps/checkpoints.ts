@@ -1,0 +1,129 @@
+import type { StepStore } from '../../core/contracts/step-store.ts';
+import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import type { Checkpoint, StepKind } from '../../core/job/steps/step.ts';
+import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
+import type { RetryBudget } from './retry-budget.ts';
+import { otherKindError, type StepHistory } from './step-history.ts';
+import type { SteppedAttempt, StepParts } from './step-parts.ts';
+
+type CheckpointParts = Pick<StepParts, 'store' | 'clock' | 'events' | 'logger'>;
+
+/** Reads and writes the steps of one attempt, and counts its progress. */
+export class Checkpoints {
+  readonly #run: SteppedAttempt;
+  readonly #history: StepHistory;
+  readonly #budget: RetryBudget;
+  readonly #parts: CheckpointParts;
+
+  constructor(run: SteppedAttempt, history: StepHistory, budget: RetryBudget, parts: CheckpointParts) {
+    this.#run = run;
+    this.#history = history;
+    this.#budget = budget;
+    this.#parts = parts;
+  }
+
+  async load(): Promise<void> {
+    const stored = await this.persistently(steps => steps.history(this.#run.ref));
+    this.#history.load(stored);
+    this.#budget.load(stored);
+  }
+
+  async read(name: string): Promise<Checkpoint | undefined> {
+    const [step] = await this.persistently(steps => steps.history(this.#run.ref, name));
+    return step;
+  }
+
+  /** Writes a step outside a transaction. @returns false if the store refused it */
+  async write(step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+    this.#history.reserve(step);
+    if (!(await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from)))) {
+      return false;
+    }
+
+    if (step.state === 'done') {
+      await this.persistently(steps => this.#renew(steps));
+      this.progressed(step);
+    }
+    return true;
+  }
+
+  /** Writes a step in its transaction. Call `progressed` after the commit. @returns false if the store refused it */
+  async writeIn(steps: StepStore, step: Checkpoint): Promise<boolean> {
+    this.#history.reserve(step);
+    const isWritten = await steps.checkpoint(this.#run.ref, step, 'open');
+    if (isWritten) {
+      await this.#renew(steps);
+    }
+
+    return isWritten;
+  }
+
+  progressed({ name, kind, state }: Checkpoint): void {
+    const { clock, events } = this.#parts;
+    const now = clock.now();
+    this.#budget.renewed(now);
+    this.#run.stepped(now);
+
+    if (state === 'done' && events.isHeard) {
+      events.emit({ event: 'step_done', ...eventAttempt(this.#run.attempt), step: name, kind });
+    }
+  }
+
+  /** Returns the error that says why the store refused a step. Call it outside the step's transaction. */
+  async refusalOf({ name, kind }: Checkpoint): Promise<Error> {
+    const [status] = await this.persistently(() => this.#parts.store.status([this.#run.ref]));
+    if (status === 'cancel_requested') {
+      return this.#run.abort('cancelled');
+    }
+    if (status !== 'active') {
+      return this.#lose();
+    }
+
+    const stored = await this.read(name);
+    return stored !== undefined && stored.kind !== kind
+      ? otherKindError(name, stored.kind, kind)
+      : new StepError(name, `The stored step "${name}" changed during this attempt. The next attempt reads it again.`);
+  }
+
+  /** Retries for as long as the attempt may run, because a step is repeated if its value isn't stored. */
+  async persistently<T>(call: (steps: StepStore) => Promise<T>): Promise<T> {
+    const { store, logger } = this.#parts;
+    let hasFailed = false;
+
+    return retryUntilAborted(async () => {
+      if (this.#run.isOver || this.#run.wasAborted('lost')) {
+        throw this.#run.lose();
+      }
+
+      try {
+        return await call(store.steps);
+      } catch (error) {
+        if (!hasFailed) {
+          hasFailed = true;
+          const fields = { event: 'checkpoint_failed', ...attemptFields(this.#run.attempt), error };
+          logger.error(fields, "could not read or store a job's steps; retrying");
+        }
+        throw error;
+      }
+    }, this.#run.signal);
+  }
+
+  async #renew(steps: StepStore): Promise<void> {
+    if (this.#budget.needsRenewal) {
+      await steps.renew(this.#run.ref, this.#budget.retryUntilAfter(this.#parts.clock.now()));
+    }
+  }
+
+  #lose(): Error {
+    if (!this.#run.isOver && !this.#run.wasAborted('lost')) {
+      this.#parts.events.emit({ event: 'attempt_lost', ...eventAttempt(this.#run.attempt) });
+    }
+    return this.#run.lose();
+  }
+}
+
+/** A step that has begun and has no value yet. */
+export function openStep(name: string, kind: StepKind): Checkpoint {
+  return { name, kind, state: 'open', value: null, deadline: null, total: 0, batchId: null };
+}

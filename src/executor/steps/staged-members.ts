@@ -1,0 +1,130 @@
+import { randomUUID } from 'node:crypto';
+import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
+import type { AttemptRef } from '../../core/contracts/attempt.ts';
+import type { StepStore } from '../../core/contracts/step-store.ts';
+import { isMergeable } from '../../core/job/dedupe.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { maxBatchMembers, type Checkpoint } from '../../core/job/steps/step.ts';
+import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
+import { openStep } from './checkpoints.ts';
+import type { StepHistory } from './step-history.ts';
+import type { StepParts } from './step-parts.ts';
+
+interface Staged {
+  readonly batch: Checkpoint;
+  readonly ids: Set<string>;
+}
+
+/** The jobs that `job.stageBatch()` stages in the transaction of one step or page. */
+export class StagedMembers {
+  readonly #owner: AttemptRef;
+  readonly #em: unknown;
+  readonly #history: StepHistory;
+  readonly #parts: Pick<StepParts, 'stage' | 'environment'>;
+  readonly #byName = new Map<string, Staged>();
+  readonly #calls: Array<Promise<unknown>> = [];
+
+  constructor(owner: AttemptRef, em: unknown, history: StepHistory, parts: Pick<StepParts, 'stage' | 'environment'>) {
+    this.#owner = owner;
+    this.#em = em;
+    this.#history = history;
+    this.#parts = parts;
+  }
+
+  /** @throws before any SQL, the errors documented on `StepMethods.stageBatch` */
+  async stage(em: unknown, name: string, given: readonly Submission[]): Promise<string[]> {
+    // A savepoint could roll back the jobs, and leave the batch with members that don't exist.
+    if (!this.#parts.environment.resolvesTo(em, this.#em)) {
+      throw outsideStepError(name);
+    }
+
+    const staged = this.#byName.get(name) ?? { batch: this.#openBatch(name), ids: new Set() };
+    this.#byName.set(name, staged);
+    const results = await this.#parts.stage(em, checkedMembers(name, given, this.#owner.scope));
+    const ids = results.map(({ job }) => job.id);
+    ids.forEach(id => staged.ids.add(id));
+
+    return ids;
+  }
+
+  track(call: Promise<unknown>): void {
+    this.#calls.push(call);
+  }
+
+  /** Waits for the tracked calls, which the step may not have awaited. @throws the error of one that failed */
+  async staged(): Promise<void> {
+    await Promise.all(this.#calls);
+  }
+
+  /** Adds the jobs to their batches. @returns the batches to write */
+  async add({ batches }: StepStore): Promise<Checkpoint[]> {
+    const changed: Checkpoint[] = [];
+    for (const { batch, ids } of this.#byName.values()) {
+      const added = ids.size === 0 ? 0 : await batches.addMembers(this.#owner.scope, batch.batchId!, [...ids]);
+      checkSize(batch.name, batch.total + added);
+      changed.push({ ...batch, total: batch.total + added });
+    }
+
+    return changed;
+  }
+
+  #openBatch(name: string): Checkpoint {
+    const stored = this.#history.stepOf(name, 'batch');
+    if (stored !== undefined && (stored.state === 'done' || stored.deadline !== null)) {
+      throw new StepError(
+        name,
+        `The wait for the batch "${name}" has begun, so it takes no more members. Stage them before ` +
+          '`job.waitForBatch()`, or in another batch.',
+      );
+    }
+
+    return stored ?? newBatch(name);
+  }
+}
+
+export function newBatch(name: string): Checkpoint {
+  return { ...openStep(name, 'batch'), batchId: `batch ${randomUUID()}` };
+}
+
+export function outsideStepError(name: string): StepError {
+  return new StepError(
+    name,
+    `The members of "${name}" must be staged in the transaction of a step. Call \`job.stageBatch(em, …)\` in the ` +
+      'callback of `job.transactionalStep()` or `job.iterate()`, with its EntityManager and outside nested transactions.',
+  );
+}
+
+function checkedMembers(name: string, given: readonly Submission[], scope: string): Submission[] {
+  if (!Array.isArray(given)) {
+    throw new InvalidOptionError('submissions', 'be an array of submissions', given);
+  }
+
+  checkSize(name, given.length);
+  return Array.from(given, each => checkedMember(checkedSubmission(each), scope));
+}
+
+/** The owner counts the stored jobs of its scope, so a member must not be deleted when it ends or is merged. */
+function checkedMember(member: Submission, scope: string): Submission {
+  if (member.scope !== scope) {
+    throw new InvalidSubmissionError('scope', "be that of the batch's owner: pass `{ scope: job.scope }`", {
+      got: member.scope,
+    });
+  }
+  if (member.keep === 'nothing') {
+    throw new InvalidSubmissionError('keep', "be 'everything' or 'job' for a member of a batch", { got: member.keep });
+  }
+  if (isMergeable(member)) {
+    throw new InvalidSubmissionError('dedupe', 'not merge or replace a member of a batch. Use an `id` or `uniqueKey`');
+  }
+
+  return member;
+}
+
+function checkSize(name: string, members: number): void {
+  if (members > maxBatchMembers) {
+    throw new PermanentError(
+      `The batch "${name}" exceeds the limit of 100,000 members. Use several batches, or let each member handle more items.`,
+    );
+  }
+}

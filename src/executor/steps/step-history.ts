@@ -1,0 +1,123 @@
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { byteLength } from '../../core/basics/text.ts';
+import type { WithSteps } from '../../core/job/steps/step-definition.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { listedName, maxSteps, maxStepValueBytes, type Checkpoint, type StepKind } from '../../core/job/steps/step.ts';
+
+const limitAdvice = 'Use `job.iterate()` or a batch for many items, or continue in a follow-up job.';
+
+/** The steps of a job as one attempt knows them. Checks their names, kinds and limits. */
+export class StepHistory {
+  readonly #definition: WithSteps;
+  readonly #stored = new Map<string, Checkpoint>();
+  /** The steps that are stored or have begun, except unread signals. */
+  readonly #kinds = new Map<string, StepKind>();
+  readonly #called = new Set<string>();
+  readonly #bytesByName = new Map<string, number>();
+  #bytes = 0;
+
+  constructor(definition: WithSteps) {
+    this.#definition = definition;
+  }
+
+  load(steps: readonly Checkpoint[]): void {
+    for (const step of steps) {
+      this.record(step);
+      if (step.state !== 'sent') {
+        this.#kinds.set(step.name, step.kind);
+        this.#count(step);
+      }
+    }
+  }
+
+  record(step: Checkpoint): void {
+    this.#stored.set(step.name, step);
+  }
+
+  /** @throws StepError if a stored step isn't listed: it may have been renamed, and would run again */
+  refuseUnlisted(): void {
+    const name = [...this.#kinds.keys()].find(each => !this.#listsStep(each) && !this.#listsSignal(each));
+    if (name !== undefined) {
+      throw new StepError(
+        name,
+        `The job has the stored step "${name}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
+          '`steps` while such jobs exist, or give the changed definition a new `version`.',
+      );
+    }
+  }
+
+  /** Takes a name for one call, and returns its stored step. @throws the errors of `stepOf` */
+  begin(name: string, kind: StepKind): Checkpoint | undefined {
+    const stored = this.stepOf(name, kind);
+    if (this.#called.has(name)) {
+      throw new StepError(
+        name,
+        `The step "${name}" was used twice in one attempt. In a loop, add a suffix: \`${listedName(name)}:\${id}\`.`,
+      );
+    }
+
+    this.#called.add(name);
+    return stored;
+  }
+
+  /** @throws InvalidOptionError, StepError if this kind can't have the name; PermanentError for one step too many */
+  stepOf(name: string, kind: StepKind): Checkpoint | undefined {
+    this.#checkName(name, kind);
+    const stored = this.#stored.get(name);
+    const known = this.#kinds.get(name) ?? stored?.kind ?? kind;
+    if (known !== kind) {
+      throw otherKindError(name, known, kind);
+    }
+    if (!this.#kinds.has(name) && this.#kinds.size >= maxSteps) {
+      throw new PermanentError(`The step "${name}" exceeds the limit of 1,000 steps per job. ${limitAdvice}`);
+    }
+
+    this.#kinds.set(name, kind);
+    return stored;
+  }
+
+  /** Call before a step is written. @throws PermanentError if the job's values would be too large */
+  reserve(step: Checkpoint): void {
+    this.#count(step);
+    if (this.#bytes > maxStepValueBytes) {
+      throw new PermanentError(
+        `The value of the step "${step.name}" exceeds the limit of 8,000,000 bytes for all steps of a job. Store large ` +
+          `data elsewhere, and return its id. ${limitAdvice}`,
+      );
+    }
+  }
+
+  #count({ name, value }: Checkpoint): void {
+    const bytes = byteLength(value ?? '');
+    this.#bytes += bytes - (this.#bytesByName.get(name) ?? 0);
+    this.#bytesByName.set(name, bytes);
+  }
+
+  #checkName(name: string, kind: StepKind): void {
+    if (kind === 'signal' && !this.#listsSignal(name)) {
+      throw new InvalidOptionError('name', "be declared in the definition's `signals`", name);
+    }
+    if (kind !== 'signal' && !this.#listsStep(name)) {
+      throw new StepError(
+        name,
+        `The step "${name}" isn't listed. Add "${listedName(name)}" to the definition's \`steps\`.`,
+      );
+    }
+  }
+
+  #listsStep(name: string): boolean {
+    return this.#definition.steps.includes(listedName(name));
+  }
+
+  #listsSignal(name: string): boolean {
+    return Object.hasOwn(this.#definition.signals, listedName(name));
+  }
+}
+
+export function otherKindError(name: string, stored: StepKind, wanted: StepKind): StepError {
+  return new StepError(
+    name,
+    `The step "${name}" is a ${stored} in this job, and can't be used as a ${wanted}. Give the ${wanted} a new name.`,
+  );
+}

@@ -1,0 +1,39 @@
+import type { AbortWhy } from '../../core/attempts/abort-reason.ts';
+import type { Clock } from '../../core/basics/clock.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
+import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { Stage, StepEnvironment } from '../../core/contracts/step-environment.ts';
+import type { StoresSteps } from '../../core/contracts/step-store.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import type { JobsTelemetry } from '../../core/telemetry/telemetry.ts';
+
+/** What the steps of all attempts of an executor share. */
+export interface StepParts {
+  readonly store: Pick<JobStore, 'status'> & StoresSteps;
+  readonly environment: ExecutorEnvironment<unknown> & StepEnvironment<unknown>;
+  readonly stage: Stage;
+  readonly clock: Clock;
+  readonly events: Pick<EventStream, 'emit' | 'isHeard'>;
+  readonly logger: Logger;
+  readonly telemetry?: JobsTelemetry | undefined;
+  /** Aborted when the executor begins to stop. */
+  readonly stopping?: AbortSignal | undefined;
+}
+
+/** The members of `RunningAttempt` that steps use. */
+export interface SteppedAttempt {
+  readonly attempt: Attempt;
+  readonly ref: AttemptRef;
+  readonly signal: AbortSignal;
+  readonly isOver: boolean;
+  readonly isCompleting: boolean;
+  readonly isAbandoned: boolean;
+  wasAborted(why: AbortWhy): boolean;
+  abort(why: AbortWhy): Error;
+  lose(): Error;
+  beginTransaction(): AbortSignal;
+  stepped(now: Micros): void;
+}

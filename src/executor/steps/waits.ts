@@ -1,0 +1,147 @@
+import type { WaitOptions } from '../../core/attempts/step-methods.ts';
+import { delayInMs, type Duration } from '../../core/basics/duration.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { instantOf, latestInstant, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { Checkpoint } from '../../core/job/steps/step.ts';
+import { openStep } from './checkpoints.ts';
+import { newBatch } from './staged-members.ts';
+import { Suspension } from './step-sequence.ts';
+import type { AttemptParts } from './step-transactions.ts';
+
+type Wait = Checkpoint & { readonly deadline: Micros };
+
+/** Implements `job.sleep()`, `job.waitForSignal()` and `job.waitForBatch()`. */
+export class Waits {
+  readonly #parts: AttemptParts;
+
+  constructor(parts: AttemptParts) {
+    this.#parts = parts;
+  }
+
+  async sleep(name: string, until: Duration | Date): Promise<Checkpoint | Suspension> {
+    const deadline = until instanceof Date ? checkedInstant(until) : this.#after(delayInMs(until, 'until'));
+    const stored = this.#parts.history.begin(name, 'sleep');
+    if (stored?.state === 'done') {
+      return stored;
+    }
+
+    const wait = this.#begin(stored ?? openStep(name, 'sleep'), deadline);
+    if (this.#hasPassed(wait)) {
+      return this.#write({ ...wait, state: 'done' });
+    }
+    if (stored === undefined) {
+      await this.#write(wait);
+    }
+    return new Suspension(wait.deadline);
+  }
+
+  async forSignal(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
+    const { history, checkpoints } = this.#parts;
+    const deadline = this.#after(timeoutMsOf(options));
+    const stored = history.begin(name, 'signal');
+    if (stored?.state === 'done') {
+      return stored;
+    }
+
+    const wait = this.#begin(stored ?? openStep(name, 'signal'), deadline);
+    if (stored?.state === 'sent') {
+      return this.#write({ ...stored, state: 'done' }, 'sent');
+    }
+    // The timeout and the sender compete for the row, so both agree on which came first.
+    if (this.#hasPassed(wait)) {
+      const timedOut = { ...wait, state: 'done' } as const;
+      return (await checkpoints.write(timedOut)) ? timedOut : this.#receive(wait);
+    }
+    if (stored === undefined && !(await checkpoints.write(wait))) {
+      return this.#receive(wait);
+    }
+
+    return this.#suspend(wait, async () => (await checkpoints.read(name))?.state === 'sent');
+  }
+
+  async forBatch(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
+    const { history, checkpoints, run } = this.#parts;
+    const { scope } = run.ref;
+    const deadline = this.#after(timeoutMsOf(options));
+    const stored = history.begin(name, 'batch');
+    if (stored?.state === 'done') {
+      return stored;
+    }
+
+    const wait = this.#begin({ ...(stored ?? newBatch(name)), value: null }, deadline);
+    const counts = await checkpoints.persistently(({ batches }) => batches.count(scope, wait));
+    if (counts.pending === 0 || this.#hasPassed(wait)) {
+      return this.#write({ ...wait, state: 'done', value: JSON.stringify(counts) });
+    }
+
+    // Even if it is open already: a retried member may be one that the store's search for pending members has passed.
+    await this.#write(wait);
+    return this.#suspend(wait, async () => {
+      return !(await checkpoints.persistently(({ batches }) => batches.hasPendingMember(scope, wait.batchId!)));
+    });
+  }
+
+  /** The first call fixes the deadline. */
+  #begin(step: Checkpoint, deadline: Micros): Wait {
+    this.#parts.sequence.throwIfAborted();
+    return { ...step, deadline: step.deadline ?? deadline };
+  }
+
+  /**
+   * A wake-up advances the job's due time. One that comes after `arm` stays, because the snooze keeps the stored time.
+   * `arm` overwrites an earlier one, so the second look must follow it.
+   */
+  async #suspend({ deadline }: Wait, hasEnded: () => Promise<boolean>): Promise<Suspension> {
+    const { checkpoints, run, clock } = this.#parts;
+    await checkpoints.persistently(steps => steps.arm(run.ref, deadline));
+
+    return (await hasEnded()) ? new Suspension(clock.now()) : new Suspension(deadline, true);
+  }
+
+  /** Reads the signal that has kept the wait from being written. */
+  async #receive(wait: Wait): Promise<Checkpoint> {
+    const { checkpoints } = this.#parts;
+    const stored = await checkpoints.read(wait.name);
+    if (stored?.state !== 'sent') {
+      throw await checkpoints.refusalOf(wait);
+    }
+
+    return this.#write({ ...stored, state: 'done' }, 'sent');
+  }
+
+  async #write(step: Checkpoint, from?: 'sent'): Promise<Checkpoint> {
+    const { checkpoints, history } = this.#parts;
+    if (!(await checkpoints.write(step, from))) {
+      throw await checkpoints.refusalOf(step);
+    }
+
+    history.record(step);
+    return step;
+  }
+
+  #after(ms: number): Micros {
+    return Math.min(this.#parts.clock.now() + microsOfMs(ms), latestInstant);
+  }
+
+  #hasPassed({ deadline }: Wait): boolean {
+    return this.#parts.clock.now() >= deadline;
+  }
+}
+
+function checkedInstant(until: Date): Micros {
+  const instant = instantOf(until);
+  if (instant === null) {
+    throw new InvalidOptionError('until', 'be a duration, or a valid Date from 1970 to 2255', until);
+  }
+
+  return instant;
+}
+
+function timeoutMsOf(options: WaitOptions | undefined): number {
+  if (options?.timeout === undefined) {
+    throw new InvalidOptionError('timeout', "be given, because every wait has a limit: `{ timeout: '1d' }`", undefined);
+  }
+
+  return delayInMs(checkKnown(options, ['timeout']).timeout, 'timeout');
+}

@@ -1,0 +1,97 @@
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { listedName, type Checkpoint } from '../../core/job/steps/step.ts';
+import { storedValue } from '../../core/attempts/once-options.ts';
+import { openStep } from './checkpoints.ts';
+import { Suspension } from './step-sequence.ts';
+import type { AttemptParts, StepTransactions } from './step-transactions.ts';
+import { cursorText, stepValueText } from './step-values.ts';
+
+type Page = (em: unknown, cursor: never) => unknown;
+
+/** Implements the steps that run a callback: `job.step()`, `job.transactionalStep()` and `job.iterate()`. */
+export class WorkSteps {
+  readonly #parts: AttemptParts;
+  readonly #transactions: StepTransactions;
+
+  constructor(parts: AttemptParts, transactions: StepTransactions) {
+    this.#parts = parts;
+    this.#transactions = transactions;
+  }
+
+  async step(name: string, work: () => unknown): Promise<Checkpoint | Suspension> {
+    const { history, sequence, checkpoints } = this.#parts;
+    checkCallback('work', work);
+    const stored = history.begin(name, 'step');
+    const run = async () => {
+      const step = doneStep(name, await work());
+      if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+      return step;
+    };
+
+    return stored ?? (await sequence.beforeWork()) ?? this.#traced(name, run);
+  }
+
+  async transactionalStep(name: string, work: (em: unknown) => unknown): Promise<Checkpoint | Suspension> {
+    checkCallback('work', work);
+    const stored = this.#parts.history.begin(name, 'step');
+    const run = () => this.#transactions.commit('shared', async em => doneStep(name, await work(em)));
+
+    return stored ?? this.#transactions.inTurn(() => this.#traced(name, run));
+  }
+
+  async iterate(name: string, first: unknown, page: Page): Promise<Checkpoint | Suspension> {
+    const { history, sequence } = this.#parts;
+    checkCallback('page', page);
+    const from = history.begin(name, 'cursor') ?? { ...openStep(name, 'cursor'), value: cursorText(name, first) };
+    if (from.state === 'done') {
+      return from;
+    }
+
+    return (await sequence.beforeWork()) ?? this.#traced(name, () => this.#pages(from, page));
+  }
+
+  async #pages(from: Checkpoint, page: Page): Promise<Checkpoint | Suspension> {
+    let step: Checkpoint | Suspension = from;
+    while (!(step instanceof Suspension) && step.state !== 'done') {
+      const last: Checkpoint = step;
+      const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never));
+      step = await this.#transactions.inTurn(() => this.#transactions.commit('clean', work));
+    }
+
+    return step;
+  }
+
+  #traced<T>(name: string, run: () => Promise<T>): Promise<T> {
+    return this.#parts.telemetry?.step?.(listedName(name), run) ?? run();
+  }
+}
+
+function doneStep(name: string, value: unknown): Checkpoint {
+  return { ...openStep(name, 'step'), state: 'done', value: stepValueText(name, value) };
+}
+
+function afterPage(last: Checkpoint, next: unknown): Checkpoint {
+  const { name } = last;
+  const total = last.total + 1;
+  if (next === undefined || next === null) {
+    return { ...last, state: 'done', total };
+  }
+
+  const value = cursorText(name, next);
+  if (value === last.value) {
+    throw new StepError(
+      name,
+      `A page of "${name}" returned the cursor that it received, so it would repeat forever. Return the next cursor, or ` +
+        'undefined after the last page.',
+    );
+  }
+
+  return { ...last, value, total };
+}
+
+function checkCallback(option: string, callback: unknown): void {
+  if (typeof callback !== 'function') {
+    throw new InvalidOptionError(option, 'be a function', callback);
+  }
+}
