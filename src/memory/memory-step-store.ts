@@ -2,7 +2,7 @@ import type { CreationClock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { Micros } from '../core/basics/time.ts';
 import type { AttemptRef } from '../core/contracts/attempt.ts';
-import type { BatchStore, Signal, StepStore } from '../core/contracts/step-store.ts';
+import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../core/contracts/step-store.ts';
 import { batchCountsOf, signalRefusal } from '../core/job/steps/step-rules.ts';
 import {
   maxUnreadSignals,
@@ -43,19 +43,21 @@ export class MemoryStepStore implements StepStore {
     return name === undefined ? steps.of(key) : [steps.get(key, name) ?? []].flat();
   }
 
-  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
     const job = this.#ownedBy(attempt);
     const stored = this.#database.steps.get(attempt, step.name);
     if (job === undefined || (this.#isInHandlerTransaction && job.cancelRequestedAt !== null)) {
       return false;
     }
+
+    const written = job.cancelRequestedAt === null || 'cancel_requested';
     if (stored !== undefined && stored.state !== from) {
       const isRepeated = stored.kind === step.kind && stored.state === step.state && stored.value === step.value;
-      return isRepeated && !this.#isInHandlerTransaction;
+      return isRepeated && !this.#isInHandlerTransaction && written;
     }
 
     this.#database.atomically(() => this.#put(job, step));
-    return true;
+    return written;
   }
 
   async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {

@@ -24,6 +24,7 @@ import { ProblemReader } from './problem-reader.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
 import { measureSending, rejectionsIn } from './sending.ts';
 import { withSpan } from './spans.ts';
+import { inStepSpan } from './steps.ts';
 import { currentTrace, linksTo, untraced } from './trace-context.ts';
 
 /** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
@@ -126,6 +127,10 @@ export class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly handle = (job: MiddlewareJob<unknown>, next: () => Promise<HandlerResult>): Promise<HandlerResult> => {
     return this.#attempts.handle(job, next);
   };
+
+  step<T>(name: string, next: () => Promise<T>): Promise<T> {
+    return inStepSpan(name, next);
+  }
 
   /**
    * Wraps the publishing of a batch of outbox messages. Tracing is suppressed inside the transport, because the

@@ -26,7 +26,7 @@ export interface SpanError {
   readonly summary: string | undefined;
 }
 
-/** Starts a span. If the SDK throws, returns a non-recording span. */
+/** Starts the span of a messaging operation. */
 export function beginSpan(
   { name, type, destination, attributes: extraAttributes, ...options }: Operation,
   parent: Context,
@@ -40,8 +40,13 @@ export function beginSpan(
   };
   const title = destination === undefined ? name : `${name} ${destination}`;
 
+  return startSpan(title, { ...options, attributes: all }, parent);
+}
+
+/** If the SDK throws, returns a non-recording span. */
+export function startSpan(title: string, options: SpanOptions, parent: Context): Span {
   return (
-    guardSdkCall(() => trace.getTracer('mikro-orm-jobs').startSpan(title, { ...options, attributes: all }, parent)) ??
+    guardSdkCall(() => trace.getTracer('mikro-orm-jobs').startSpan(title, options, parent)) ??
     trace.wrapSpanContext(INVALID_SPAN_CONTEXT)
   );
 }

@@ -18,6 +18,7 @@ type Outcome<T> = { readonly threw: false; readonly value: T } | { readonly thre
  * its own: after a failed statement PostgreSQL refuses all others, but only until that savepoint is rolled back.
  */
 export class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em>, StepEnvironment<Em> {
+  readonly isInTransaction = true;
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore & StoresSteps;
   readonly #context: readonly EntityManager[];

@@ -4,6 +4,8 @@ import type { StoresSteps } from './step-store.ts';
 
 /** What the built-in environments add to `ExecutorEnvironment` for handlers with steps. */
 export interface StepEnvironment<Em> {
+  /** Whether handlers run inside a test's transaction, where a failed statement can't be repeated. @default false */
+  readonly isInTransaction?: boolean;
   /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */

@@ -14,9 +14,10 @@ export interface StepStore {
    * Outside one it can be repeated after an error: a stored step with the same kind, state and value counts as written.
    *
    * @param from defaults to `open`
-   * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state
+   * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state.
+   *   `cancel_requested` if the step was written although the job has a cancel request
    */
-  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: 'open' | 'sent'): Promise<boolean>;
+  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: 'open' | 'sent'): Promise<CheckpointAnswer>;
 
   /** Makes this attempt the first of the job's `maxAttempts`, and resets its backoff. Fenced by the token. */
   renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void>;
@@ -32,6 +33,8 @@ export interface StepStore {
 
   readonly batches: BatchStore;
 }
+
+export type CheckpointAnswer = boolean | 'cancel_requested';
 
 export interface Signal {
   /** The name of the job's definition. Its version is ignored, so that senders needn't know it. */

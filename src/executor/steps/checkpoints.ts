@@ -7,7 +7,7 @@ import type { RetryBudget } from './retry-budget.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 
-type CheckpointParts = Pick<StepParts, 'store' | 'clock' | 'events' | 'logger'>;
+type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'events' | 'logger'>;
 
 /** Reads and writes the steps of one attempt, and counts its progress. */
 export class Checkpoints {
@@ -37,10 +37,15 @@ export class Checkpoints {
   /** Writes a step outside a transaction. @returns false if the store refused it */
   async write(step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
     this.#history.reserve(step);
-    if (!(await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from)))) {
+    const answer = await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from));
+    if (answer === false) {
       return false;
     }
 
+    // The notification of the cancel may come too late to keep the next step from beginning.
+    if (answer === 'cancel_requested') {
+      this.#run.abort('cancelled');
+    }
     if (step.state === 'done') {
       await this.persistently(steps => this.#renew(steps));
       this.progressed(step);
@@ -51,7 +56,7 @@ export class Checkpoints {
   /** Writes a step in its transaction. Call `progressed` after the commit. @returns false if the store refused it */
   async writeIn(steps: StepStore, step: Checkpoint): Promise<boolean> {
     this.#history.reserve(step);
-    const isWritten = await steps.checkpoint(this.#run.ref, step, 'open');
+    const isWritten = (await steps.checkpoint(this.#run.ref, step, 'open')) !== false;
     if (isWritten) {
       await this.#renew(steps);
     }
@@ -88,9 +93,12 @@ export class Checkpoints {
 
   /** Retries for as long as the attempt may run, because a step is repeated if its value isn't stored. */
   async persistently<T>(call: (steps: StepStore) => Promise<T>): Promise<T> {
-    const { store, logger } = this.#parts;
-    let hasFailed = false;
+    const { store, environment, logger } = this.#parts;
+    if (environment.isInTransaction) {
+      return call(store.steps);
+    }
 
+    let hasFailed = false;
     return retryUntilAborted(async () => {
       if (this.#run.isOver || this.#run.wasAborted('lost')) {
         throw this.#run.lose();

@@ -16,7 +16,7 @@ export interface CheckpointWrite {
 }
 
 /**
- * Inserts or updates a step, if the attempt owns the job. Returns a row if it did.
+ * Inserts or updates a step, if the attempt owns the job. Returns the job's cancel request if it did.
  *
  * Without `rowLock`, the job could be recovered between this statement and its commit, and the next attempt would run
  * the step again. Only a checkpoint without other writes may find itself already stored: it is repeated when the
@@ -44,6 +44,8 @@ export function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw)
     set state = excluded.state, value = excluded.value, deadline = excluded.deadline, total = excluded.total,
         batch_id = excluded.batch_id, updated_at = excluded.updated_at
     where s.state = ${from} ${isInTransaction ? sql`` : sql`or (${isRepeated})`}
-    returning name
+    returning (
+      select cancel_requested_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
+    ) as cancel_requested_at
   `);
 }

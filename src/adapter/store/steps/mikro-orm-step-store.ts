@@ -1,7 +1,7 @@
 import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { AttemptRef } from '../../../core/contracts/attempt.ts';
-import type { BatchStore, Signal, StepStore } from '../../../core/contracts/step-store.ts';
+import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../../core/contracts/step-store.ts';
 import type { Checkpoint, SignalAnswer, StoredStep } from '../../../core/job/steps/step.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import { readSteps } from '../../sql/steps/read-steps.ts';
@@ -27,11 +27,12 @@ export class MikroOrmStepStore implements StepStore {
     return (await read(readSteps(tables, hashedKey(key), name))).map(toStoredStep);
   }
 
-  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
     const { session, dialect, creationClock } = this.#deps;
     const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
+    const [row] = await session.write(writeCheckpoint(session.tables, write, dialect.rowLock));
 
-    return (await session.write(writeCheckpoint(session.tables, write, dialect.rowLock))).length > 0;
+    return row !== undefined && (row.cancel_requested_at === null || 'cancel_requested');
   }
 
   async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {
