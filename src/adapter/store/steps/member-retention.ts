@@ -9,7 +9,7 @@ import type { StoreDeps } from '../store-deps.ts';
  */
 export async function unlessMember({ session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>): Promise<Statement> {
   const { read, tables } = session;
-  if (!(await dialect.hasTable(read, tables.step)) || (await read(anyBatch(tables))).length === 0) {
+  if (!(await dialect.hasTable(read, tables.step, 'select')) || (await read(anyBatch(tables))).length === 0) {
     return sql``;
   }
 

@@ -52,7 +52,7 @@ export class WaitingOwners {
   /** Makes up for wake-ups that were lost: after a crash, a lock timeout, or in a process of an older version. */
   async sweep(): Promise<void> {
     const { session, dialect, clock } = this.#deps;
-    if (!(await dialect.hasTable(session.read, session.tables.step))) {
+    if (!(await dialect.hasTable(session.read, session.tables.step, 'select'))) {
       return;
     }
 
