@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { addSteps as postgresqlSteps } from '../../migrations/0009-durable-steps/postgresql.ts';
+import { addSteps as sqliteSteps } from '../../migrations/0009-durable-steps/sqlite.ts';
 import { jobEntities } from '../../src/index.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
 import { dropOrm, forEachDriver } from '../support/orm.ts';
@@ -36,6 +38,16 @@ forEachDriver(driver => {
     } finally {
       await dropOrm(empty.orm);
     }
+  });
+
+  test('doctor reports the table of steps if its migration has not run', async () => {
+    await on.orm.em.fork().execute('drop table durable_job_step');
+
+    const { code, out } = await operator.types('doctor');
+    for (const sql of (driver === 'sqlite' ? sqliteSteps : postgresqlSteps)()) await on.orm.em.fork().execute(sql);
+
+    expect(code).toBe(1);
+    expect(out).toContain('The schema is out of date. Missing: table durable_job_step, index durable_job_step_batch.');
   });
 
   test('doctor reports a missing index and a missing column, and nothing else', async () => {

@@ -26,14 +26,16 @@ forEachDriver(driver => {
     });
     await orm.migrator.up();
     const jobs = new library.Jobs({ orm });
-    const sync = library.defineJob<object>()({ name: 'sync', limit: { concurrency: 1 } });
+    const sync = library.defineJob<object>()({ name: 'sync', limit: { concurrency: 1 }, signals: { go: true } });
     await jobs.submit(sync.create({}, { id: 'job-1' }));
 
+    await jobs.signal(sync, 'job-1', 'go');
     await jobs.limits.set('sync', { concurrency: 2 }, { actor: 'operator' });
     await jobs.executor({ handlers: [jobs.handler(sync, async () => {})] }).runUntilIdle();
 
     expect(await jobs.get('job-1')).toMatchObject({ state: 'succeeded' });
     expect(await jobs.limits.list()).toMatchObject([{ key: 'sync', override: { concurrency: 2 } }]);
+    expect(await jobs.steps('job-1')).toMatchObject([{ name: 'go', state: 'sent' }]);
     await dropOrm(orm);
   });
 });

@@ -114,6 +114,16 @@ forEachDriver(driver => {
     expect(await schemaDiff(orm)).toBe('');
   });
 
+  test('reverting the steps deletes the member lists of batches, and no other dependency', async () => {
+    orm = await hostWithList(driver);
+    await orm.migrator.up();
+    await orm.em.execute(`insert into durable_job_dependency values ('h', 'batch 1', 'a'), ('h', 'batch-1', 'a')`);
+
+    await orm.migrator.down({ to: 'Migration20261130000007_durable_limits' });
+
+    expect(await orm.em.execute('select job_id from durable_job_dependency')).toEqual([{ job_id: 'batch-1' }]);
+  });
+
   test("if the tables already exist, the migrations fail with the database's error and change nothing", async () => {
     orm = await hostWithList(driver);
     await orm.schema.execute(await orm.schema.getCreateSchemaSQL({ wrap: false }));
