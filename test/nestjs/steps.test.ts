@@ -1,0 +1,68 @@
+import { expect, test } from '@jest/globals';
+import type { EntityRepository } from '@mikro-orm/core';
+import { Inject } from '@nestjs/common';
+import { defineJob, InvalidOptionError, Jobs, type JobOf } from '../../src/index.ts';
+import { HandleJob, handlersOf } from '../../src/nestjs/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { decorate, openShop, Payment } from './shop.ts';
+
+const shop = openShop();
+const fulfil = defineJob<null, unknown>()({
+  name: 'order.fulfil',
+  result: true,
+  retry: false,
+  steps: ['book', 'pages'],
+  signals: { approved: true },
+});
+
+class Orders {
+  /** The payment after whose flush the step throws. */
+  failsAfter: string | null = null;
+  readonly #payments: EntityRepository<Payment>;
+
+  constructor(payments: EntityRepository<Payment>) {
+    this.#payments = payments;
+  }
+
+  async fulfil(job: JobOf<typeof fulfil>): Promise<unknown> {
+    await job.transactionalStep('book', () => this.#pay('book'));
+    await job.iterate('pages', 1, async (_, page) => (page > 2 ? null : (await this.#pay(`page ${page}`), page + 1)));
+
+    return job.waitForSignal('approved', { timeout: '1d' });
+  }
+
+  async #pay(id: string): Promise<void> {
+    await this.#payments.getEntityManager().persist(this.#payments.create({ id })).flush();
+    if (id === this.failsAfter) throw new Error('declined');
+  }
+}
+Inject('PaymentRepository')(Orders, undefined, 0);
+decorate(Orders, 'fulfil', HandleJob(fulfil));
+
+test('a decorated method has the step methods, and an injected repository uses the transaction of each step', async () => {
+  const repository = { provide: 'PaymentRepository', useValue: shop.orm.em.getRepository(Payment) };
+  const module = await shop.compile({ providers: [Orders, repository] });
+  const jobs = module.get(Jobs);
+  const { job } = await jobs.submit(fulfil.create(null));
+  const paymentsAfterRun = async (failsAfter: string | null) => {
+    module.get(Orders).failsAfter = failsAfter;
+    await jobs.retry(job.id);
+    await testJobs(jobs).drain({ handlers: handlersOf(module) });
+    return (await shop.orm.em.fork().find(Payment, {})).map(({ id }) => id).sort();
+  };
+
+  expect(await paymentsAfterRun('book')).toEqual([]);
+  expect(await paymentsAfterRun('page 2')).toEqual(['book', 'page 1']);
+  expect(await paymentsAfterRun(null)).toEqual(['book', 'page 1', 'page 2']);
+  await jobs.signal(fulfil, job.id, 'approved', 'ann');
+  await paymentsAfterRun(null);
+
+  expect(await jobs.get(fulfil, job.id)).toMatchObject({ state: 'succeeded', result: { value: 'ann' } });
+});
+
+test('`transactional` is refused for a job with steps', () => {
+  const decorator = () => HandleJob(fulfil, { transactional: true });
+
+  expect(decorator).toThrow(InvalidOptionError);
+  expect(decorator).toThrow('use `job.transactionalStep()`');
+});

@@ -1,0 +1,73 @@
+import { expect, test } from '@jest/globals';
+import { z } from 'zod';
+import { defineJob, InvalidOptionError, InvalidSubmissionError } from '../../src/index.ts';
+
+const define = (options: object) => defineJob<null>()({ name: 'order', ...options });
+
+test('a definition with either option has both fields, and any other has neither', () => {
+  const approved = z.string();
+
+  expect(defineJob({ name: 'a', schema: z.null(), steps: ['one'] })).toMatchObject({ steps: ['one'], signals: {} });
+  expect(define({ signals: { approved } })).toMatchObject({ steps: [], signals: { approved } });
+  expect(define({ steps: [], result: true })).toMatchObject({ steps: [], signals: {}, result: true });
+  expect(define({ steps: undefined, signals: undefined })).not.toHaveProperty('steps');
+  expect(define({})).not.toHaveProperty('signals');
+});
+
+test('later changes to the options have no effect', () => {
+  const steps = ['one'];
+  const signals: Record<string, true> = { go: true };
+  const definition = defineJob<null>()({ name: 'a', steps, signals });
+
+  steps.push('two');
+  signals.stop = true;
+
+  expect([definition.steps, definition.signals]).toEqual([['one'], { go: true }]);
+  expect([definition.steps, definition.signals].every(Object.isFrozen)).toBe(true);
+});
+
+test('a job with steps is requeued after an interruption, unless an option says otherwise', () => {
+  const holding = defineJob.withDefaults({ onInterrupt: 'hold' });
+
+  expect(define({ steps: ['one'] }).create(null).onInterrupt).toBe('requeue');
+  expect(define({ signals: { go: true } }).create(null).onInterrupt).toBe('requeue');
+  expect(define({}).create(null).onInterrupt).toBe('hold');
+  expect(define({ steps: ['one'], onInterrupt: 'hold' }).create(null).onInterrupt).toBe('hold');
+  expect(holding<null>()({ name: 'a', steps: ['one'] }).create(null).onInterrupt).toBe('hold');
+});
+
+test("a shared `keep` doesn't apply to a job with steps", () => {
+  const defineLean = defineJob.withDefaults({ keep: 'nothing' }).withDefaults({ queue: 'mail' });
+
+  expect(defineLean<null>()({ name: 'a', steps: [] }).create(null)).toMatchObject({ keep: 'everything', queue: 'mail' });
+  expect(defineLean<null>()({ name: 'a' }).create(null).keep).toBe('nothing');
+});
+
+test.each(['job', 'nothing'] as const)("a submission can't have `keep: '%s'`", keep => {
+  const create = () => define({ signals: { go: true } }).create(null, { keep });
+
+  expect(create).toThrow(InvalidSubmissionError);
+  expect(create).toThrow('`keep` must be omitted for a job with `steps` or `signals`');
+});
+
+test.each<[title: string, options: object, message: string]>([
+  ['a string for the steps', { steps: 'one' }, '`steps` must be an array of names'],
+  ['null for the steps', { steps: null }, '`steps` must be an array of names'],
+  ['an empty name', { steps: ['one', ''] }, '`steps[1]` must be 1 to 128 printable ASCII characters'],
+  ['a name with a space', { steps: ['charge card'] }, "without spaces, got 'charge card'"],
+  ['a long name', { steps: ['x'.repeat(129)] }, '`steps[0]` must be 1 to 128'],
+  ['a hole in the list', { steps: new Array(1) }, '`steps[0]` must be 1 to 128'],
+  ['a name with a suffix', { steps: ['charge:1'] }, 'add the suffix where you use it'],
+  ['a repeated name', { steps: ['one', 'one'] }, "list each name once, got 'one'"],
+  ['a list of signals', { signals: ['go'] }, '`signals` must be an object'],
+  ['a Map of signals', { signals: new Map([['go', true]]) }, '`signals` must be an object'],
+  ['one schema for all signals', { signals: z.object({ go: z.null() }) }, '`signals` must be an object'],
+  ['a signal with a suffix', { signals: { 'go:1': true } }, 'add the suffix where you use it'],
+  ['a signal without a schema', { signals: { go: false } }, '`signals.go` must be `true` or a Standard Schema'],
+  ['a signal with the name of a step', { steps: ['go'], signals: { go: true } }, "`steps` lists too, got 'go'"],
+  ['`keep`', { steps: ['one'], keep: 'job' }, '`keep` must be omitted for a job with `steps` or `signals`'],
+  ['a misspelt option', { step: ['one'] }, 'Did you mean `steps`?'],
+])('%s is refused', (_, options, message) => {
+  expect(() => define(options)).toThrow(InvalidOptionError);
+  expect(() => define(options)).toThrow(message);
+});
