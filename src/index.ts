@@ -12,7 +12,7 @@ export {
   type PayloadInput,
 } from './core/job/definition.ts';
 export type { WithSteps } from './core/job/steps/step-definition.ts';
-export type { StepMethods } from './core/attempts/step-methods.ts';
+export type { StepMethods, WaitOptions } from './core/attempts/step-methods.ts';
 export type { BatchCounts, SignalAnswer, StepKind, StepSnapshot, StepState } from './core/job/steps/step.ts';
 export { StepError } from './core/job/steps/step-error.ts';
 export { NoResultError } from './core/job/result.ts';

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { PermanentError } from '../../src/core/basics/handler-errors.ts';
+import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
+import { testJobs } from '../../src/testing/index.ts';
 import { StatementLog } from '../adapter/store/statement-log.ts';
 import { latch } from '../executor/support/latch.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
@@ -234,6 +235,15 @@ forEachDriver(driver => {
         await expect(jobs.executor({ handlers: [jobs.handler(limited, () => {})] }).start()).rejects.toThrow(
           /Grant it select, insert, update on "?durable_job_key/,
         );
+      });
+    });
+
+    test('whyWaiting() explains a snoozed job without access to the table of steps', () => {
+      return withRole('all on durable_job_step', async jobs => {
+        const { job } = await jobs.submit(work.create({}));
+        await testJobs(jobs).drain({ handlers: [jobs.handler(work, () => Promise.reject(new SnoozeError('1d')))] });
+
+        expect(await jobs.whyWaiting(job.id)).toMatchObject({ reason: 'due_later' });
       });
     });
 

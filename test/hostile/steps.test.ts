@@ -11,7 +11,8 @@ const suffixed = texts.filter(text => text.includes(':') && isName(`a:${text}`))
 const allNames = [...names, ...suffixed];
 const noNames = [...texts.filter(text => !isName(text)), ...noTexts.map(([, value]) => value)] as string[];
 /** Every string is in the value of one step, also as a key. */
-const valueOf = (index: number) => texts.filter((_, n) => n % allNames.length === index).map(text => ({ [text]: text }));
+const valueOf = (index: number) =>
+  texts.filter((_, n) => n % allNames.length === index).map(text => ({ [text]: text }));
 const expected = allNames.map((name, index) => [name, JSON.stringify(valueOf(index))]);
 
 const withSteps = defineJob<null>()({ name: 'steps', steps: names });

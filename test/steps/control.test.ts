@@ -86,7 +86,9 @@ forEachStore(kind => {
       expect(await jobs.scope('other').signal(review, 'a', 'poked')).toBe('not_found');
       expect(await jobs.signal(defineJob<null>()({ name: 'other', signals }), 'a', 'poked')).toBe('not_found');
       expect(sentEvents()).toEqual([]);
-      expect(await jobs.signal(defineJob<null>()({ name: 'review', version: '2', signals }), 'a', 'poked')).toBe('sent');
+      expect(await jobs.signal(defineJob<null>()({ name: 'review', version: '2', signals }), 'a', 'poked')).toBe(
+        'sent',
+      );
       expect(await jobs.scope('other').steps('a')).toEqual([]);
     });
 
@@ -164,8 +166,21 @@ forEachStore(kind => {
         { ...done, name: 'charge:1', kind: 'step' },
         { ...done, name: 'pages', kind: 'cursor', total: expect.any(Number) },
       ]);
-      expect(steps).toContainEqual({ name: 'labels', kind: 'batch', state: 'open', counts, deadline: inADay(), total: 1, ...times });
-      expect(Object.fromEntries(values)).toEqual({ 'charge:1': '{"cents":5}', pages: '2', book: '["label"]', labels: null });
+      expect(steps).toContainEqual({
+        name: 'labels',
+        kind: 'batch',
+        state: 'open',
+        counts,
+        deadline: inADay(),
+        total: 1,
+        ...times,
+      });
+      expect(Object.fromEntries(values)).toEqual({
+        'charge:1': '{"cents":5}',
+        pages: '2',
+        book: '["label"]',
+        labels: null,
+      });
     });
 
     test('is empty for a job without steps or a missing one, and checks its options', async () => {
@@ -204,18 +219,31 @@ forEachStore(kind => {
         await drain(run);
       }
 
-      expect(await jobs.get('a')).toMatchObject({ state: 'queued', nextRunAt: deadline, attemptCount: 3, failureCount: 0 });
+      expect(await jobs.get('a')).toMatchObject({
+        state: 'queued',
+        nextRunAt: deadline,
+        attemptCount: 3,
+        failureCount: 0,
+      });
     });
   });
 
   test('whyWaiting() names no step for a job that has snoozed itself', async () => {
     await drain(job => job.step('charge', () => 1).then(() => Promise.reject(new SnoozeError('1d'))));
 
-    expect(await jobs.whyWaiting('a')).toEqual({ reason: 'due_later', dueAt: inADay(), text: expect.stringContaining('runNow') });
+    expect(await jobs.whyWaiting('a')).toEqual({
+      reason: 'due_later',
+      dueAt: inADay(),
+      text: expect.stringContaining('runNow'),
+    });
   });
 
   test('a signal wakes a waiting job that was repaired, which keeps its steps', async () => {
-    const run: Handler = async job => [await job.step('charge', () => job.payload), await awaitApproval(job), job.payload];
+    const run: Handler = async job => [
+      await job.step('charge', () => job.payload),
+      await awaitApproval(job),
+      job.payload,
+    ];
     await drain(run);
 
     expect(await jobs.repair('a', { repaired: review.create('second') })).toBe('repaired');

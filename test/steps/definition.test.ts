@@ -39,7 +39,10 @@ test('a job with steps is requeued after an interruption, unless an option says 
 test("a shared `keep` doesn't apply to a job with steps", () => {
   const defineLean = defineJob.withDefaults({ keep: 'nothing' }).withDefaults({ queue: 'mail' });
 
-  expect(defineLean<null>()({ name: 'a', steps: [] }).create(null)).toMatchObject({ keep: 'everything', queue: 'mail' });
+  expect(defineLean<null>()({ name: 'a', steps: [] }).create(null)).toMatchObject({
+    keep: 'everything',
+    queue: 'mail',
+  });
   expect(defineLean<null>()({ name: 'a' }).create(null).keep).toBe('nothing');
 });
 

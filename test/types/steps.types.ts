@@ -44,6 +44,7 @@ export function definitions(): void {
   expectType<{ orderId: string }>()({} as Payload<typeof fulfil>);
   expectType<JobDefinition<null, null, 'e'>>()(defineJob<null>()({ name: 'e' }));
   void ([fulfil, withSchema, onlySignals, withResultType] satisfies Array<AnyDefinition & WithSteps>);
+  expectType<JobDefinition<null, null>>()({} as ReturnType<ReturnType<typeof defineJob<null>>>);
   defineJob<null>()({ name: 'f', onFailure: withSchema });
   // @ts-expect-error a list of names
   defineJob<null>()({ name: 'a', steps: 'one' });
@@ -144,6 +145,14 @@ export function helpers(
     withSchema,
     logged(withSchema, job => job.sleep('one', '1s')),
   );
+}
+
+export interface Traced extends JobOf<any> {
+  readonly spanId: string;
+}
+
+export function pause<D extends AnyDefinition & WithSteps<'pause'>>(job: JobOf<D>): Promise<void> {
+  return job.sleep('pause', '1s');
 }
 
 class Orders {

@@ -3,7 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isFinished } from '../../core/job/states.ts';
 import { checkedStepName } from '../../core/job/steps/step-definition.ts';
-import { listedName, maxSteps } from '../../core/job/steps/step.ts';
+import { isRedone, maxSteps } from '../../core/job/steps/step.ts';
 
 /**
  * Validates the `redo` option of `resurrect()`. A name that matches no step is refused: with a typo, the job would skip
@@ -22,7 +22,7 @@ export async function checkedRedo(
   }
 
   const steps = await store.steps.history(key);
-  const unknown = redo.find(name => !steps.some(step => step.name === name || listedName(step.name) === name));
+  const unknown = redo.find(name => !steps.some(step => isRedone(step.name, [name])));
   if (unknown !== undefined && (await canBeResurrected(store, key))) {
     const message = `Job ${describeKey(key)} has no stored step ${shown(unknown)} to redo. \`steps()\` lists those that it has.`;
     throw new InvalidOptionError('redo', 'name stored steps of the job', unknown, { message });

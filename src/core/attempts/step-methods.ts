@@ -82,12 +82,9 @@ export interface WaitOptions {
   readonly timeout: Duration;
 }
 
-/** The step methods of a definition's jobs. An index, for the same reason as `Returned`. */
+/** The step methods of a definition's jobs; none if `D` is `any`. An index, for the same reason as `Returned`. */
 export type StepMethodsOf<D, Em> = {
   steps: D extends WithSteps<infer Step, infer Signals> ? StepMethods<Em, Step, Signals> : never;
-  none: NoStepMethods;
-}[D extends WithSteps ? 'steps' : 'none'];
-
-/** With `unknown` in its place, `JobOf<D>` would lose its alias, from which TypeScript infers `D`. */
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type -- see above
-interface NoStepMethods {}
+  // With `unknown`, `JobOf<D>` would lose its alias, from which TypeScript infers `D`.
+  none: Record<never, never>;
+}[D extends WithSteps ? (0 extends 1 & D ? 'none' : 'steps') : 'none'];

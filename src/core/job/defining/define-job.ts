@@ -105,13 +105,12 @@ type StepNames = readonly string[] | undefined;
 type SignalSchemas = SignalOptions | undefined;
 
 /** The definition `D`, with the names and signal types of its `steps` and `signals` options, if it has one of them. */
-type Defined<D, Steps extends StepNames, Signals extends SignalSchemas> = [Steps | Signals] extends [undefined]
+type Defined<D, Steps extends StepNames, Signals extends SignalSchemas> = [undefined, undefined] extends [
+  Steps,
+  Signals,
+]
   ? D
-  : D &
-      WithSteps<
-        NonNullable<Steps>[number],
-        [Signals] extends [undefined] ? Record<never, never> : NonNullable<Signals>
-      >;
+  : D & WithSteps<NonNullable<Steps>[number], undefined extends Signals ? Record<never, never> : NonNullable<Signals>>;
 
 type GivenOptions = DefinitionOptions<string> & StepOptions<unknown, unknown> & { readonly result?: unknown };
 
