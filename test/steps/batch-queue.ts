@@ -3,10 +3,13 @@ import type { Clock } from '../../src/core/basics/clock.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import type { ArmedSnooze, StepStore, StoresSteps } from '../../src/core/contracts/step-store.ts';
+import { scopeHash } from '../../src/core/job/scope.ts';
 import type { BatchCounts, Checkpoint } from '../../src/core/job/steps/step.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, refOf, succeeded } from '../adapter/store/given.ts';
+import { addJobs, insert } from '../plans/rows.ts';
 import { anExecutor, aSubmission, buildReport, type SubmissionGiven } from '../support/builders.ts';
+import type { TestOrm } from '../support/orm.ts';
 
 const day = 86_400_000_000;
 
@@ -125,6 +128,20 @@ export class BatchQueue {
 
     return (await this.store.prune({ finishedBefore, executorsBefore: 0, limit: 1000 })).jobs;
   }
+}
+
+/** Owners that wait for a batch without pending members, each with one that has been purged. */
+export async function addAwaitedBatches(orm: TestOrm, count: number, deadline: number): Promise<void> {
+  const batch = { scope_hash: `'${scopeHash('')}'`, id: `'batch ' || i` };
+
+  await addJobs(orm, 'waiting', count, { created_at: 'i', next_run_at: deadline });
+  await insert(orm, 'durable_job_step', count, {
+    ...{ scope_hash: batch.scope_hash, job_id: `'waiting-' || i`, job_created_at: 'i', name: `'members'` },
+    ...{ kind: `'batch'`, state: `'open'`, deadline, total: 1, batch_id: batch.id, created_at: 1, updated_at: 1 },
+  });
+  await insert(orm, 'durable_job_dependency', count, {
+    ...{ scope_hash: batch.scope_hash, job_id: batch.id, parent_id: `'purged-' || i` },
+  });
 }
 
 /** Ids that sort alike in every collation. */

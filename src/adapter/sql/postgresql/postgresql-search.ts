@@ -36,9 +36,9 @@ export const postgresqlSearch: SearchStatements = {
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
   dependenciesBy,
-  // An array, because `in` may become a join that reads all jobs of the scope.
-  isMemberOf: (t, batches) => sql`id = any(array(
-    select d.parent_id
+  // By row id, because without statistics PostgreSQL compares a list of ids with every job of the scope.
+  isMemberOf: (t, batches) => sql`ctid = any(array(
+    select (select m.ctid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
     from (${batches}) b cross join lateral (${dependenciesBy(t, 'job_id', { scopeHash: 'b.scope_hash', id: 'b.batch_id' })}) d
   ))`,
 

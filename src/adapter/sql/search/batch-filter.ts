@@ -10,7 +10,7 @@ import type { SmallSet } from './small-sets.ts';
 /** A database's lookups for the filter `batchOf`. */
 export interface BatchLookups {
   readonly dependenciesBy: DependenciesBy;
-  /** A condition on `id` that finds the members of `batches` (`scope_hash`, `batch_id`) by primary key. */
+  /** A condition on a job that finds the members of `batches` (`scope_hash`, `batch_id`) by primary key. */
   isMemberOf(t: Tables, batches: Statement): Statement;
 }
 
@@ -40,7 +40,7 @@ export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }
   `;
 
   return {
-    jobs: [{ where: sql`scope_hash = ${hash} and ${lookups.isMemberOf(t, batches)}`, order: null }],
+    jobs: [{ where: lookups.isMemberOf(t, batches), order: null }],
     size: sql`select coalesce(sum(total), 0) as total from (${batches}) batches`,
   };
 }

@@ -30,8 +30,8 @@ export const sqliteSearch: SearchStatements = {
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
   dependenciesBy,
-  isMemberOf: (t, batches) => sql`id in (
-    select d.parent_id
+  isMemberOf: (t, batches) => sql`rowid in (
+    select (select m.rowid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
     from (${batches}) b cross join ${t.dependency} d
     where d.scope_hash = b.scope_hash and d.job_id = b.batch_id
   )`,
@@ -72,10 +72,12 @@ export const sqliteSearch: SearchStatements = {
 
   dueTimes: (t, part) => dueTimes(t, waitingLanes(t), part, new Raw(`group_concat(times)`)),
 
+  // `is true` hides the conditions from the planner, which would otherwise read the whole scope through its index.
   readSmallSet: (t, set, order, { matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
     from ${t.job}
-    where rowid in (${jobsOfSet(t, set, { row_id: 'rowid' }, 2 * sqliteSearch.maxSmallSetSize)}) ${matching}
+    where rowid in (${jobsOfSet(t, set, { row_id: 'rowid' }, 2 * sqliteSearch.maxSmallSetSize)})
+      and (1 = 1 ${matching}) is true
     order by +${order}
     limit ${limit}
   `,

@@ -61,6 +61,8 @@ export function batchesAmong(children: Statement): Statement {
  * order too, and without statistics PostgreSQL may read the whole scope through it.
  */
 function isInBatch({ scopeHash, id }: BatchKey, from?: Statement): Statement {
-  const isBelowEnd = from === undefined ? sql`d.job_id <= ${id}` : sql`(d.job_id, d.parent_id) <= (${id}, ${from})`;
+  // SQLite seeks by the second value of a row only if that is an expression, and not a column.
+  const isBelowEnd =
+    from === undefined ? sql`d.job_id <= ${id}` : sql`(d.job_id, d.parent_id) <= (${id}, ${from} || '')`;
   return sql`d.scope_hash = ${scopeHash} and d.job_id >= ${id} and ${isBelowEnd}`;
 }
