@@ -93,6 +93,9 @@ export { Jobs, type EntityManager };
 export declare const connection: ConnectionOptions;
 export declare const bus: { send(messages: object[], options: { readonly signal: AbortSignal }): Promise<void> };
 export declare const book: (content: string) => Promise<void>;
+export declare const warehouse: { reserve(orderId: string): Promise<void> };
+export declare const refundCharge: (chargeId: string) => Promise<void>;
+export declare class SoldOutError extends Error {}
 export declare const notifyShop: JobDefinition<{ customer: string }, { customer: string }>;
 export declare const receiverOf: (customer: string) => Promise<{ readonly url: string; readonly secret: string }>;
 export declare class OrderService {
