@@ -1,5 +1,5 @@
 // The example's own tests pass, and it writes what its page says, on both databases: from an empty folder, and again with `--fresh`.
-// The demo of the task outbox ends well. The shop with a dashboard shows it, and stops at Ctrl+C.
+// The demo of the task outbox ends well. The shop with a dashboard shows it, and stops at Ctrl+C. The import writes each row once.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -18,10 +18,13 @@ async function compare(expected) {
     const data = ['--data', folder];
     const runs = [data, [...data, '--fresh'], ['--postgres', ...data], ['--postgres', ...data, '--fresh']];
 
-    report(`examples, their tests and ${runs.length + 2} runs`, [
+    report(`examples, their tests and ${runs.length + 3} runs`, [
       ...ofDashboard,
       ...failuresOf('test'),
       ...failuresOf('tasks', 'demo', ...data),
+      ...difference(fs.readFileSync(path.join(root, 'examples/resumable-import/expected-output.txt'), 'utf8'), [
+        'import',
+      ]),
       ...runs.flatMap(args => difference(expected, args)),
     ]);
   });

@@ -13,6 +13,7 @@ test('every link points to an existing page and heading', () => {
     'examples/dashboard-shop/README.md',
     'examples/task-outbox/README.md',
     'examples/outbox-handler/README.md',
+    'examples/resumable-import/README.md',
     'examples/nestjs-shop/README.md',
   ];
   const dead = [...pages, ...others].flatMap(page =>
