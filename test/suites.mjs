@@ -72,6 +72,7 @@ const ofMikroOrm = [
   'test/processes/',
   'test/recurring/',
   'test/relay/',
+  'test/steps/',
   'test/testing/',
   'test/unit-of-work/',
 ];
