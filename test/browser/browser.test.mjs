@@ -1,15 +1,12 @@
 // The dashboard in a real browser: by mouse, by keyboard, on a phone, without scripts, and with hostile text.
 //   npm test -- --suite browser
 import assert from 'node:assert/strict';
-import fs from 'node:fs';
-import { createRequire } from 'node:module';
 import { after, before, test } from 'node:test';
 import { addresses } from './addresses.mjs';
 import { fail, note, openEmptySite } from './empty-site.ts';
+import { accessibilityProblems, fits } from './layout.mjs';
 import { closeSites, executablePath, openSite } from './open.mjs';
 import { options, visit } from './visit.mjs';
-
-const axe = fs.readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 const sites = {};
 
@@ -18,11 +15,6 @@ before(async () => {
   [sites.shop, sites.hostile] = await Promise.all([openSite(), openSite('--hostile')]);
 });
 after(closeSites);
-
-async function fits(page, name) {
-  const [needed, there] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth]);
-  assert.ok(needed <= there, `${name} scrolls sideways: ${needed} of ${there}`);
-}
 
 /** The small forms that buttons open. */
 async function panelsFit(page, name) {
@@ -184,10 +176,7 @@ for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 3
           assert.equal(status, 200, name);
           await fits(page, name);
           await panelsFit(page, name);
-          const found = await page.evaluate(
-            `${axe}; axe.run().then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ': ' + html.slice(0, 200))))`,
-          );
-          assert.deepEqual(found, [], name);
+          assert.deepEqual(await accessibilityProblems(page), [], name);
         }
       },
       { colorScheme, viewport: { width, height: 740 } },

@@ -7,6 +7,7 @@ import { formatTime } from '../output/format-time.ts';
 import type { Invocation, Command } from './command.ts';
 import { groupOption, withGroup } from './failure-group.ts';
 import { jobColumns, jobRow, withMaskedError } from './job-table.ts';
+import { withBatch } from './locate-job.ts';
 import { jobsMatching, type Matching } from './matching-jobs.ts';
 import { rejectExtraArgs } from './positional-args.ts';
 
@@ -21,7 +22,7 @@ export const list: Command = {
   run: async invocation => {
     rejectExtraArgs(invocation, 'To find a job, use `find`.');
     const { values, jobs, terminal } = invocation;
-    const filter = await withGroup(invocation, jobFilterOf(values, terminal.now()));
+    const filter = await withGroup(invocation, await withBatch(invocation, jobFilterOf(values, terminal.now())));
     const order = areAllFinished(filter.states) ? 'ended' : 'created';
     const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
 

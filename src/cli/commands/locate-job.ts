@@ -1,7 +1,8 @@
 import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
-import type { JobSnapshot, Jobs } from '../../index.ts';
+import type { JobFilter, JobSnapshot, Jobs } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { shellQuote } from '../output/shell-quote.ts';
+import type { Invocation } from './command.ts';
 
 /**
  * Finds the job with this id, in `scope` or else in any scope. Returns null if there is none.
@@ -32,4 +33,19 @@ export async function requireJob(jobs: Jobs, id: string, scope: string | undefin
   }
 
   return job;
+}
+
+/**
+ * Narrows the filter to the batch members of the job in `--batch-of`, if that is given, and to that job's scope.
+ *
+ * @throws CliError if the job doesn't exist, or its id exists in several scopes
+ */
+export async function withBatch({ jobs, values }: Invocation, filter: JobFilter): Promise<JobFilter> {
+  const typed = values.text('batch-of');
+  if (typed === undefined) {
+    return filter;
+  }
+
+  const { scope, id } = await requireJob(jobs, typed, filter.scope);
+  return { ...filter, scope, batchOf: id };
 }

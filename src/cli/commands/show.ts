@@ -1,7 +1,17 @@
+import { stepsOf } from '../../dashboard/queries/job-steps.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
 import { redactedResult } from '../../dashboard/redaction/redacted-result.ts';
-import { redacted, withoutSecrets } from '../../dashboard/redaction/secrets.ts';
-import type { AttemptSnapshot, AuditEntry, JobDetails, JobFamily, JobSnapshot, WhyWaiting } from '../../index.ts';
+import { redacted, withoutSecrets, type Redacted } from '../../dashboard/redaction/secrets.ts';
+import { StepRedactor } from '../../dashboard/redaction/step-redactor.ts';
+import type {
+  AttemptSnapshot,
+  AuditEntry,
+  JobDetails,
+  JobFamily,
+  JobSnapshot,
+  StepSnapshot,
+  WhyWaiting,
+} from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel } from '../output/database-label.ts';
@@ -12,13 +22,15 @@ import type { Invocation, Command } from './command.ts';
 import { nameOf, stateOf, withMaskedError } from './job-table.ts';
 import { requireJob } from './locate-job.ts';
 import { singleArg } from './positional-args.ts';
+import { printSteps } from './step-table.ts';
 
 const redact = 'secrets';
 
 export const show: Command = {
   name: 'show',
   args: 'ID',
-  summary: 'Shows why a job is waiting or has failed, with its attempts, payload, result, dependencies and audit log.',
+  summary:
+    'Shows why a job is waiting or has failed, with its steps, attempts, payload, result, dependencies and audit log.',
   options: { scope: filterOptions.scope! },
   examples: ['show order-77:charge'],
   isReadOnly: true,
@@ -27,16 +39,25 @@ export const show: Command = {
     const { scope, id } = await requireJob(jobs, singleArg(invocation, 'job ID'), values.text('scope'));
     const scoped = jobs.scope(scope);
     const stored = (await scoped.get(id, { payload: true }))!;
+    const payload = redacted(stored.repairedPayload ?? stored.payload, redact, stored);
+    const redactor = new StepRedactor(stored, payload, redact);
+    const steps = await stepsOf(scoped, id);
+    const why = withMaskedStep(await scoped.whyWaiting(id), redactor);
     const report: JobReport = {
-      ...masked(stored, await scoped.attempts(id), await scoped.whyWaiting(id)),
+      ...masked(stored, payload, await scoped.attempts(id), why),
       family: graphWithoutErrors(await scoped.family(id, { limit: 20 })),
       audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries,
     };
 
     if (isJson) {
-      stdout.json(report);
+      const maskedSteps = steps.map(step => ({
+        ...step,
+        name: redactor.name(step.name),
+        valueText: redactor.value(step),
+      }));
+      stdout.json({ ...report, ...(steps.length > 0 && { steps: maskedSteps }) });
     } else {
-      printReport(invocation, report);
+      printReport(invocation, report, steps, redactor);
     }
     return exitCodes.ok;
   },
@@ -62,10 +83,10 @@ function graphWithoutErrors({ jobs, ...others }: JobFamily): DependencyGraph {
 /** Redacts secrets as the dashboard does, including where an error quotes them. */
 function masked(
   job: JobDetails,
+  { text: payload, hidden }: Redacted,
   attempts: readonly AttemptSnapshot[],
   why: WhyWaiting,
 ): Pick<JobReport, 'job' | 'attempts' | 'why'> {
-  const { text: payload, hidden } = redacted(job.repairedPayload ?? job.payload, redact, job);
   const result = redactedResult(job, { text: payload, hidden }, redact);
   const { failure, dedupe, limitKey } = job;
   const mask = (text: string | null | undefined) => {
@@ -97,10 +118,24 @@ function withKey(why: Extract<WhyWaiting, { key: string }>, key: string): WhyWai
   return { ...why, key, text: why.text.replaceAll(why.key, () => key) };
 }
 
+function withMaskedStep(why: WhyWaiting, redactor: StepRedactor): WhyWaiting {
+  if (why.reason !== 'due_later' || why.step === undefined) {
+    return why;
+  }
+
+  const name = redactor.name(why.step.name);
+  return { ...why, step: { ...why.step, name }, text: why.text.replaceAll(why.step.name, () => name) };
+}
+
 /** A payload whose indented JSON would exceed this many characters is printed as it is stored. */
 const maxIndentedLength = 4_000_000;
 
-function printReport(invocation: Invocation, { job, why, attempts, family, audit }: JobReport): void {
+function printReport(
+  invocation: Invocation,
+  { job, why, attempts, family, audit }: JobReport,
+  steps: readonly StepSnapshot[],
+  redactor: StepRedactor,
+): void {
   const { stdout, terminal } = invocation;
   const now = terminal.now();
   const heading = (text: string) => stdout.line(styled('dim', text));
@@ -119,6 +154,7 @@ function printReport(invocation: Invocation, { job, why, attempts, family, audit
     heading('ERROR');
     stdout.text(job.lastError, '  ');
   }
+  printSteps(invocation, job, steps, redactor);
   if (attempts.length > 0) {
     stdout.table(
       ['ATTEMPT', 'STATE', 'STARTED', 'DURATION', 'REASON', 'EXECUTOR'].map(title => ({ title })),
@@ -203,6 +239,8 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `resurrect()`', 'use `resurrect`'],
   ['call `markSucceeded()`', 'use `mark-succeeded`'],
   ['call `retry()`', 'use `retry`'],
+  ['To count them, call `steps()`; to list them, use the filter `batchOf`.', 'To list them, use `list --batch-of`.'],
+  ['`runNow()`', '`run-now`'],
   ['`markSucceeded()`', '`mark-succeeded`'],
   ['`retry()`', '`retry`'],
   ['`resurrect()`', '`resurrect`'],

@@ -8,7 +8,7 @@ import type { Invocation, Command } from './command.ts';
 import { nameOf, stateOf, withMaskedError } from './job-table.ts';
 import { rejectExtraArgs } from './positional-args.ts';
 
-const { limit: _, before: __, since, ...filters } = filterOptions;
+const { limit: _, before: __, 'batch-of': ___, since, ...filters } = filterOptions;
 const pollIntervalMs = 1000;
 /** Each poll looks back this far, to find rows that were committed later than their timestamp. */
 const lookBackMs = 15_000;

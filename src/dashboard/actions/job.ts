@@ -1,5 +1,9 @@
-import type { Control } from '../../index.ts';
+import type { Control, JobKey } from '../../index.ts';
 import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { cancelMembersQuery } from '../queries/job-list.ts';
+import { stepsOf } from '../queries/job-steps.ts';
+import { invalidValue } from '../http/http-errors.ts';
+import type { Query } from '../links.ts';
 import type { ActionName } from '../access/rules.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
 
@@ -22,12 +26,45 @@ export const retry = jobAction('retry', {
   notices: {
     ...requeueNotices,
     no_starts_left: warningNotice('The job has no attempts left. Retry it with new attempts.'),
+    redo_needs_attempts: warningNotice('Steps can be redone only with new attempts. Nothing was changed.'),
+    changed: warningNotice('The job has changed since you opened it. Nothing was changed. Select the steps again.'),
   },
-  act: (jobs, id, form, actor) => {
+  act: async (jobs, id, form, actor) => {
     const options = { actor, children: form.get('children') === 'yes' };
-    return form.get('budget') === 'rest' ? jobs.retry(id, options) : jobs.resurrect(id, options);
+    const keepsBudget = form.get('budget') === 'rest';
+    if (!form.has('redo')) {
+      return keepsBudget ? jobs.retry(id, options) : jobs.resurrect(id, options);
+    }
+    if (keepsBudget) {
+      return 'redo_needs_attempts';
+    }
+
+    const redo = await stepsToRedo(jobs, id, form);
+    return redo === null ? 'changed' : jobs.resurrect(id, { ...options, redo });
   },
 });
+
+/**
+ * The names of the steps whose numbers the form sends. Null if the job has changed since the form was rendered, because
+ * the numbers may then mean other steps. The job is read last, so that its revision vouches for the steps.
+ *
+ * @throws BadRequestError
+ */
+async function stepsToRedo(jobs: Control, id: string, form: URLSearchParams): Promise<string[] | null> {
+  const steps = await stepsOf(jobs, id);
+  const job = await jobs.get(id);
+  if (job === null || form.get('revision') !== String(job.revision)) {
+    return null;
+  }
+
+  return [...new Set(form.getAll('redo'))].map(number => {
+    const step = steps[Number(number) - 1];
+    if (step === undefined) {
+      throw invalidValue('step', number, 'Select the steps on the job’s page again.');
+    }
+    return step.name;
+  });
+}
 
 export const runNow = jobAction('run-now', {
   notices: {
@@ -49,6 +86,9 @@ export const cancel = jobAction('cancel', {
     const reason = form.get('reason')?.trim();
     return jobs.cancel(id, { actor, ...(reason && { reason }) });
   },
+  // A batch can have 100,000 members, so they get the preview and the confirmation of a bulk action.
+  next: (key, form, result) =>
+    form.get('members') === 'yes' && result !== 'not_found' ? cancelMembersQuery(key) : null,
 });
 
 export const markSucceeded = jobAction('mark-succeeded', {
@@ -84,16 +124,18 @@ export const purge: Action = {
 interface JobActionOptions<Code extends string> {
   readonly notices: Readonly<Record<Code, ResultNotice>>;
   readonly act: (jobs: Control, id: string, form: URLSearchParams, actor: string) => Promise<Code>;
+  /** The page to continue on. @default the job's page */
+  readonly next?: (key: JobKey, form: URLSearchParams, result: NoInfer<Code>) => Query | null;
 }
 
 /** Creates an action on the job that the page's URL identifies. */
-function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
+function jobAction<Code extends string>(name: ActionName, { notices, act, next }: JobActionOptions<Code>): Action {
   return {
     notices,
     run: async (context, form): Promise<ActionResult> => {
       const { scope, id } = jobKeyFromUrl(context);
       const result = await act(context.authorized.in(scope), id, form, context.access.actor);
-      return { to: { page: 'job', scope, id }, code: `${name}.${result}` };
+      return { to: next?.({ scope, id }, form, result) ?? { page: 'job', scope, id }, code: `${name}.${result}` };
     },
   };
 }

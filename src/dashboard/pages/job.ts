@@ -2,6 +2,7 @@ import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content } from '../html.ts';
 import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { areSlowToCount, stepsOf } from '../queries/job-steps.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/badge.ts';
 import { actionButton } from '../components/form.ts';
@@ -17,39 +18,42 @@ import {
 } from '../components/job/job-cards.ts';
 import { jobProperties } from '../components/job/job-properties.ts';
 import { progressOf } from '../components/job/job-summary.ts';
+import { stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
 import { age } from '../components/time.ts';
 import { unavailableActions } from '../components/job/unavailable-actions.ts';
-import { stateExplanation } from '../components/job/state-explanation.ts';
+import { stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { redactedResult } from '../redaction/redacted-result.ts';
 import { createRedactor, redacted } from '../redaction/secrets.ts';
+import { StepRedactor } from '../redaction/step-redactor.ts';
 import type { Context, Page } from './page.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */
 export const jobPage: Page = {
   menu: null,
   show: async context => {
-    const { access, options, now } = context;
-    const { job, why, executor, attempts, family, audit } = await read(context);
+    const { query, access, options, now } = context;
+    const { job, why, executor, attempts, family, audit, allSteps } = await read(context);
     const { scope, id, state } = job;
     const payload = redacted(job.repairedPayload ?? job.payload, options.redact, job);
     const result = redactedResult(job, payload, options.redact);
     const redactText = createRedactor(options, payload.hidden.values());
     const renderRedacted = (text: string) => untrustedText(redactText(text));
+    const steps = stepListOf(query, allSteps, new StepRedactor(job, payload, options.redact));
 
     return {
       title: id,
       isId: true,
       within: 'jobs',
       above: breadcrumbs(job),
-      refresh: state === 'running' ? 2 : 5,
-      tools: html`<div class="row" data-live="buttons">${jobButtons(context, job, family)}</div>`,
+      refresh: areSlowToCount(allSteps) ? 30 : state === 'running' ? 2 : 5,
+      tools: html`<div class="row" data-live="buttons">${jobButtons(context, job, { family, steps, why })}</div>`,
       body: html`<div class="sides">
         <div class="stack">
           <section class="card" data-live="state" aria-label="State">
             <p class="now">${stateBadge(state)} <span class="quiet">${timestampText(job, now)}</span></p>
-            <p>${stateExplanation(why, job, family, context, redactText)}</p>
+            <p>${waitExplanation(why, steps, now) ?? stateExplanation(why, job, family, context, redactText)}</p>
             ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
@@ -57,6 +61,8 @@ export const jobPage: Page = {
           <div data-live="error">
             ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, renderRedacted)}
           </div>
+          <div data-live="steps">${allSteps.length > 0 && stepsCard(context, job, steps)}</div>
+          ${stepValueCard(query, steps)}
           <div data-live="attempts">${attempts.length > 0 && attemptsCard(attempts, now, renderRedacted)}</div>
           ${payloadCard(job, payload, options)}
           <div data-live="family">${family.jobs.length > 1 && dependenciesCard(job, family)}</div>
@@ -86,6 +92,7 @@ async function read({ query, authorized, access }: Context) {
     why: isWaiting ? await jobs.whyWaiting(id) : null,
     executor: access.scopes === 'all' && job.state === 'running' ? await executorOf(job, authorized) : undefined,
     attempts: job.attemptCount === 0 ? [] : await jobs.attempts(id),
+    allSteps: await stepsOf(jobs, id),
     family: await jobs.family(id),
     audit: await authorized.auditOf(job),
   };

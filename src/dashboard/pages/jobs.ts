@@ -78,6 +78,7 @@ async function pageOf({ query, authorized }: Context, { scope, filter, view }: J
 const uncountedFields: readonly ListField[] = [
   'reason',
   'recurring',
+  'batch',
   'label',
   'text',
   'within',

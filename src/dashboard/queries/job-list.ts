@@ -1,5 +1,6 @@
 import { parseIsoTimestamp } from '../../core/input/parse-timestamp.ts';
-import { failureReasons, type JobFilter, type JobOrder, type JobState } from '../../index.ts';
+import { failureReasons, type JobFilter, type JobKey, type JobOrder, type JobState } from '../../index.ts';
+import type { Query } from '../links.ts';
 import type { ListFilter } from './list-filter.ts';
 import type { Context } from '../pages/page.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
@@ -60,7 +61,7 @@ export type JobViewName = keyof typeof jobViews;
 
 /** The query parameters that filter jobs. Bulk actions accept the same ones. */
 export const listFields = [
-  'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'label', 'text', 'within', 'from', 'before', 'group',
+  'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'batch', 'label', 'text', 'within', 'from', 'before', 'group',
 ] as const; // prettier-ignore
 export type ListField = (typeof listFields)[number];
 
@@ -89,8 +90,8 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
   const param = (field: ListField) => query.get(field)?.trim() || undefined;
   const name = oneOf('view', Object.keys(jobViews) as JobViewName[], param('view') ?? 'all');
   const view: JobView = jobViews[name];
-  const [queue, definition, reason, text, recurringId, group] = (
-    ['queue', 'name', 'reason', 'text', 'recurring', 'group'] as const
+  const [queue, definition, reason, text, recurringId, batchOf, group] = (
+    ['queue', 'name', 'reason', 'text', 'recurring', 'batch', 'group'] as const
   ).map(param);
   if (group !== undefined && (definition ?? reason ?? param('before')) !== undefined) {
     throw new BadRequestError(
@@ -109,6 +110,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
       ...(definition !== undefined && { names: [definition] }),
       ...(reason !== undefined && { reasons: [oneOf('reason', failureReasons, reason)] }),
       ...(recurringId !== undefined && { recurringId }),
+      ...(batchOf !== undefined && { batchOf }),
       ...(text !== undefined && { text, textIn: searchFields(text, options) }),
       ...(group !== undefined && { group }),
       ...metadataFilter(param('label')),
@@ -132,6 +134,16 @@ export function scopeIn({ query, access }: Pick<Context, 'query' | 'access'>): s
 /** The query parameters that encode a scope for `scopeIn()`. */
 export function scopeFields(scope: string | null): { readonly scope: string | null; readonly unscoped: string | null } {
   return { scope, unscoped: scope === '' ? 'yes' : null };
+}
+
+/** The list of the members of a job's batches. */
+export function membersQuery({ scope, id }: JobKey): Query {
+  return { page: 'jobs', ...scopeFields(scope), batch: id };
+}
+
+/** The preview of a bulk action that cancels the members of a job's batches. */
+export function cancelMembersQuery(owner: JobKey): Query {
+  return { ...membersQuery(owner), page: 'bulk', do: 'bulk-cancel' };
 }
 
 /**

@@ -1,14 +1,18 @@
+import { pendingMembers, stepsOf } from '../../../dashboard/queries/job-steps.ts';
 import {
   activeStates,
   finishedStates,
   type BulkOptions,
   type BulkAnswer,
+  type JobKey,
   type Jobs,
   type ScopedJobs,
 } from '../../../index.ts';
 import { usageError } from '../../cli-error.ts';
 import type { OptionValues, Options } from '../../options/option.ts';
+import { formatCount } from '../../output/format-count.ts';
 import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from '../failure-group.ts';
+import { batchArgs } from '../step-table.ts';
 import type { Change } from './change.ts';
 
 const notFound = { not_found: 'was not found' };
@@ -50,12 +54,23 @@ const retry: Change = {
 const resurrect: Change = {
   name: 'resurrect',
   summary: 'Retries jobs with new attempts, as many as they originally had.',
-  options: { ...groupOption, ...childrenOption },
-  examples: ['resurrect order-77:charge', 'resurrect --state failed --name card.charge --since 1d'],
+  options: {
+    ...groupOption,
+    ...childrenOption,
+    redo: { value: 'STEP', isList: true, summary: 'Forgets this step, so that it runs again. Requires one job ID.' },
+  },
+  examples: [
+    'resurrect order-77:charge',
+    'resurrect order-77 --redo labels',
+    'resurrect --state failed --name card.charge --since 1d',
+  ],
   states: deadLetterStates,
   defaultStates: ['failed'],
   previewText: 'would be retried with new attempts',
-  changeOne: (jobs, id, { actor, values }) => jobs.resurrect(id, { actor, ...withChildren(values) }),
+  changeOne: (jobs, id, { actor, values }) => {
+    const redo = values.list('redo');
+    return jobs.resurrect(id, { actor, ...withChildren(values), ...(redo !== undefined && { redo }) });
+  },
   resultTexts: requeueResults,
   changeMany: (jobs, filter, options, values) =>
     jobs.deadLetters.resurrect(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
@@ -76,10 +91,19 @@ const cancel: Change = {
     finished: 'has already finished. If it was interrupted, use `resurrect`, `mark-succeeded` or `purge`',
     ...notFound,
   },
+  adviceFor: offerToCancelMembers,
   changeMany: (jobs, filter, options, values) =>
     jobs.admin.cancelAll(filter, { ...options, ...cancelReasonOf(values) }),
   doneText: 'cancelled (for running jobs, cancellation was requested)',
 };
+
+async function offerToCancelMembers(jobs: Jobs, owner: JobKey): Promise<string | null> {
+  const pending = pendingMembers(await stepsOf(jobs.scope(owner.scope), owner.id));
+
+  return pending === 0
+    ? null
+    : `It has ${formatCount(pending, 'pending batch member')}. To cancel its members too, run: cancel ${batchArgs(owner)}`;
+}
 
 function cancelReasonOf(values: OptionValues) {
   const reason = values.text('because');

@@ -10,7 +10,7 @@ import type { Change } from './change.ts';
 /** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(
   invocation: Invocation,
-  change: Pick<Change, 'changeOne' | 'resultTexts'>,
+  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
   const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
@@ -41,6 +41,10 @@ export async function changeByIds(
     results.push({ id, scope: job?.scope ?? null, answer: result });
     if (!isJson) {
       stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
+      const advice = job && (await change.adviceFor?.(jobs, job));
+      if (advice) {
+        stdout.line('  ', advice);
+      }
     }
   }
   if (isJson) {

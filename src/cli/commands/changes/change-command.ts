@@ -22,6 +22,9 @@ export function commandFor(change: Change): Command {
       const isFiltered = Object.keys({ ...filterOptions, ...groupOption }).some(
         option => invocation.values.has(option) && option !== 'scope',
       );
+      if (invocation.values.has('redo') && invocation.args.length !== 1) {
+        throw usageError('--redo requires exactly one job ID, for example: resurrect order-77 --redo labels');
+      }
       if (invocation.args.length > 0) {
         if (isFiltered) {
           throw usageError('Specify job IDs or filters, not both.');

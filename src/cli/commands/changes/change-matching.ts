@@ -8,6 +8,7 @@ import { formatTime } from '../../output/format-time.ts';
 import type { Invocation } from '../command.ts';
 import { listSelected, withGroup, type Selection } from '../failure-group.ts';
 import { jobColumns, jobRow } from '../job-table.ts';
+import { withBatch } from '../locate-job.ts';
 import type { Change } from './change.ts';
 import { previewOf } from './preview.ts';
 import { runUntilStopped, type BulkRun } from './run-until-stopped.ts';
@@ -22,7 +23,7 @@ export async function changeMatching(
 ): Promise<ExitCode> {
   const { stdout, stderr, isJson, values, terminal } = invocation;
   const now = terminal.now();
-  const typed = filterOf(invocation, change, now);
+  const typed = await withBatch(invocation, filterOf(invocation, change, now));
   const limit = limitOf(values) ?? Infinity;
   const filter = await withGroup(invocation, asOf(now, typed));
   const previewOutput = isJson ? stderr : stdout;
@@ -147,11 +148,12 @@ async function changeUpTo(
 /** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
 function describeFilter(filter: JobFilter, group: string | undefined, now: number): string {
   const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
-  const { createdBefore, finishedBefore } = filter;
+  const { createdBefore, finishedBefore, batchOf } = filter;
   const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
 
   return [
     names && ` named ${names.join(', ')}`,
+    batchOf !== undefined && ` in the batches of ${batchOf}`,
     queues && ` in queue ${queues.join(', ')}`,
     scope !== undefined && (scope === '' ? ' without a scope' : ` in scope ${scope}`),
     reasons && ` with reason ${reasons.join(', ')}`,

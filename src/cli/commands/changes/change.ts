@@ -1,4 +1,4 @@
-import type { BulkAnswer, BulkOptions, Jobs, JobState, ScopedJobs } from '../../../index.ts';
+import type { BulkAnswer, BulkOptions, JobKey, Jobs, JobState, ScopedJobs } from '../../../index.ts';
 import type { OptionValues, Options } from '../../options/option.ts';
 import type { Impact } from '../confirm.ts';
 import type { Selection } from '../failure-group.ts';
@@ -21,6 +21,8 @@ export interface Change {
   readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
   /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
   readonly resultTexts: Readonly<Record<string, string>>;
+  /** A line to print after a job was changed by id, such as a command to run next; null for none. */
+  readonly adviceFor?: (jobs: Jobs, key: JobKey) => Promise<string | null>;
   /** Changes all matching jobs. */
   readonly changeMany: (
     jobs: Jobs,

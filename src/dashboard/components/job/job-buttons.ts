@@ -1,19 +1,28 @@
-import type { JobDetails, JobFamily } from '../../../index.ts';
+import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
 import { deadParents } from '../../queries/dead-parents.ts';
-import { html, type Content, type Html } from '../../html.ts';
+import { awaitedStep, pendingMembers } from '../../queries/job-steps.ts';
+import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { dropdown } from '../dropdown.ts';
 import { actionButton, actionForm, field } from '../form.ts';
+import { numberText } from '../number.ts';
+import type { StepList } from './steps-card.ts';
 import { unavailableReasons } from './unavailable-actions.ts';
 
+interface JobFacts {
+  readonly family: JobFamily;
+  readonly steps: StepList;
+  readonly why: WhyWaiting | null;
+}
+
 /** The action buttons that the job's state and the user's permissions allow. */
-export function jobButtons({ access, now }: Context, job: JobDetails, family: JobFamily): Content {
+export function jobButtons({ access, now }: Context, job: JobDetails, { family, steps, why }: JobFacts): Content {
   const { scope, id, state, nextRunAt } = job;
   const reasons = unavailableReasons(job, family);
   const isOffered = (action: keyof typeof reasons) => access.mayDo(action) && !(action in reasons);
   // For an interrupted job, `completionPrompt()` in `pages/job.ts` renders the retry and mark-as-succeeded buttons
-  // instead.
+  // instead. It has no options, so a job with steps to redo gets the retry form too.
   const hasCompletionPrompt = state === 'interrupted';
   const [parent] = state === 'cancelled' ? deadParents(job, family) : [];
   const edit = html`<a class="button" href="${linkTo({ page: 'edit', scope, id })}">Edit…</a>`;
@@ -21,24 +30,26 @@ export function jobButtons({ access, now }: Context, job: JobDetails, family: Jo
   return [
     state === 'queued' &&
       nextRunAt > now &&
+      // Running a job now skips no wait.
+      awaitedStep(why, steps.all) === undefined &&
       actionButton({ access, action: 'run-now', label: 'Run now', kind: 'primary' }),
-    isOffered('retry') && !hasCompletionPrompt && retryForm(access, job, family),
+    isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
-    isOffered('cancel') && cancelForm(access, state),
+    isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
     isOffered('purge') && purgeForm(access),
   ];
 }
 
-/** The retry button, with options where they apply: include dependent jobs, or use only the remaining attempts. */
-function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFamily): Content {
+/** The retry button, with options where they apply: include dependent jobs, use only the remaining attempts, redo steps. */
+function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFamily, steps: StepList): Content {
   const children = jobs.filter(
     ({ id, failureReason }) => id !== job.id && failureReason === 'cancelled_by_parent',
   ).length;
   const left = job.state === 'failed' ? job.attemptLimit - job.attemptCount : 0;
-  if (children === 0 && left <= 0) {
+  if (children === 0 && left <= 0 && steps.all.length === 0) {
     return actionButton({ access, action: 'retry', label: 'Retry', kind: 'primary' });
   }
 
@@ -52,12 +63,26 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
       className: 'stack',
       content: html` ${children > 0 && checkbox('children', 'yes', `Include the ${others} cancelled as a result`, true)}
         ${left > 0 && checkbox('budget', 'rest', `Use only the ${left} remaining ${left === 1 ? 'attempt' : 'attempts'}`)}
+        ${steps.all.length > 0 && redoFields(job, steps)}
         <button class="button primary">Retry</button>`,
     }),
   );
 }
 
-function checkbox(name: string, value: string, label: string, isChecked = false): Html {
+function redoFields({ revision }: JobDetails, { all, shown, redactor }: StepList): Html {
+  return html`<fieldset class="redo">
+    <legend>Steps to redo</legend>
+    <p class="quiet">
+      A selected step runs again, and repeats its effects. The others keep their values.
+      ${all.some(({ name }) => name.includes(':')) && 'A name without a suffix selects its suffixed steps too.'}
+      ${shown.length < all.length && 'Only the steps on this page are listed.'}
+    </p>
+    <input type="hidden" name="revision" value="${revision}" />
+    <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(redactor.name(name))))}</div>
+  </fieldset>`;
+}
+
+function checkbox(name: string, value: string, label: Content, isChecked = false): Html {
   const checked = isChecked && html`checked`;
   return html`<label class="check"
     ><input type="checkbox" name="${name}" value="${value}" ${checked} /> ${label}</label
@@ -78,7 +103,9 @@ function markSucceededForm(access: Context['access']): Html {
   );
 }
 
-function cancelForm(access: Context['access'], state: JobDetails['state']): Html {
+function cancelForm(access: Context['access'], state: JobDetails['state'], members: number): Html {
+  const others = `${numberText(members)} pending batch ${members === 1 ? 'member' : 'members'}`;
+
   return dropdown(
     'Cancel…',
     'plain',
@@ -90,6 +117,7 @@ function cancelForm(access: Context['access'], state: JobDetails['state']): Html
           ${state === 'running' ? 'The job stops when its handler reacts to the abort signal.' : 'The job won’t start. Its dependent jobs are cancelled too.'}
         </p>
         ${field({ label: 'Reason', hint: 'Optional. Stored with the job', input: html`<input name="reason" maxlength="250" autocomplete="off" />` })}
+        ${members > 0 && checkbox('members', 'yes', `Cancel its ${others} too, after a preview`, true)}
         <button class="button danger">Cancel job</button>`,
     }),
   );

@@ -106,7 +106,7 @@ export function failureCard(scope: string, failure: JobFailure, renderRedacted: 
 
 const maxShownLength = 200_000;
 
-function jsonOf(text: string): Html {
+export function jsonOf(text: string): Html {
   const formatted = text === compacted(text) ? indented(text, maxShownLength) : text;
   const note = html`<p class="quiet">
     Only the first ${numberText(maxShownLength)} characters are shown. <code>mikro-orm-jobs show --json</code> prints
@@ -151,6 +151,7 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
           html`<li>
             <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} <span class="quiet">${time(at)}</span>
             ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
+            ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${renderRedacted(details.redo.join(', '))}</span>`}
           </li>`,
       )}
     </ul>

@@ -32,6 +32,7 @@ const labels: Readonly<Record<ListField, string>> = {
   name: 'Definition',
   reason: 'Reason',
   recurring: 'Recurring job',
+  batch: 'Batch of',
   label: 'Metadata',
   text: 'Text',
   within: 'Time range',
@@ -74,7 +75,7 @@ function fieldsOf(
   return html`
     <input type="hidden" name="page" value="jobs" />
     <input type="hidden" name="view" value="${current}" />
-    ${['from', 'before', 'recurring', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
+    ${['from', 'before', 'recurring', 'batch', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
     ${field({ label: 'Text', hint: 'Searches IDs, metadata, errors and payloads', input: input('text', query) })}
     ${field({ label: 'Queue', input: inputWithSuggestions('queue', query, queues) })}
     ${field({ label: 'Definition', input: inputWithSuggestions('name', query, names) })}

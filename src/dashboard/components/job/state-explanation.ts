@@ -1,10 +1,13 @@
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
+import { awaitedStep } from '../../queries/job-steps.ts';
 import { deadParents } from '../../queries/dead-parents.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { reasonText } from './job-summary.ts';
+import { stepProgressText } from './step-labels.ts';
+import type { StepList } from './steps-card.ts';
 import { stateBadge } from '../badge.ts';
 import { limitKey } from '../limit-key.ts';
 import { numberText } from '../number.ts';
@@ -70,6 +73,21 @@ export function stateExplanation(
     case 'about_to_start':
       return untrustedText(found.text.replaceAll('`', ''));
   }
+}
+
+/** For a job that is suspended in a sleep, or waits for a signal or a batch: what it waits for. Otherwise null. */
+export function waitExplanation(found: WhyWaiting | null, { all, redactor }: StepList, now: Date): Content {
+  const step = awaitedStep(found, all);
+  if (!step?.deadline) {
+    return null;
+  }
+
+  const name = html`<span class="id">${untrustedText(redactor.name(step.name))}</span>`;
+  const progress = stepProgressText(step);
+  return step.kind === 'sleep'
+    ? html`The job is sleeping in step ${name}. The sleep ends ${age(step.deadline, now)}.`
+    : html`The job is waiting for ${step.kind} ${name}${progress !== null && `: ${progress}`}. The wait times out
+      ${age(step.deadline, now)}.`;
 }
 
 function holderLink({ scope, id, state }: Pick<JobDetails, 'scope' | 'id' | 'state'>): Content {

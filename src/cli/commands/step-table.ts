@@ -1,0 +1,54 @@
+import { kindText, stepProgressText, stepStateText } from '../../dashboard/components/job/step-labels.ts';
+import { maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job-steps.ts';
+import type { StepRedactor } from '../../dashboard/redaction/step-redactor.ts';
+import type { JobKey, StepSnapshot } from '../../index.ts';
+import { formatNumber } from '../output/format-count.ts';
+import { formatTime } from '../output/format-time.ts';
+import { shellQuote } from '../output/shell-quote.ts';
+import { styled } from '../output/span.ts';
+import { truncateTo } from '../output/width.ts';
+import type { Invocation } from './command.ts';
+
+/** Prints a job's newest steps, oldest first, with the start of each value. */
+export function printSteps(
+  { stdout, terminal }: Invocation,
+  owner: JobKey,
+  steps: readonly StepSnapshot[],
+  redactor: StepRedactor,
+): void {
+  const now = terminal.now();
+  const shown = steps.slice(-stepsPerPage);
+
+  stdout.table(
+    ['STEP', 'KIND', 'STATE', 'CREATED', 'UPDATED', 'DEADLINE', 'VALUE'].map(title => ({ title })),
+    shown.map(step => [
+      redactor.name(step.name),
+      kindText(step),
+      stepStateText(step),
+      formatTime(step.createdAt, now),
+      step.updatedAt > step.createdAt ? formatTime(step.updatedAt, now) : '',
+      formatTime(step.deadline, now),
+      [stepProgressText(step), step.counts === null && previewOf(step, redactor)].filter(Boolean).join(': '),
+    ]),
+  );
+  if (shown.length < steps.length) {
+    const text = `These are the last ${shown.length} of ${formatNumber(steps.length)} steps. --json prints all of them.`;
+    stdout.line(styled('dim', text));
+  }
+  if (steps.some(({ kind }) => kind === 'batch')) {
+    stdout.line(styled('dim', `To list the batch members, run: list ${batchArgs(owner)}`));
+  }
+}
+
+const maxPreviewWidth = 80;
+
+function previewOf(step: StepSnapshot, redactor: StepRedactor): string {
+  return (step.valueText?.length ?? 0) > maxListedValueLength
+    ? '(large: use --json)'
+    : truncateTo(redactor.value(step) ?? '', maxPreviewWidth);
+}
+
+/** The options that select the members of a job's batches, for a command that the user may copy. */
+export function batchArgs({ scope, id }: JobKey): string {
+  return `--batch-of=${shellQuote(id)}${scope === '' ? '' : ` --scope=${shellQuote(scope)}`}`;
+}

@@ -1,0 +1,122 @@
+import type { JobDetails, StepSnapshot } from '../../../index.ts';
+import { html, untrustedText, type Content, type Html } from '../../html.ts';
+import { linkTo } from '../../links.ts';
+import type { Context } from '../../pages/page.ts';
+import { cancelMembersQuery, membersQuery } from '../../queries/job-list.ts';
+import { maxListedValueLength, pendingMembers, stepsPerPage } from '../../queries/job-steps.ts';
+import type { StepRedactor } from '../../redaction/step-redactor.ts';
+import { numberText } from '../number.ts';
+import { table } from '../table.ts';
+import { age, time } from '../time.ts';
+import { jsonOf } from './job-cards.ts';
+import { kindText, stepProgressText, stepStateText } from './step-labels.ts';
+
+/** A job's steps, and the page of them that the URL selects. */
+export interface StepList {
+  readonly all: readonly StepSnapshot[];
+  readonly shown: readonly NumberedStep[];
+  readonly redactor: StepRedactor;
+}
+
+/** Links and forms identify a step by its number, counted from 1, because its name may contain a secret. */
+export interface NumberedStep extends StepSnapshot {
+  readonly number: number;
+}
+
+/** The query parameter `steps` is the number of the last step shown. By default, that is the newest. */
+export function stepListOf(query: URLSearchParams, all: readonly StepSnapshot[], redactor: StepRedactor): StepList {
+  const asked = Number(query.get('steps'));
+  const end = all[asked - 1] === undefined ? all.length : asked;
+  const start = Math.max(0, end - stepsPerPage);
+
+  return { all, shown: all.slice(start, end).map((step, index) => ({ ...step, number: start + index + 1 })), redactor };
+}
+
+export function stepsCard(context: Context, job: JobDetails, steps: StepList): Html {
+  const { now } = context;
+  const { shown, redactor } = steps;
+
+  return html`<section class="steps">
+    <h2 class="over">Steps</h2>
+    ${table({
+      caption: 'Steps, oldest first',
+      rows: shown,
+      columns: [
+        { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(redactor.name(step.name))}</span> <span class="sub">${kindText(step)}</span>` },
+        { label: 'State', kind: 'small', cell: step => stateOf(step, now) },
+        { label: 'Recorded', kind: 'small', cell: step => timesOf(step) },
+        { label: 'Value', kind: 'wide', cell: step => [progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
+      ],
+    })}
+    ${footerOf(context, job, steps)}
+  </section>`; // prettier-ignore
+}
+
+function stateOf(step: StepSnapshot, now: Date): Html {
+  const { state, deadline } = step;
+  const text = stepStateText(step);
+  const marker = text === 'done' ? 'succeeded' : text === 'timed out' ? 'interrupted' : 'awaiting';
+
+  return html`<span class="state ${marker}">${text}</span>
+    ${state === 'open' && deadline !== null && html`<span class="sub">deadline ${age(deadline, now)}</span>`}`;
+}
+
+function timesOf({ createdAt, updatedAt }: StepSnapshot): Html {
+  return html`${time(updatedAt)} ${updatedAt > createdAt && html`<span class="sub">began ${time(createdAt)}</span>`}`;
+}
+
+function progressOf(step: StepSnapshot): Content {
+  const { counts } = step;
+  const text = stepProgressText(step);
+  const bar =
+    counts !== null &&
+    counts.total > 0 &&
+    html`<progress max="${counts.total}" value="${counts.total - counts.pending}" aria-label="Finished members"></progress>`; // prettier-ignore
+
+  return text !== null && html`${bar}<span class="sub">${text}</span>`;
+}
+
+const maxPreviewLength = 80;
+
+function valueOf({ query }: Context, { scope, id }: JobDetails, step: NumberedStep, redactor: StepRedactor): Content {
+  const href = `${linkTo({ page: 'job', scope, id, steps: query.get('steps'), step: step.number })}#step-value`;
+  if ((step.valueText?.length ?? 0) > maxListedValueLength) {
+    return html`<a href="${href}">View large value</a>`;
+  }
+
+  const text = redactor.value(step);
+  return (
+    text !== null &&
+    html`<code>${untrustedText(text.slice(0, maxPreviewLength))}</code>${text.length > maxPreviewLength && html`… <a href="${href}">View value</a>`}` // prettier-ignore
+  );
+}
+
+function footerOf({ access }: Context, job: JobDetails, { all, shown }: StepList): Content {
+  const { scope, id } = job;
+  const [first, last] = [shown[0]!.number, shown.at(-1)!.number];
+  const button = (label: string, href: string) => html`<a class="button" href="${href}">${label}</a>`;
+  const mayCancel = job.finishedAt !== null && pendingMembers(all) > 0 && access.mayDo('bulk-cancel');
+  const parts = [
+    shown.length < all.length && html`<span>Steps ${numberText(first)} to ${numberText(last)} of ${numberText(all.length)}</span>`,
+    first > 1 && button('Earlier steps', linkTo({ page: 'job', scope, id, steps: first - 1 })),
+    last < all.length && button('Later steps', linkTo({ page: 'job', scope, id, steps: last + stepsPerPage })),
+    all.some(({ kind }) => kind === 'batch') && button('View batch members', linkTo(membersQuery(job))),
+    mayCancel && button('Cancel batch members…', linkTo(cancelMembersQuery(job))),
+  ]; // prettier-ignore
+
+  return parts.some(Boolean) && html`<p class="pager row">${parts}</p>`;
+}
+
+/** The whole value of the step whose number is in the query parameter `step`. */
+export function stepValueCard(query: URLSearchParams, { all, redactor }: StepList): Content {
+  const step = all[Number(query.get('step')) - 1];
+  const text = step && redactor.value(step);
+  if (!step || !text) {
+    return null;
+  }
+
+  return html`<section class="card" id="step-value" data-copy>
+    <h2>Value of ${untrustedText(redactor.name(step.name))}</h2>
+    ${jsonOf(text)}
+  </section>`;
+}

@@ -1,0 +1,40 @@
+import { SchemaMissingError, type Control, type StepSnapshot, type WhyWaiting } from '../../index.ts';
+
+/** A list of steps shows this many at a time. */
+export const stepsPerPage = 100;
+/** A list of steps redacts and shows only values of up to this many characters. */
+export const maxListedValueLength = 2000;
+
+/** PostgreSQL's error code for a missing privilege. */
+const permissionDenied = '42501';
+
+/**
+ * A job's steps, oldest first, with their values. None if their table is missing or the database role may not read it,
+ * because an application without steps needs neither.
+ */
+export async function stepsOf(jobs: Pick<Control, 'steps'>, id: string): Promise<readonly StepSnapshot[]> {
+  try {
+    return await jobs.steps(id, { payload: true });
+  } catch (error) {
+    if (error instanceof SchemaMissingError || (error as { code?: unknown }).code === permissionDenied) {
+      return [];
+    }
+    throw error;
+  }
+}
+
+/** The sleep, signal or batch that a suspended job waits for. */
+export function awaitedStep(why: WhyWaiting | null, steps: readonly StepSnapshot[]): StepSnapshot | undefined {
+  return why?.reason === 'due_later' ? steps.find(({ name }) => name === why.step?.name) : undefined;
+}
+
+/** The number of unfinished or interrupted members in all batches of a job. */
+export function pendingMembers(steps: readonly StepSnapshot[]): number {
+  return steps.reduce((sum, { counts }) => sum + (counts?.pending ?? 0), 0);
+}
+
+/** Whether reading the steps is expensive. Each read counts the members of every batch, in a statement of its own. */
+export function areSlowToCount(steps: readonly StepSnapshot[]): boolean {
+  const batches = steps.filter(({ kind }) => kind === 'batch');
+  return batches.length > 50 || batches.reduce((sum, { total }) => sum + total, 0) > 5000;
+}

@@ -1,0 +1,110 @@
+import { expect, test } from '@jest/globals';
+import { hostname } from 'node:os';
+import type { JobSnapshot, StepSnapshot } from '../../src/index.ts';
+import { awaitLabels, failAfterSteps, owner, printLabel, runOwner } from '../dashboard/support/stepped-jobs.ts';
+import { useJobs } from '../support/builders.ts';
+import { Operator } from './support/operator.ts';
+
+const on = useJobs('sqlite');
+const operator = new Operator(on, { host: hostname() });
+
+async function idsOf(...args: readonly string[]): Promise<string[]> {
+  const { jobs } = JSON.parse((await operator.types('list', '--json', ...args)).out) as { jobs: JobSnapshot[] };
+  return jobs.map(({ scope, id }) => `${scope} ${id}`).sort();
+}
+
+test('show prints the steps in order, and what the job waits for', async () => {
+  await runOwner(on.jobs, awaitLabels);
+
+  const { out } = await operator.types('show', owner.id);
+  const { steps, why } = JSON.parse((await operator.types('show', owner.id, '--json')).out);
+
+  expect(out.split('\n')[2]).toMatch(/the batch "labels".* use `list --batch-of`/);
+  expect(out).toMatch(/^STEP +KIND +STATE .*DEADLINE +VALUE\ncharge +step +done .* \{"total":1250\}$/m);
+  expect(out).toMatch(/^lines +iteration +done .* 3 pages: 2$/m);
+  expect(out).toMatch(/^labels +batch +waiting .* 0 of 3 succeeded, 3 pending$/m);
+  expect(out).toContain('run: list --batch-of=order-1 --scope=acme');
+  expect(steps).toEqual(JSON.parse(JSON.stringify(await on.jobs.scope('acme').steps(owner.id, { payload: true }))));
+  expect(why).toMatchObject({ reason: 'due_later', step: { name: 'labels' } });
+});
+
+test('show prints the last 100 steps without large values, and --json prints everything', async () => {
+  await runOwner(on.jobs, async job => {
+    for (let index = 1; index < 120; index++) {
+      await job.step(`charge:${index}`, () => 'v'.repeat(1000));
+    }
+    await job.step('lines', () => 'w'.repeat(900_000));
+  });
+
+  const { out } = await operator.types('show', owner.id);
+  const { steps } = JSON.parse((await operator.types('show', owner.id, '--json')).out) as { steps: StepSnapshot[] };
+
+  expect(out).toMatch(/VALUE\ncharge:21 .*\(large: use --json\)\nThese are the last 100 of 120 steps/s);
+  expect(out.length).toBeLessThan(20_000);
+  expect(steps).toHaveLength(120);
+  expect(steps.at(-1)!.valueText).toHaveLength(900_002);
+});
+
+test('a terminal never interprets a step value', async () => {
+  await runOwner(on.jobs, async job => void (await job.step('charge', () => 'a\u009b2J\u202e\u007f')));
+
+  for (const args of [[], ['--json']]) {
+    expect((await operator.types('show', owner.id, ...args)).out).toContain('a\\u009b2J\\u202e\\u007f');
+  }
+});
+
+test("--batch-of selects the members in the owner's scope, and rejects an unknown or ambiguous owner", async () => {
+  await runOwner(on.jobs, awaitLabels);
+  await on.jobs.submit(printLabel.create({}, { scope: 'acme', id: 'label-9' }));
+
+  expect(await idsOf('--batch-of', ' order-1')).toEqual(['acme label-1', 'acme label-2', 'acme label-3']);
+  expect(await operator.types('list', '--batch-of', 'order-2')).toMatchObject({ code: 1, out: '' });
+
+  await runOwner(on.jobs, awaitLabels, 'globex');
+  expect(await operator.types('cancel', '--batch-of', 'order-1', '--yes')).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('exists in 2 scopes'),
+  });
+});
+
+test('cancel leaves the members running, and prints the command that cancels them', async () => {
+  await runOwner(on.jobs, awaitLabels);
+  await runOwner(on.jobs, awaitLabels, 'globex');
+  await on.jobs.submit(printLabel.create({}, { scope: 'acme', id: 'label-9' }));
+
+  const { out } = await operator.types('cancel', owner.id, '--scope', 'acme');
+  expect(await idsOf('--state', 'cancelled')).toEqual(['acme order-1']);
+
+  const [, command] = /It has 3 pending batch members\. .* run: (.*)/.exec(out)!;
+  const members = await operator.types(...command!.split(' '), '--yes');
+  expect(members.out).toContain('3 unfinished jobs in the batches of order-1 in scope acme would be cancelled');
+  expect(await idsOf('--state', 'cancelled')).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
+
+  await operator.types('resurrect', '--batch-of', owner.id, '--scope', 'acme', '--state', 'cancelled', '--yes');
+  expect(await idsOf('--state', 'cancelled')).toEqual(['acme order-1']);
+});
+
+test('resurrect --redo runs the named steps again', async () => {
+  const ran: string[] = [];
+  await runOwner(on.jobs, failAfterSteps(ran));
+
+  const { code } = await operator.types('resurrect', owner.id, '--redo', 'lines', '--redo', 'charge:2');
+  await runOwner(on.jobs, failAfterSteps(ran));
+
+  expect(code).toBe(0);
+  expect(ran.slice(3)).toEqual(['lines', 'charge:2']);
+});
+
+test.each([
+  ['a filter', ['--state', 'failed', '--redo', 'lines'], 'exactly one job ID'],
+  ['two ids', [owner.id, 'order-2', '--redo', 'lines'], 'exactly one job ID'],
+  ['a mistyped name', [owner.id, '--redo', 'lnes'], 'lnes'],
+])('resurrect --redo with %s changes nothing', async (_, args, message) => {
+  await runOwner(on.jobs, failAfterSteps([]));
+
+  expect(await operator.types('resurrect', ...args, '--yes')).toMatchObject({
+    code: 2,
+    err: expect.stringContaining(message),
+  });
+  expect(await idsOf('--state', 'failed')).toEqual(['acme order-1']);
+});

@@ -1,0 +1,248 @@
+import { describe, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { jobEntities, Jobs, PermanentError } from '../../src/index.ts';
+import { Operator } from '../cli/support/operator.ts';
+import { aSubmission, useJobs } from '../support/builders.ts';
+import { closeOrm, dbNameOf, forEachDriver, openOrm, postgresUrl } from '../support/orm.ts';
+import { failJob } from './support/failed-job.ts';
+import { awaitLabels, failAfterSteps, fulfil, owner, printLabel, runOwner } from './support/stepped-jobs.ts';
+import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
+
+forEachDriver(driver => {
+  const on = useJobs(driver);
+  const visitor = new Visitor(on);
+  const page = { page: 'job', ...owner };
+  const acme = () => on.jobs.scope('acme');
+  const shown = async (query = {}) => textOf((await visitor.get({ ...page, ...query })).text);
+  const queryOf = (href: string) =>
+    Object.fromEntries(new URLSearchParams(href.replaceAll('&#38;', '&').split('#')[0]));
+  const targetOf = ({ headers }: Answer) => queryOf(headers.get('location')!);
+  const linkOf = ({ text }: Answer, label: string) =>
+    queryOf(new RegExp(`href="([^"]*)"\\s*>${label}`).exec(text)![1]!);
+
+  describe('the page of a job', () => {
+    test('lists its steps in order, and the progress of the batch that it waits for', async () => {
+      await runOwner(on.jobs, awaitLabels);
+      await acme().cancel('label-2');
+
+      const text = await shown();
+
+      expect(text).toMatch(
+        /waiting for batch labels : 0 of 3 succeeded, 1 cancelled, 2 pending\. The wait times out in /,
+      );
+      expect(text).toMatch(/charge step done .* UTC .*\{"total":1250\} .*lines iteration done .* 3 pages/);
+      expect(text).toMatch(/charge step .* labels batch waiting deadline in /);
+      expect(text).not.toContain('Run now');
+    });
+
+    test('tells a sleep, an awaited signal, an unread one and a timeout apart', async () => {
+      const run = () =>
+        runOwner(on.jobs, async job => {
+          await job.sleep('cool-off', '1h');
+          await job.waitForSignal('approved', { timeout: '1h' });
+          throw new PermanentError('not approved');
+        });
+
+      await run();
+      expect(await shown()).toContain('The job is sleeping in step cool-off . The sleep ends in ');
+
+      on.clock.advance(3_601_000);
+      await run();
+      await acme().signal(fulfil, owner.id, 'declined', { by: 'ben' });
+      expect(await shown()).toMatch(/waiting for signal approved .*cool-off sleep done.*declined signal unread.*"ben"/);
+
+      on.clock.advance(3_601_000);
+      await run();
+      expect(await shown()).toContain('approved signal timed out');
+    });
+
+    test('masks step values like a result, and the secrets of the payload in step names', async () => {
+      await runOwner(on.jobs, async job => {
+        const { apiKey } = job.payload;
+        await job.step(`charge:${apiKey}`, () => ({ token: 'tok-abcd', with: apiKey, total: 1250 }));
+        await job.step('fetch-token', () => 'tok-efgh');
+        await job.step('lines', () => ({ token: 'tok-ijkl', text: 'x'.repeat(5000) }));
+        await job.sleep(`cool-off:${apiKey}`, '1h');
+      });
+      const markupWith = async (redact: 'all' | 'none' | ((path: string) => boolean)) => {
+        return (await new Visitor(on, { redact }).get({ ...page, step: '3' })).text;
+      };
+      const operator = new Operator(on);
+      const outputs = [
+        (await visitor.get({ ...page, step: '3' })).text,
+        (await operator.types('show', owner.id)).out,
+        (await operator.types('show', owner.id, '--json')).out,
+      ];
+      await acme().cancel(owner.id);
+      // Now with the form that redoes steps.
+      outputs.push((await visitor.get(page)).text);
+
+      for (const output of outputs) {
+        expect(output).toMatch(/charge:‹hidden›.*‹hidden \/token›.*1250.*‹hidden value›/s);
+        expect(output).not.toMatch(/tok-[a-l]{4}|sk-12345678/);
+      }
+      expect(await markupWith('all')).not.toMatch(/tok-[a-l]{4}|sk-12345678|:1250|xxxx/);
+      expect(await markupWith('none')).toMatch(/tok-abcd.*tok-efgh.*tok-ijkl/s);
+      expect(await markupWith(path => path === '/total')).toContain('‹hidden /total›');
+      expect((await visitor.get(page, { ...everything, scopes: ['globex'] })).status).toBe(404);
+    });
+
+    test('keeps markup in names and values as text', async () => {
+      await runOwner(on.jobs, async job => {
+        await job.step('charge:"><img/src=x>', () => '<script>alert(1)</script>\u202e');
+        await job.sleep('cool-off:<img/src=y>', '1h');
+      });
+      const waiting = await visitor.get({ ...page, step: '1' });
+      await acme().cancel(owner.id);
+
+      for (const { text } of [waiting, await visitor.get(page)]) {
+        expect(text).not.toMatch(/<img|<script>alert|\u202e/);
+        expect(textOf(text)).toMatch(/charge:"><img\/src=x>.*<script>alert\(1\)<\/script> U\+202E/);
+      }
+    });
+
+    test('shows 100 steps at a time, and a large value only on request', async () => {
+      await runOwner(on.jobs, async job => {
+        for (let index = 1; index < 150; index++) {
+          await job.step(`charge:${index}`, () => 'v'.repeat(1900));
+        }
+        await job.step('lines', () => 'w'.repeat(900_000));
+      });
+
+      const newest = await visitor.get(page);
+      const earlier = await visitor.get(linkOf(newest, 'Earlier steps'));
+      const value = await visitor.get(linkOf(newest, 'View large value'));
+
+      expect(textOf(newest.text)).toMatch(/Value charge:51 step .* lines step .* Steps 51 to 150 of 150/);
+      expect(newest.text.length).toBeLessThan(200_000);
+      expect(textOf(earlier.text)).toMatch(/Value charge:1 step .* Steps 1 to 50 of 150/);
+      expect(await shown(linkOf(earlier, 'Later steps'))).toContain('Steps 51 to 150 of 150');
+      expect(textOf(value.text)).toContain('Value of lines Only the first 200,000 characters are shown');
+      expect(value.text.length).toBeLessThan(400_000);
+      expect(await shown({ steps: '-1', step: 'length' })).toContain('Steps 51 to 150 of 150');
+    });
+
+    test('has no steps section for other jobs, also without the steps table', async () => {
+      await failJob(on, aSubmission(owner));
+      const before = await shown();
+      const em = on.orm.em.fork();
+
+      await em.execute('alter table durable_job_step rename to steps_elsewhere');
+      try {
+        expect(await shown()).toBe(before);
+        expect(await new Operator(on).types('show', owner.id)).toMatchObject({ code: 0, err: '' });
+      } finally {
+        await em.execute('alter table steps_elsewhere rename to durable_job_step');
+      }
+      expect(before).toMatch(/^(?!.*Steps).*Attempts/);
+    });
+
+    if (driver === 'postgresql') {
+      test('opens for a database role that may not read the steps table', async () => {
+        await failJob(on, aSubmission(owner));
+        const role = `reader_${randomUUID().slice(0, 8)}`;
+        const run = (sql: string) => on.orm.em.fork().execute(sql);
+        await run(`create role ${role} login password 'secret'`);
+        await run(
+          `grant select on all tables in schema public to ${role}; revoke all on durable_job_step from ${role}`,
+        );
+        const url = Object.assign(new URL(postgresUrl()), { username: role, password: 'secret' });
+        const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(on.orm), clientUrl: url.href } as never);
+
+        try {
+          const jobs = new Jobs({ orm, clock: on.clock }) as unknown as Jobs;
+          expect(textOf((await new Visitor(on, { jobs }).get(page)).text)).toBe(await shown());
+        } finally {
+          await closeOrm(orm);
+          await run(`drop owned by ${role}; drop role ${role}`);
+        }
+      });
+    }
+
+    test('refreshes rarely if that counts many batches', async () => {
+      await runOwner(on.jobs, awaitLabels, 'globex');
+      await runOwner(on.jobs, async job => {
+        for (let index = 0; index <= 50; index++) {
+          await job.waitForBatch(`labels:${index}`, { timeout: '1d' });
+        }
+      });
+
+      expect((await visitor.get({ ...page, scope: 'globex' })).text).toContain('data-refresh="5"');
+      expect((await visitor.get(page)).text).toContain('data-refresh="30"');
+    });
+  });
+
+  describe('the members of a batch', () => {
+    async function stageMembersBesideOtherJobs(): Promise<void> {
+      await runOwner(on.jobs, awaitLabels);
+      await runOwner(on.jobs, awaitLabels, 'globex');
+      await on.jobs.submit(printLabel.create({}, { scope: 'acme', id: 'label-9' }));
+      on.clock.advance(1000);
+    }
+
+    test("are linked from their owner's page", async () => {
+      await stageMembersBesideOtherJobs();
+
+      const list = await visitor.get(linkOf(await visitor.get(page), 'View batch members'));
+
+      expect(
+        textOf(list.text)
+          .match(/label-\d/g)!
+          .sort(),
+      ).toEqual(['label-1', 'label-2', 'label-3']);
+      expect(textOf(list.text)).toContain('Batch of order-1');
+      expect(list.text).toContain('name="batch" value="order-1"');
+    });
+
+    test('are cancelled after their owner, once the preview is confirmed', async () => {
+      await stageMembersBesideOtherJobs();
+      const cancelled = async () =>
+        (await on.jobs.admin.list({ states: ['cancelled'] })).jobs.map(({ scope, id }) => `${scope} ${id}`).sort();
+      expect(await shown()).toContain('Cancel its 3 pending batch members too');
+
+      const preview = targetOf(await visitor.post(page, { action: 'cancel', members: 'yes' }));
+
+      expect(textOf((await visitor.get(preview)).text)).toContain('Cancel 3 jobs?');
+      expect(await cancelled()).toEqual(['acme order-1']);
+      expect(preview).toMatchObject(linkOf(await visitor.get(page), 'Cancel batch members'));
+      expect((await visitor.get(page, { ...everything, may: 'read' })).text).not.toContain('Cancel batch members');
+
+      const until = new Date(on.clock.now() / 1000).toISOString();
+      await visitor.post(preview, { action: 'bulk-cancel', confirmed: 'yes', until });
+
+      expect(await cancelled()).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
+    });
+  });
+
+  describe('a retry', () => {
+    async function failedForm(ran: string[] = []) {
+      await runOwner(on.jobs, failAfterSteps(ran));
+      const [, revision] = /name="revision" value="(\d+)"/.exec((await visitor.get(page)).text)!;
+      return { action: 'retry', revision: revision!, redo: ['1', '3'] };
+    }
+
+    test('redoes the selected steps, and records them in the audit log', async () => {
+      const ran: string[] = [];
+
+      const answer = await visitor.post(page, await failedForm(ran));
+      await runOwner(on.jobs, failAfterSteps(ran));
+
+      expect(targetOf(answer).told).toBe('retry.queued');
+      expect(ran.slice(3)).toEqual(['lines', 'charge:2']);
+      expect(await shown()).toMatch(/ann retried it .* steps to redo: lines, charge:2/);
+    });
+
+    test('forgets no step if the form is outdated, invalid, cross-origin or not permitted', async () => {
+      const form = await failedForm();
+
+      expect(targetOf(await visitor.post(page, { ...form, revision: '0' })).told).toBe('retry.changed');
+      expect(targetOf(await visitor.post(page, { ...form, budget: 'rest' })).told).toBe('retry.redo_needs_attempts');
+      expect((await visitor.post(page, { ...form, redo: ['1', '4'] })).status).toBe(400);
+      expect((await visitor.post(page, form, everything, { 'sec-fetch-site': 'cross-site' })).status).toBe(403);
+      expect((await visitor.post(page, form, { ...everything, may: ['cancel'] })).status).toBe(403);
+      expect((await visitor.post(page, form, { ...everything, scopes: ['globex'] })).status).toBe(404);
+      expect(await acme().steps(owner.id)).toHaveLength(3);
+      expect(await acme().get(owner.id)).toMatchObject({ state: 'failed' });
+    });
+  });
+});
