@@ -1,11 +1,13 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { JobKeyRow } from '../dialect.ts';
 import { opaqueLimit } from '../opaque-limit.ts';
+import type { Row } from '../session.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The job of a step. It may have been deleted, and another may have its key. */
-export interface StepOwner extends JobKeyRow {
+export interface StepOwner extends Row {
+  readonly scope_hash: string;
+  readonly id: string;
   readonly created_at: Micros;
 }
 
