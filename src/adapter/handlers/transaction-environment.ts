@@ -24,6 +24,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   readonly #context: readonly EntityManager[];
   /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the outcome, or a step has committed. */
   readonly #settled = new WeakSet<EntityManager>();
+  /** The EntityManager of the latest handler. A drain runs one at a time. */
+  #handlerEm: Em | undefined;
 
   /** @param context additional ORMs that handlers may use */
   constructor(em: Em, storeIn: (em: EntityManager) => JobStore & StoresSteps, context: readonly EntityManager[] = []) {
@@ -50,6 +52,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
     const clean = this.#em.fork({ keepTransactionContext: true });
     const outcome = await clean.transactional(em => {
+      this.#handlerEm = em as Em;
       return inSavepoint(em, () => withContext(this.#context, () => work(em as Em)), this.#settled, abandoned);
     });
 
@@ -81,6 +84,10 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     return result;
   }
 
+  keepWrites(): Promise<void> {
+    return this.#keep(this.#handlerEm!);
+  }
+
   resolvesTo(given: Em, transaction: Em): boolean {
     return given?.getContext?.(false) === transaction;
   }
@@ -105,7 +112,7 @@ async function inSavepoint<T>(
   );
   em.clear();
   // An abandoned handler (one that didn't stop after its timeout) may have left a savepoint open. That can only be
-  // rolled back together with this one, by throwing.
+  // rolled back together with this one, by throwing, or with all that follows its last commit.
   if (!settled.has(em)) {
     abandoned?.throwIfAborted();
   }
@@ -114,7 +121,7 @@ async function inSavepoint<T>(
   // 6 doesn't roll it back.
   const { read, write } = new TransactionSession(em, null);
   const abortError = await abortErrorOf(read);
-  if (abortError !== null && settled.has(em)) {
+  if (settled.has(em) && (abortError !== null || abandoned?.aborted)) {
     await write(sql`rollback to savepoint durable_job_settled`);
   } else if (abortError !== null) {
     throw outcome.threw ? outcome.error : abortError;

@@ -6,6 +6,8 @@ import type { StoresSteps } from './step-store.ts';
 export interface StepEnvironment<Em> {
   /** Whether handlers run inside a test's transaction, where a failed statement can't be repeated. @default false */
   readonly isInTransaction?: boolean;
+  /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
+  keepWrites?(): Promise<void>;
   /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */

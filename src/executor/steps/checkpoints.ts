@@ -50,6 +50,7 @@ export class Checkpoints {
       await this.persistently(steps => this.#renew(steps));
       this.progressed(step);
     }
+    await this.#parts.environment.keepWrites?.();
     return true;
   }
 
