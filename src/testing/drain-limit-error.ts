@@ -8,7 +8,7 @@ export class DrainLimitError extends JobsError {
   constructor(limit: number) {
     super(
       `drain() ran ${limit} attempts and jobs are still due. Check whether a handler keeps staging its own ` +
-        'job. If this many attempts are expected, raise `limit`.',
+        'job. If this many attempts are expected, as with a large batch, raise `limit`.',
     );
     this.limit = limit;
   }

@@ -22,6 +22,7 @@ export interface DrainResult {
   readonly failed: number;
   /** Attempts that failed and will be retried. */
   readonly rescheduled: number;
+  /** Attempts that ended with a `SnoozeError`, or suspended their job for a sleep, a signal or a batch. */
   readonly snoozed: number;
   readonly cancelled: number;
   /** Attempts that no longer owned their job when the handler ended, so their outcome wasn't written. */

@@ -28,7 +28,11 @@ export interface DrainOptions<Em> {
    * their follow-up jobs and the state changes. Without it, `drain()` runs committed jobs and commits.
    */
   readonly em?: Em;
-  /** The maximum number of attempts. If jobs are still due after that, `drain()` throws. @default 1000 */
+  /**
+   * The maximum number of attempts. If jobs are still due after that, `drain()` throws. Each member of a batch counts,
+   * and so does each resumption of a suspended job.
+   * @default 1000
+   */
   readonly limit?: number;
   /**
    * Whether to store and then rethrow the first error of a handler, and run no further jobs. A snooze isn't an error.

@@ -22,7 +22,8 @@ export interface TestKit<Em> {
   /**
    * Runs due jobs one at a time, in the order an executor would, until none is due. This includes jobs staged by
    * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, or a job that
-   * waits for a rate limit, advance the clock and drain again. Handlers behave as in an executor.
+   * waits for a rate limit, advance the clock and drain again. A job with steps runs up to a wait that can't end yet:
+   * advance the clock or send its signal, and drain again. Handlers behave as in an executor.
    *
    * @throws DrainLimitError if jobs are still due after `limit` attempts
    * @throws AmbientTransactionError inside a transaction, if `em` wasn't passed
