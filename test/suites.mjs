@@ -20,6 +20,8 @@ const rest = [
   'test/dedupe/sweep.test.ts',
   'test/limits/hidden-jobs.test.ts',
   'test/limits/random-sequences.test.ts',
+  'test/steps/random-sequences.test.ts',
+  'test/steps/store-contract.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
   'test/core/schedule-clock-changes.test.ts',
