@@ -178,6 +178,25 @@ forEachDriver(driver => {
     expect(placeOf(recording.named('process tick')[0]!)).toEqual({ parent: undefined, links: [] });
   });
 
+  test('a step has a span when it runs, without its suffix or value', async () => {
+    const order = defineJob<null>()({ name: 'order', steps: ['charge', 'lines', 'book'], retry: { base: 1, jitter: 0 } });
+    await jobs.submit(order.create(null));
+    await run([jobs.handler(order, async job => {
+      await job.step('charge:secret', () => jobs.submit(receipt.create(secret)).then(() => secret));
+      await job.iterate('lines', 0, async (_, page) => (page < 2 ? page + 1 : null));
+      await job.transactionalStep('book', async () => (job.attempt === 1 ? Promise.reject(new RangeError('full')) : secret));
+    })], 2);
+
+    const [first, second] = recording.named('process order').map(span => span.spanContext().spanId);
+    const charged = recording.one('step charge');
+    expect([charged, recording.one('step lines')].map(span => placeOf(span).parent)).toEqual([first, first]);
+    expect(placeOf(recording.one('submit receipt.send')).parent).toBe(charged.spanContext().spanId);
+    expect(new Map(recording.named('step book').map(span => [placeOf(span).parent, span.status]))).toEqual(new Map([
+      [first, { code: SpanStatusCode.ERROR, message: 'RangeError: full' }],
+      [second, { code: SpanStatusCode.UNSET }],
+    ]));
+  }); // prettier-ignore
+
   test('spans end for a handler interrupted by a stop and for an attempt that lost its job', async () => {
     await jobs.submit(charge.create(secret));
     const hangs = jobs.handler(charge, job => new Promise((_, reject) => job.signal.addEventListener('abort', () => reject(job.signal.reason as Error))));

@@ -1,0 +1,206 @@
+import { expect, test } from '@jest/globals';
+import { jobEntities, OutboxMessage } from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { Note } from '../executor/support/note.entity.ts';
+import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
+import { errorOf, fail, flow, given, ignore, member, type Flow } from './flow.ts';
+import { forEachDatabase, type Em } from './support.ts';
+
+function write(em: Em, id: string, text = ''): void {
+  em.persist(em.create(Note, { id, text }));
+}
+
+function addFilter(em: Em, name: string, cond: object): void {
+  const args = mikroOrmMajor === 6 ? [name, cond] : [{ name, cond }];
+  (em as { addFilter(...args: unknown[]): void }).addFilter(...args);
+}
+
+forEachDatabase(
+  world => {
+    async function drainTwice(handler: Awaited<ReturnType<typeof given>>) {
+      const first = await world.drain(handler);
+      const notes = await world.notes();
+      world.clock.advance(1000);
+
+      return { first, notes, second: await world.drain(handler) };
+    }
+
+    test('a page commits or rolls back with its rows, jobs, members, messages and signals', async () => {
+      const { jobs, orm } = world;
+      await orm.em.fork().nativeDelete(OutboxMessage, {});
+      await jobs.submit(flow.create(null, { id: 'other', notBefore: new Date('2040-01-01') }));
+
+      await errorOf(world, job => {
+        return job.iterate('pages', 0, async (em, page) => {
+          write(em, `note-${page}`);
+          await em.flush();
+          await jobs.stage(em, member.create(page, { id: `job-${page}` }));
+          // The step waits for it.
+          void job.stageBatch(job.em, 'batch', [member.create(page, { id: `member-${page}` })]);
+          await jobs.outbox.add(em, { id: `message-${page}`, name: 'paged', version: '1', content: '{}' });
+          await jobs.in(em).signal(flow, 'other', `go:${page}`);
+          return page === 0 ? 1 : fail();
+        });
+      });
+
+      expect(await world.notes()).toEqual(['note-0']);
+      expect(
+        world
+          .eventsOf('job_staged')
+          .map(({ id }) => id)
+          .sort(),
+      ).toEqual(['j', 'job-0', 'member-0', 'other']);
+      expect(await jobs.get('member-1')).toBeNull();
+      expect(await orm.em.fork().count(OutboxMessage)).toBe(1);
+      expect(await world.history('other')).toEqual(['go:0 sent']);
+      expect(await jobs.steps('j')).toMatchObject([
+        { name: 'batch', total: 1 },
+        { name: 'pages', total: 1 },
+      ]);
+    });
+
+    test('a transactional step shares the identity map of `job.em`; a page has its own, with the filters', async () => {
+      const seen: Record<string, unknown> = {};
+      const injected = world.orm.em.getRepository(Note);
+      const handler = await given(world, async job => {
+        await job.em.insertMany(Note, [
+          { id: 'mine', text: 'a' },
+          { id: 'more', text: 'a' },
+          { id: 'theirs', text: 'b' },
+        ]);
+        addFilter(job.em, 'tenant', { text: 'a' });
+        const note = await job.em.findOneOrFail(Note, 'mine');
+
+        await job.transactionalStep('a', async em => (seen.isShared = (await em.findOne(Note, 'mine')) === note));
+        await job.iterate('pages', 0, async (em, page) => {
+          const loaded = em.getUnitOfWork().getIdentityMap().values().length;
+          seen[page] = [loaded, (await injected.findAll()).length, em.getUnitOfWork().getIdentityMap().values().length];
+          return page === 0 ? 1 : null;
+        });
+        seen.left = job.em.getUnitOfWork().getIdentityMap().values().length;
+      });
+
+      expect(await world.drain(handler)).toEqual({ succeeded: 1, failed: 0 });
+      expect(seen).toEqual({ isShared: true, 0: [0, 2, 2], 1: [0, 2, 2], left: 1 });
+    });
+
+    test.each<[string, (job: Flow, work: () => Promise<null>) => Promise<unknown>]>([
+      ['transactional step', (job, work) => job.transactionalStep('a', work)],
+      ['page', (job, work) => job.iterate('pages', 0, work)],
+    ])('an injected repository writes in the transaction of a %s', async (_, step) => {
+      const injected = world.orm.em.getRepository(Note);
+      const work = (job: Flow) =>
+        injected.insert({ id: 'n', text: '' }).then(() => (job.attempt === 1 ? fail() : null));
+
+      expect(await drainTwice(await given(world, job => step(job, () => work(job))))).toMatchObject({
+        notes: [],
+        second: { succeeded: 1 },
+      });
+      expect(await world.notes()).toEqual(['n']);
+    });
+
+    test.each([
+      ['fails', 'beforeTransactionCommit', ['2']],
+      ['is not answered', 'afterTransactionCommit', ['1']],
+    ])('a commit that %s fails the attempt, and the next one reads what is stored', async (_, event, notes) => {
+      const handler = await given(world, job => {
+        return job.transactionalStep('a', async em => {
+          write(em, `${job.attempt}`);
+          if (job.attempt === 1) em.getEventManager().registerSubscriber({ [event]: () => fail() });
+        });
+      });
+
+      expect(await drainTwice(handler)).toMatchObject({ first: { rescheduled: 1 }, second: { succeeded: 1 } });
+      expect(await world.notes()).toEqual(notes);
+    });
+
+    test('a cancel rolls back the transactional step, even without its notification', async () => {
+      const handler = await given(world, async job => {
+        await world.jobs.cancel('j');
+        await job.transactionalStep('a', async em => write(em, 'n'));
+      });
+      Object.assign(world.jobs.store, { subscribe: () => async () => {} });
+
+      await world.start([handler]);
+
+      expect(await world.settled('j')).toMatchObject({ state: 'cancelled' });
+      expect([await world.notes(), await world.history('j')]).toEqual([[], []]);
+    });
+
+    test('a transaction that is left open is rolled back when the job is suspended', async () => {
+      let em: Em | undefined;
+      const handler = await given(world, job => ((em = job.em), job.sleep('nap', '1h')));
+
+      await world.start([handler], { middleware: [(job, next) => next().finally(() => job.em.begin())] });
+
+      expect(await world.settled('j')).toMatchObject({ outcome: 'snoozed' });
+      expect(em!.isInTransaction()).toBe(false);
+    });
+
+    // On SQLite a lone write has a `begin` and `commit` too, and a transaction first takes the write lock.
+    test.each<[string, number, (job: Flow, name: `a:${number}`) => Promise<unknown>]>([
+      ['step', world.driver === 'sqlite' ? 3 : 1, (job, name) => job.step(name, ignore)],
+      [
+        'transactional step',
+        world.driver === 'sqlite' ? 4 : 3,
+        (job, name) => job.transactionalStep(name, async () => {}),
+      ],
+    ])('each %s takes %d statement(s)', async (_, each, step) => {
+      const statements: string[] = [];
+      const logger = world.orm.config.getLogger();
+      const handler = await given(world, async job => {
+        await step(job, 'a:0');
+        logger.setDebugMode(['query']);
+        logger.logQuery = ({ query }) => void statements.push(query!);
+        for (let i = 1; i <= 5; i++) await step(job, `a:${i}`);
+        logger.setDebugMode(false);
+        logger.logQuery = ignore;
+      });
+
+      await world.drain(handler);
+
+      expect(statements.filter(query => !/^(pragma|set transaction)/i.test(query))).toHaveLength(5 * each);
+    });
+
+    if (world.driver === 'sqlite') {
+      test('a step has the write lock before it reads, so another process cannot make its snapshot stale', async () => {
+        const other = await openOrm('sqlite', jobEntities, { dbName: dbNameOf(world.orm) });
+        await other.em.execute('pragma busy_timeout = 0');
+        let refusal: unknown;
+        const handler = await given(world, job => {
+          return job.transactionalStep('a', async em => {
+            await em.count(Note);
+            refusal = await other.em
+              .getConnection()
+              .execute("insert into note values ('other', '')")
+              .catch((error: unknown) => error);
+            write(em, 'n');
+          });
+        });
+
+        expect(await world.drain(handler).finally(() => closeOrm(other))).toEqual({ succeeded: 1, failed: 0 });
+        expect(refusal).toMatchObject({ message: expect.stringContaining('database is locked') });
+      });
+    } else {
+      test("a step whose statement has aborted a test's transaction fails, and is not retried forever", async () => {
+        const handlers = [await given(world, job => job.step('a', () => job.em.execute('select 1 / 0').catch(ignore)))];
+
+        const result = await world.orm.em.fork().transactional(em => testJobs(world.jobs).drain({ em, handlers }));
+
+        expect(result).toMatchObject({ rescheduled: 1 });
+      });
+    }
+
+    test('an executor does not start without the table of steps', async () => {
+      const em = world.orm.em.fork();
+      const handler = await given(world, ignore);
+      await em.execute('alter table durable_job_step rename to renamed');
+
+      const error: unknown = await world.start([handler]).catch((thrown: unknown) => thrown);
+      await em.execute('alter table renamed rename to durable_job_step');
+
+      expect(error).toMatchObject({ code: 'SCHEMA_MISSING', message: expect.stringContaining('durable_job_step') });
+    });
+  },
+  { file: true },
+);
