@@ -183,6 +183,21 @@ forEachStore(kind => {
       });
     });
 
+    test('counts an open batch on each call, and shows no value for it', async () => {
+      // For more than 100 members, the SQL store keeps the position of its probe in the step's value.
+      const members = Array.from({ length: 101 }, (_, n) => label.create(null, { id: String(n) }));
+      await drain(async job => {
+        await job.transactionalStep('book', em => job.stageBatch(em, 'labels', members));
+        await job.waitForBatch('labels', day);
+      });
+
+      await jobs.cancel('3');
+
+      expect(await jobs.steps('a', { payload: true })).toContainEqual(
+        expect.objectContaining({ counts: expect.objectContaining({ cancelled: 1, pending: 100 }), valueText: null }),
+      );
+    });
+
     test('is empty for a job without steps or a missing one, and checks its options', async () => {
       expect([await jobs.steps('a'), await jobs.steps('missing')]).toEqual([[], []]);
       await expect(jobs.steps('a', { values: true } as object)).rejects.toThrow('Unknown option `values`');
@@ -236,6 +251,17 @@ forEachStore(kind => {
       dueAt: inADay(),
       text: expect.stringContaining('runNow'),
     });
+  });
+
+  test('whyWaiting() names the current wait if the handler has left another one open', async () => {
+    await drain(awaitApproval);
+    await jobs.runNow('a');
+    await drain(job => job.sleep('pause', '1h'));
+    expect(await jobs.whyWaiting('a')).toMatchObject({ step: { name: 'pause' } });
+
+    await jobs.runNow('a');
+    await drain(awaitApproval);
+    expect(await jobs.whyWaiting('a')).toMatchObject({ step: { name: 'approved' } });
   });
 
   test('a signal wakes a waiting job that was repaired, which keeps its steps', async () => {
