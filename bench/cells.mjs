@@ -4,6 +4,7 @@ import { enqueueingCells } from './cells/enqueueing.mjs';
 import { featureCells } from './cells/features.mjs';
 import { limitCells } from './cells/limits.mjs';
 import { tunedCells } from './cells/tuned.mjs';
+import { workflowCells } from './cells/workflows.mjs';
 import { workloadCells } from './cells/workloads.mjs';
 
 /**
@@ -15,6 +16,7 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `stages`, `hasApplication`: a peer also loads MikroORM, in the producer or in every process
  * - `feature`: an optional feature that our jobs use, see systems/ours.mjs
  * - `limit`: the `limit` option of our definitions, without its `key`
+ * - `heapMiB`: the heap limit of each process
  * - `isProducerOnly`: no worker process is started
  */
 export const cells = Object.entries({
@@ -23,6 +25,7 @@ export const cells = Object.entries({
   ...tunedCells,
   ...featureCells,
   ...limitCells,
+  ...workflowCells,
   ...workloadCells,
   ...deploymentCells,
 }).map(([name, cell]) => ({ name, ...cell }));

@@ -35,6 +35,9 @@ export const settings = {
     default: { concurrency: 10 },
     tuned: { concurrency: 100 },
   },
+  dbos: {
+    default: {},
+  },
   plainjob: {
     default: {},
   },

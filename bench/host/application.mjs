@@ -1,7 +1,7 @@
 import { defineEntity } from '@mikro-orm/core';
 
 /** The business row that a request writes beside its job, and that a handler writes in its transaction. */
-const Purchase = defineEntity({
+export const Purchase = defineEntity({
   name: 'Purchase',
   tableName: 'purchase',
   properties: p => ({

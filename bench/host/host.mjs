@@ -36,6 +36,13 @@ const commands = {
   /** Calls a method of the system's adapter. */
   call: ({ method, args = [] }) => instances[0].system[method](...args),
 
+  /** Runs a whole workload of the system's adapter, which returns how many units of work it has done. */
+  async run({ method, ...options }) {
+    const result = await instances[0].system[method](options);
+    tally.done += result.done;
+    return result;
+  },
+
   async add({ count, batch = 5000, ...overrides }) {
     const create = jobFactory({ ...shape, ...overrides });
     for (let first = 0; first < count; first += batch) {

@@ -5,10 +5,11 @@ import path from 'node:path';
 const folder = path.join(import.meta.dirname, '../host');
 
 /** Starts ../host/host.mjs in a process of its own. `call` runs one of its commands. */
-export function startHost({ system, hasApplication, mikroOrm }) {
+export function startHost({ system, hasApplication, mikroOrm, heapMiB }) {
   const preload = mikroOrm === 6 ? ['--import', path.join(folder, 'use-mikro-orm-6.mjs')] : [];
+  const heapLimit = heapMiB === undefined ? [] : [`--max-old-space-size=${heapMiB}`];
   const child = fork(path.join(folder, 'host.mjs'), {
-    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...preload],
+    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...heapLimit, ...preload],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const exited = once(child, 'exit');

@@ -68,12 +68,18 @@ export class Rig {
     return this.#producer.call('call', { method, args });
   }
 
-  /** Runs a command of the producer, and measures it. */
+  /** Runs a command of the producer. Returns its measurement, and the fields that it returns. */
   async produce(command, { count, ...options }) {
-    const work = () => this.#producer.call(command, { count: this.scaled(count), ...options });
+    let returned;
+    const work = async () => (returned = await this.#producer.call(command, { count: this.scaled(count), ...options }));
     const result = await this.#meter('producer', [this.#producer], work);
 
-    return { ...result, rate: (1000 * result.done) / (result.endedAt - result.startedAt) };
+    return { ...returned, ...result, rate: (1000 * result.done) / (result.endedAt - result.startedAt) };
+  }
+
+  /** Runs a whole workload of the system's adapter in the producer, and measures it. */
+  run(method, options) {
+    return this.produce('run', { method, ...options });
   }
 
   add(count, options) {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { defineJob, jobEntities, Jobs } from '../dist/index.mjs';
 import { range } from '../measure/numbers.mjs';
+import { stepWorkloads } from './ours-steps.mjs';
 
 const logger = {
   info() {},
@@ -42,6 +43,7 @@ export async function open({ orm, kinds, queues, keep, feature, limit, options, 
   let executor;
 
   return {
+    ...stepWorkloads(jobs),
     prepare: async () => void (await orm.migrator.up()),
     submit: job => jobs.submit(create(job)),
     submitMany: list => jobs.submit(list.map(create)),
