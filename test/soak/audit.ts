@@ -1,7 +1,7 @@
 import { Job, type JobState } from '../../src/index.ts';
 import type { TestOrm } from '../support/orm.ts';
 import { readJournal, violationsIn } from '../support/start-journal.ts';
-import { jobIdsOf, labelOf, messageLabelOf, rulesOf } from './shop.ts';
+import { isPacked, jobIdsOf, labelOf, messageLabelOf, rulesOf } from './shop.ts';
 
 export interface Audit {
   readonly orders: number;
@@ -43,6 +43,9 @@ export async function audit(orm: TestOrm, hasBroker: boolean): Promise<Audit> {
     if (first !== 'succeeded' && first !== 'cancelled') problems.push(`${ids.charge} is ${first}`);
     if (second !== first) problems.push(`${ids.receipt} is ${second}, its parent ${first}`);
     if (third !== 'succeeded') problems.push(`${ids.flaky} is ${third}`);
+    for (const jobId of isPacked(id) ? [ids.pack, ids.firstParcel, ids.secondParcel] : []) {
+      if (jobs.get(jobId)?.state !== 'succeeded') problems.push(`${jobId} is ${jobs.get(jobId)?.state}`);
+    }
     if (hasBroker) {
       const [times, state] = [booked.get(messageLabelOf(id)) ?? 0, jobs.get(ids.ship)?.state];
       if (times !== 1) problems.push(`the message of ${id} was handled ${times} times`);

@@ -70,6 +70,15 @@ export const post = defineJob<{ account: string }>()({
   retry: { base: '100ms', cap: '500ms' },
   ...again,
 });
+/** Stages two parcels in pages, waits for them and for a signal, and then books in a step. */
+export const pack = defineJob<object>()({
+  name: 'pack',
+  steps: ['pages', 'parcels', 'book'],
+  signals: { sealed: true },
+  ...again,
+});
+/** A member of a pack's batch. The first one sends the signal. */
+export const parcel = defineJob<{ pack: string; page: number }>()({ name: 'parcel', ...again });
 /** Fires every second. */
 export const tick = defineJob<object>()({ name: 'tick', ...again });
 
@@ -89,7 +98,13 @@ export const jobIdsOf = (order: string) => ({
   receipt: `${order}:receipt`,
   flaky: `${order}:flaky`,
   ship: `${order}:ship`,
+  pack: `${order}:pack`,
+  firstParcel: `${order}:pack:1`,
+  secondParcel: `${order}:pack:2`,
 });
+
+/** A quarter of the orders have a job with steps. */
+export const isPacked = (order: string) => order < '4';
 
 /** The queue, or the subject, stream and durable consumer, that receives one message for each order. */
 export const destination = 'warehouse';

@@ -12,10 +12,13 @@ import {
   destination,
   entities,
   flaky,
+  isPacked,
   jobIdsOf,
   labelOf,
   messageLabelOf,
   notice,
+  pack,
+  parcel,
   post,
   receipt,
   refund,
@@ -84,6 +87,21 @@ const executor = jobs.executor({
       if (Math.random() < 0.1) throw new Error('a transient failure');
       await job.transactional(em => book(em as never, job.id));
     }),
+    jobs.handler(pack, async job => {
+      await job.iterate('pages', 1, async (em, page) => {
+        await job.stageBatch(em, 'parcels', [parcel.create({ pack: job.id, page }, { id: `${job.id}:${page}` })]);
+        return page < 2 ? page + 1 : null;
+      });
+      await job.waitForSignal('sealed', { timeout: '1d' });
+      const { succeeded } = await job.waitForBatch('parcels', { timeout: '1d' });
+      if (succeeded === 2) await job.transactionalStep('book', em => book(em as never, job.id));
+    }),
+    jobs.handler(parcel, job =>
+      job.transactional(async em => {
+        await book(em as never, job.id);
+        if (job.payload.page === 1) await jobs.in(em).signal(pack, job.payload.pack, 'sealed', true);
+      }),
+    ),
     jobs.handler(tick, job => job.transactional(em => book(em as never, job.id))),
   ],
   concurrency: 6,
@@ -140,6 +158,7 @@ async function placeOrder(): Promise<void> {
         first,
         receipt.create({ order }, { id: ids.receipt, after: [first] }),
         flaky.create({ order }, { id: ids.flaky }),
+        ...(isPacked(order) ? [pack.create({}, { id: ids.pack })] : []),
       ]);
       if (broker) {
         const message = { id: order, name: 'order.placed', version: '1', content: order };
