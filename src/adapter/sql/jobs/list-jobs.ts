@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
-import { memberSetOf } from '../search/batch-filter.ts';
+import { memberSetOf } from '../search/member-set.ts';
 import { matching } from '../search/matching.ts';
 import type { SearchStatements } from '../search/search-statements.ts';
 import { jobsOfSet } from '../search/small-sets.ts';

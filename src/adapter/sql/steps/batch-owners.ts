@@ -1,5 +1,5 @@
 import { isBatch } from '../dependencies/is-batch.ts';
-import type { DependenciesBy } from '../dialect.ts';
+import type { DependenciesBy } from '../dependencies/dependencies-by.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

@@ -9,7 +9,7 @@ import type {
 import { scopeHash } from '../../../core/job/scope.ts';
 import { storedMetadataOf } from '../../../core/job/stored-fields.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { memberSetOf } from '../../sql/search/batch-filter.ts';
+import { memberSetOf } from '../../sql/search/member-set.ts';
 import { matching } from '../../sql/search/matching.ts';
 import { afterCursor, orders } from '../../sql/search/positions.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
