@@ -1,5 +1,7 @@
+import { uptime } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
+import { msBetween } from '../../core/basics/time.ts';
 import type { Hint } from '../../core/contracts/store-hint.ts';
 import type { PostgresqlClient } from '../connection/client-pool.ts';
 import type { Run } from '../sql/session.ts';
@@ -31,6 +33,8 @@ const busyPauseMs = 10;
  * each hint makes all others poll.
  */
 const roomPauseMs = 50;
+/** The shortest time between two warnings. A connection that comes and goes would otherwise flood the log. */
+const warningPauseMs = 60_000;
 
 /**
  * Notifies executors in other processes of commits, using LISTEN/NOTIFY. Notifications are only hints: polling covers
@@ -46,6 +50,7 @@ export class Notifications {
   #isCoalescing = false;
   #room: 'idle' | 'pausing' | 'pending' = 'idle';
   #isSendingBroken = false;
+  #warnedAt = -Infinity;
 
   constructor(deps: NotificationsDeps) {
     this.#deps = deps;
@@ -116,8 +121,10 @@ export class Notifications {
       await run(notify(await this.#channel(run), payload));
       this.#isSendingBroken = false;
     } catch (error) {
-      if (!this.#isSendingBroken && this.#deps.run() !== null) {
+      const mayWarn = !this.#isSendingBroken && msBetween(this.#warnedAt, uptime.now()) >= warningPauseMs;
+      if (mayWarn && this.#deps.run() !== null) {
         this.#isSendingBroken = true;
+        this.#warnedAt = uptime.now();
         this.#deps.logger.warn(
           { event: 'notify_failed', error },
           'could not notify other processes of a commit; they will find the jobs by polling',
