@@ -51,9 +51,9 @@ export class MemoryStepStore implements StepStore {
     }
 
     const written = job.cancelRequestedAt === null || 'cancel_requested';
-    if (stored !== undefined && stored.state !== from) {
-      const isRepeated = stored.kind === step.kind && stored.state === step.state && stored.value === step.value;
-      return isRepeated && !this.#isInHandlerTransaction && written;
+    const isRepeated = stored?.kind === step.kind && stored.state === step.state && stored.value === step.value;
+    if (stored !== undefined && stored.state !== from && (this.#isInHandlerTransaction || !isRepeated)) {
+      return false;
     }
 
     this.#database.atomically(() => this.#put(job, step));

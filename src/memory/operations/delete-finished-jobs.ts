@@ -26,9 +26,7 @@ export function deleteFinishedJobs(
       database.members.batchesOf(job).forEach(batchId => database.members.delete(batchId, job));
     }
     database.deleteJob(job);
-    if (job.state === 'interrupted') {
-      wakeOwnersOf(database, job, now);
-    }
+    wakeOwnersOf(database, job, now);
   }
 
   return deletable;
