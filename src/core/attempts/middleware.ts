@@ -8,7 +8,8 @@ export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'tran
  * Wraps the handlers of an executor, for example to set a context, measure or log. Call `next()` once to run the
  * handler, and return its result; returning another string replaces the job's `resultRef`. If the definition has
  * `result`, `next()` resolves to undefined and the middleware's return value is ignored. An error that middleware
- * throws counts as the handler's.
+ * throws counts as the handler's. For a job with steps, `next()` rejects with a `SnoozeError` when the job is suspended,
+ * and an error that middleware swallows still ends the attempt.
  *
  * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
  * awaited, the executor still waits for the handler, and an error of the handler still fails the attempt.

@@ -13,8 +13,8 @@ import type { Submission } from '../job/submission.ts';
  * has at most 128 printable ASCII characters without spaces.
  *
  * A wait (`sleep`, `waitForSignal`, `waitForBatch`) that isn't over suspends the job, which frees its slot and spends no
- * attempt. That call never resolves or rejects, so no `catch` or `finally` runs. Steps may run in parallel, but a wait
- * can't run beside or inside a step or another wait.
+ * attempt. That call never resolves or rejects, so no `catch` or `finally` runs. Steps may run in parallel, but can't
+ * be nested, and a wait can't run beside a step or another wait.
  *
  * All methods reject with a `StepError` if one of these rules is broken, and with an `InvalidOptionError` for an invalid
  * argument.
@@ -66,7 +66,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    *
    * @returns the ids of the jobs, in the same order
    * @throws StepError outside the transaction of a step, or after the wait for this batch has begun
-   * @throws InvalidSubmissionError for a job of another scope, or with `keep: 'nothing'`
+   * @throws InvalidSubmissionError for a job of another scope, with `keep: 'nothing'`, or that `dedupe` may merge
    */
   stageBatch(em: Em, name: StepName<Step>, submissions: readonly Submission[]): Promise<string[]>;
   /**
