@@ -330,8 +330,10 @@ forEachStore(world => {
       await world.start([handler], { middleware });
       expect(await world.settled('j')).toMatchObject({ outcome: 'snoozed' });
       await world.stop();
-      await world.drain(handler);
 
+      // Before the drain, whose sweep would make up for a lost wake-up.
+      expect(Number((await world.jobs.get('j'))!.nextRunAt)).toBeLessThanOrEqual(world.clock.now() / 1000);
+      await world.drain(handler);
       expect(await world.stateOf('j')).toBe('succeeded');
     }
 
