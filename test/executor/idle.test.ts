@@ -15,7 +15,7 @@ const seconds = 3600;
 
 afterEach(() => void jest.useRealTimers());
 
-// On SQL each of these calls is one statement while there is nothing to do; `test/processes/idle.test.ts` counts those.
+// On SQL most of these calls are one statement while there is nothing to do; `test/processes/idle.test.ts` counts those.
 test('all loops of an idle executor together send less than one query per three seconds', async () => {
   const asked = await askedInAnHour({});
 
@@ -32,8 +32,8 @@ test('all loops of an idle executor together send less than one query per three 
     'renew',
     'resolve',
   ]);
-  // A prune by the defaults is three statements: two states, and executors.
-  expect(asked.length + 2 * counts.prune!).toBeLessThanOrEqual((seconds / 3) * 0.98);
+  // A prune by the defaults is four statements: batches, two states, and executors. `resolve` also sweeps batches.
+  expect(asked.length + 3 * counts.prune! + counts.resolve!).toBeLessThan(seconds / 3);
   expect(asked.length).toBeGreaterThan(seconds / 6);
 });
 

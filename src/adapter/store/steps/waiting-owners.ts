@@ -5,11 +5,12 @@ import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import type { JobRecord, Transition, TransitionContext } from '../../../core/transitions/transition.ts';
 import { rowKeyOf, type RowKey } from '../../sql/job-row.ts';
-import { sql, type Statement } from '../../sql/statement.ts';
+import { sql } from '../../sql/statement.ts';
 import { probeBatches, probeBatchesAfter, savePosition, type ProbedBatch } from '../../sql/steps/awaited-batches.ts';
 import { batchesAmong } from '../../sql/steps/batch-members.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows } from '../transitions/apply-transitions.ts';
+import { readIfMigrated } from './read-if-migrated.ts';
 
 /** Batches per statement. */
 const pageSize = 200;
@@ -51,13 +52,12 @@ export class WaitingOwners {
 
   /** Makes up for wake-ups that were lost: after a crash, a lock timeout, or in a process of an older version. */
   async sweep(): Promise<void> {
-    const { session, dialect, clock } = this.#deps;
-    if (!(await dialect.hasTable(session.read, session.tables.step, 'select'))) {
-      return;
-    }
+    const { session, clock } = this.#deps;
 
     for (let after = ''; ; await nextTurn()) {
-      const page = await this.#wakeCompleted(probeBatchesAfter(session.tables, after, pageSize, clock.now()));
+      const probe = probeBatchesAfter(session.tables, after, pageSize, clock.now());
+      const page = (await readIfMigrated(this.#deps, probe)) as ProbedBatch[];
+      await this.#wakeCompleted(page);
       if (page.length < pageSize) {
         return;
       }
@@ -70,7 +70,9 @@ export class WaitingOwners {
     const { session, clock, logger } = this.#deps;
     try {
       for (const some of slicesOf(batchIds, pageSize)) {
-        await this.#wakeCompleted(probeBatches(session.tables, some, clock.now()));
+        await this.#wakeCompleted(
+          (await session.read(probeBatches(session.tables, some, clock.now()))) as ProbedBatch[],
+        );
       }
     } catch (error) {
       if (session.isTransaction) {
@@ -83,12 +85,9 @@ export class WaitingOwners {
     }
   }
 
-  async #wakeCompleted(probe: Statement): Promise<ProbedBatch[]> {
-    const batches = (await this.#deps.session.read(probe)) as ProbedBatch[];
+  async #wakeCompleted(batches: readonly ProbedBatch[]): Promise<void> {
     await this.#wake(batches.filter(({ scope, pending }) => scope !== null && pending === null));
     await this.#savePositions(batches);
-
-    return batches;
   }
 
   /** An owner that stays locked, for example by an application's transaction, is left to the sweep. */
