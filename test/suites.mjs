@@ -52,6 +52,7 @@ const onOneDatabase = [
   'test/adapter/',
   'test/dedupe/',
   'test/limits/',
+  'test/steps/',
   'test/conformance/mikro-orm.test.ts',
 ];
 
