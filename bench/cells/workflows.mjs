@@ -37,10 +37,10 @@ export const workflowCells = {
       'With `--max-old-space-size=256`, one job iterates over a million entities in pages of 500, and 10,000 jobs suspend ten times each. The heap is sampled after garbage collection at each tenth of the work; growth is the highest sample less the first.',
     shape: { ...shape, heapMiB: 256 },
     variants: [
-      variant('ours', 'default', { note: 'iterate', method: 'iterateRows', count: 1_000_000 }),
-      variant('ours', 'default', { note: 'suspensions', method: 'suspendJobs', count: 100_000, connections: 44 }),
+      variant('ours', 'default', { note: 'iterate', method: 'iterateRows', size: 1_000_000 }),
+      variant('ours', 'default', { note: 'suspensions', method: 'suspendJobs', size: 100_000, connections: 44 }),
     ],
-    async run(rig, { method, count }) {
+    async run(rig, { method, size: count }) {
       if (method === 'iterateRows') await addPurchases(rig, rig.scaled(count));
       const { done, heapMiB, heapGrowthMiB, statements } = await rig.run(method, { count, atOnce: 40 });
       return { 'rows or suspensions': done, 'heap, MiB': heapMiB, 'growth, MiB': heapGrowthMiB, statements };
