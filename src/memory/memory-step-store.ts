@@ -1,16 +1,17 @@
 import type { CreationClock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
+import { byteLength } from '../core/basics/text.ts';
 import type { Micros } from '../core/basics/time.ts';
 import type { AttemptRef } from '../core/contracts/attempt.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../core/contracts/step-store.ts';
-import { batchCountsOf, signalRefusal } from '../core/job/steps/step-rules.ts';
 import {
-  maxUnreadSignals,
-  type BatchCounts,
-  type Checkpoint,
-  type SignalAnswer,
-  type StoredStep,
-} from '../core/job/steps/step.ts';
+  batchCountsOf,
+  exceededLimit,
+  signalRefusal,
+  type SignalLimit,
+  type StepUsage,
+} from '../core/job/steps/step-rules.ts';
+import type { BatchCounts, Checkpoint, SignalAnswer, StoredStep } from '../core/job/steps/step.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { wakeJob } from './operations/wake-jobs.ts';
@@ -72,15 +73,14 @@ export class MemoryStepStore implements StepStore {
     this.#update(attempt, () => ({ nextRunAt: deadline }));
   }
 
-  async signal(key: JobKey, { definition, name, value }: Signal): Promise<SignalAnswer | 'too_many'> {
+  async signal(key: JobKey, { definition, name, value }: Signal): Promise<SignalAnswer | SignalLimit> {
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
-    const refusal = signalRefusal(jobs.get(key), wait, definition);
+    const refusal =
+      signalRefusal(jobs.get(key), wait, definition) ??
+      exceededLimit(usageOf(steps.of(key)), value, wait !== undefined);
     if (refusal !== null) {
       return refusal;
-    }
-    if (wait === undefined && steps.of(key).filter(({ state }) => state === 'sent').length >= maxUnreadSignals) {
-      return 'too_many';
     }
 
     this.#database.atomically(() => {
@@ -112,6 +112,13 @@ export class MemoryStepStore implements StepStore {
 
     steps.put(job, { name, kind, state, value, deadline, total, batchId, createdAt, updatedAt });
   }
+}
+
+function usageOf(steps: readonly StoredStep[]): StepUsage {
+  const unread = steps.filter(({ state }) => state === 'sent');
+  const bytesOf = (some: readonly StoredStep[]) => some.reduce((sum, { value }) => sum + byteLength(value ?? ''), 0);
+
+  return { unreadSignals: unread.length, unreadBytes: bytesOf(unread), bytes: bytesOf(steps) };
 }
 
 class MemoryBatchStore implements BatchStore {

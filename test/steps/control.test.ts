@@ -134,7 +134,7 @@ forEachStore(kind => {
       expect(host.statements).toHaveLength(statements);
     });
 
-    // The stores share this refusal, and their own tests cover the count.
+    // The stores share these refusals, and their own tests cover the limits.
     if (kind === 'memory') {
       test('refuses more than 1,000 unread signals', async () => {
         for (let n = 0; n < 1000; n++) await jobs.signal(review, 'a', `poked:${n}`);
@@ -144,6 +144,17 @@ forEachStore(kind => {
         await expect(sent).rejects.toThrow(InvalidOptionError);
         await expect(sent).rejects.toThrow('has 1,000 unread signals');
         expect(sentEvents()).toHaveLength(1000);
+      });
+
+      test('refuses more than 8 MB of signals', async () => {
+        const send = (n: number) => jobs.signal(review, 'a', `poked:${n}`, 'x'.repeat(900_000));
+        for (let n = 0; n < 8; n++) await send(n);
+
+        const sent = send(8);
+
+        await expect(sent).rejects.toThrow(InvalidOptionError);
+        await expect(sent).rejects.toThrow('would exceed 8,000,000 bytes');
+        expect(sentEvents()).toHaveLength(8);
       });
     }
   });

@@ -3,7 +3,7 @@ import { failed, interrupted, rescheduled, snoozed, succeeded } from '../../src/
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
 import type { ArmedSnooze, StepStore, StoresSteps } from '../../src/core/contracts/step-store.ts';
 import { finishedStates } from '../../src/core/job/states.ts';
-import { maxUnreadSignals, type Checkpoint } from '../../src/core/job/steps/step.ts';
+import { maxStepValueBytes, maxUnreadSignals, type Checkpoint } from '../../src/core/job/steps/step.ts';
 import { forEachStore } from '../limits/keyed-queue.ts';
 import { anExecutor, aSubmission, sendMail, type SubmissionGiven } from '../support/builders.ts';
 
@@ -257,6 +257,18 @@ forEachStore(queue => {
       expect(await signal('paid')).toBe('too_many');
       expect(await signal('early:0')).toBe('already_sent');
       expect(await signal('approved')).toBe('sent');
+    });
+
+    test("over the job's bytes is refused, and unread ones don't count against one that it waits for", async () => {
+      const ofBytes = (bytes: number) => JSON.stringify('é'.repeat(bytes / 2 - 1));
+      await steps.checkpoint(attempt, aStep('large', { value: ofBytes(maxStepValueBytes - 100) }));
+      await steps.checkpoint(attempt, aWait());
+
+      expect(await signal('early', ofBytes(60))).toBe('sent');
+      expect(await signal('late', ofBytes(42))).toBe('too_large');
+      expect(await signal('late', ofBytes(40))).toBe('sent');
+      expect(await signal('approved', ofBytes(102))).toBe('too_large');
+      expect(await signal('approved', ofBytes(100))).toBe('sent');
     });
   });
 

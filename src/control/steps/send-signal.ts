@@ -5,9 +5,9 @@ import type { EventEmitter } from '../../core/events/emit-job-events.ts';
 import { checkDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { brokenRule, validatedText, type ResultOption } from '../../core/job/result.ts';
 import { checkedStepName, hasSteps } from '../../core/job/steps/step-definition.ts';
-import { listedName, maxUnreadSignals, type SignalAnswer } from '../../core/job/steps/step.ts';
+import { listedName, maxStepValueBytes, maxUnreadSignals, type SignalAnswer } from '../../core/job/steps/step.ts';
 
-/** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if the job has too many unread signals */
+/** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if it would exceed a limit of the job */
 export async function sendSignal(
   store: StepStore,
   events: EventEmitter,
@@ -17,6 +17,9 @@ export async function sendSignal(
   const answer = await store.signal(key, signal);
   if (answer === 'too_many') {
     throw tooManySignals(key, signal);
+  }
+  if (answer === 'too_large') {
+    throw tooLarge(key, signal);
   }
 
   if (answer === 'sent' && events.isHeard) {
@@ -57,4 +60,13 @@ function tooManySignals(key: JobKey, { name }: Signal): InvalidOptionError {
     'For a stream of data, store rows and send one signal, or enqueue a job for each item.';
 
   return new InvalidOptionError('id', `name a job with fewer than ${max} unread signals`, key.id, { message });
+}
+
+function tooLarge(key: JobKey, { name }: Signal): InvalidOptionError {
+  const max = maxStepValueBytes.toLocaleString('en');
+  const message =
+    `The signal ${shown(name)} was not sent: the steps and signals of job ${describeKey(key)} would exceed ` +
+    `${max} bytes. Store large data elsewhere, and send its id.`;
+
+  return new InvalidOptionError('value', `fit in the job's ${max} bytes of values`, undefined, { message });
 }

@@ -18,7 +18,7 @@ export interface StepControl {
    * @param name a key of the definition's `signals`, with an optional suffix: `` `approved:${round}` ``
    * @param value validated and serialized like a result. If omitted, it is null
    * @throws InvalidOptionError before any SQL, for an undeclared signal or an invalid id, name or value; also if the job
-   *   has 1,000 unread signals
+   *   has 1,000 unread signals, or its values would exceed 8 MB
    */
   signal<Signals extends SignalOptions, Name extends StepName<keyof Signals & string>>(
     definition: AnyDefinition & WithSteps<string, Signals>,

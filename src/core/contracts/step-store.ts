@@ -1,5 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/time.ts';
+import type { SignalLimit } from '../job/steps/step-rules.ts';
 import type { BatchCounts, Checkpoint, SignalAnswer, StoredStep } from '../job/steps/step.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
 
@@ -26,10 +27,10 @@ export interface StepStore {
   arm(attempt: AttemptRef, deadline: Micros): Promise<void>;
 
   /**
-   * Stores a signal, and makes the job due if it waits for it. `too_many`: it has `maxUnreadSignals` unread signals.
+   * Stores a signal, and makes the job due if it waits for it. Concurrent senders may together exceed a limit.
    * `not_found` also if the job has another name than `signal.definition`.
    */
-  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | 'too_many'>;
+  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit>;
 
   readonly batches: BatchStore;
 }

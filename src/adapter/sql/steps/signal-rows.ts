@@ -1,22 +1,25 @@
 import type { Micros } from '../../../core/basics/time.ts';
+import type { SqlDialect } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasStepKey, isStepOf, type StepKey } from './step-row.ts';
 
-/**
- * Reads a job, and its step with this name. `step_value` only tells whether there is a value. `unread` counts the job's
- * unread signals, unless the step exists.
- */
-export function readRecipient(t: Tables, job: RowKey, name: string): Statement {
+/** Reads a job, its `StepUsage`, and its step with this name. `step_value` only tells whether there is a value. */
+export function readRecipient(t: Tables, { byteLength }: SqlDialect, job: RowKey, name: string): Statement {
   const [scopeHash, id] = job;
+  const bytes = byteLength(sql`s.value`);
 
   return sql`
     select j.name, j.state, j.created_at, step.kind as step_kind, step.state as step_state, step.value as step_value,
-           case when step.kind is null then (
-             select count(case when s.state = 'sent' then 1 end) from ${t.step} s where ${isStepOf(t, job)}
-           ) else 0 end as unread
+           used.unread, used.unread_bytes, used.bytes
     from ${t.job} j
+    cross join (
+      select count(case when s.state = 'sent' then 1 end) as unread,
+             coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
+             coalesce(sum(${bytes}), 0) as bytes
+      from ${t.step} s where ${isStepOf(t, job)}
+    ) used
     left join (
       select s.kind, s.state, case when s.value is not null then '' end as value
       from ${t.step} s where ${isStepOf(t, job)} and s.name = ${name}

@@ -2,6 +2,7 @@ import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { AttemptRef } from '../../../core/contracts/attempt.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../../core/contracts/step-store.ts';
+import type { SignalLimit } from '../../../core/job/steps/step-rules.ts';
 import type { Checkpoint, SignalAnswer, StoredStep } from '../../../core/job/steps/step.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import { readSteps } from '../../sql/steps/read-steps.ts';
@@ -45,7 +46,7 @@ export class MikroOrmStepStore implements StepStore {
     await write(armJob(tables, attempt, deadline));
   }
 
-  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | 'too_many'> {
+  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
     return sendSignal(this.#deps, key, signal);
   }
 }

@@ -3,10 +3,10 @@ import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
 import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { Signal } from '../../../core/contracts/step-store.ts';
 import type { JobState } from '../../../core/job/states.ts';
-import { maxUnreadSignals, type SignalAnswer, type StepKind, type StepState } from '../../../core/job/steps/step.ts';
+import type { SignalAnswer, StepKind, StepState } from '../../../core/job/steps/step.ts';
 import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
-import { signalRefusal } from '../../../core/job/steps/step-rules.ts';
+import { exceededLimit, signalRefusal, type SignalLimit, type StepUsage } from '../../../core/job/steps/step-rules.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import { sql } from '../../sql/statement.ts';
@@ -26,7 +26,7 @@ interface Recipient extends Row {
 type WokenJob = Row & Pick<DueLane, 'queue' | 'name' | 'version'>;
 
 interface Outcome {
-  readonly answer: SignalAnswer | 'too_many';
+  readonly answer: SignalAnswer | SignalLimit;
   readonly woken?: readonly WokenJob[];
 }
 
@@ -70,13 +70,13 @@ export async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): 
 async function trySignal(deps: StoreDeps, run: Run, key: JobKey, signal: Signal): Promise<Outcome | null> {
   const { tables } = deps.session;
   const [scopeHash, jobId] = hashedKey(key);
-  const [job] = (await run(readRecipient(tables, [scopeHash, jobId], signal.name))) as Recipient[];
+  const [job] = (await run(readRecipient(tables, deps.dialect, [scopeHash, jobId], signal.name))) as Recipient[];
   const step = job?.step_kind
     ? { name: signal.name, kind: job.step_kind, state: job.step_state, value: job.step_value }
     : undefined;
 
   const refusal =
-    signalRefusal(job, step, signal.definition) ?? (Number(job!.unread) >= maxUnreadSignals ? 'too_many' : null);
+    signalRefusal(job, step, signal.definition) ?? exceededLimit(usageOf(job!), signal.value, step !== undefined);
   if (refusal !== null) {
     return { answer: refusal };
   }
@@ -90,4 +90,8 @@ async function trySignal(deps: StoreDeps, run: Run, key: JobKey, signal: Signal)
   const woken = (await run(wakeJob(tables, stepKey, deps.clock.now()))) as WokenJob[];
   const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal.value, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
+}
+
+function usageOf(job: Recipient): StepUsage {
+  return { unreadSignals: Number(job.unread), unreadBytes: Number(job.unread_bytes), bytes: Number(job.bytes) };
 }

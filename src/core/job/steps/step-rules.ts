@@ -1,6 +1,7 @@
+import { byteLength } from '../../basics/text.ts';
 import type { JobState } from '../states.ts';
 import { StepError } from './step-error.ts';
-import type { BatchCounts, Checkpoint, SignalAnswer } from './step.ts';
+import { maxStepValueBytes, maxUnreadSignals, type BatchCounts, type Checkpoint, type SignalAnswer } from './step.ts';
 
 /**
  * Why a signal can't be stored, or null if it can. A failed job accepts signals, for its retry.
@@ -27,6 +28,30 @@ export function signalRefusal(
   }
 
   return job.state === 'succeeded' || job.state === 'cancelled' ? 'finished' : null;
+}
+
+/** What a job stores in its steps. */
+export interface StepUsage {
+  readonly unreadSignals: number;
+  readonly unreadBytes: number;
+  /** The size of all values, including those of the unread signals. */
+  readonly bytes: number;
+}
+
+/** `too_many`: `maxUnreadSignals`. `too_large`: `maxStepValueBytes`. */
+export type SignalLimit = 'too_many' | 'too_large';
+
+/**
+ * The limit that a signal would exceed, or null. Unread signals don't count against one that the job waits for, or
+ * signals that it never reads could keep it waiting.
+ */
+export function exceededLimit(usage: StepUsage, value: string, isAwaited: boolean): SignalLimit | null {
+  if (!isAwaited && usage.unreadSignals >= maxUnreadSignals) {
+    return 'too_many';
+  }
+
+  const stored = isAwaited ? usage.bytes - usage.unreadBytes : usage.bytes;
+  return stored + byteLength(value) > maxStepValueBytes ? 'too_large' : null;
 }
 
 /** The states in which a member doesn't keep its batch waiting. An interrupted one may still be retried. */
