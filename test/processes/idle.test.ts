@@ -50,8 +50,9 @@ forEachDriver(driver => {
     const sent = statements.filter(text => !/begin|commit|pragma|savepoint/i.test(text.slice(0, 40)));
     await executor.stop();
     await dropOrm(orm);
-    // The loops began before the window and end after it: each may be in it once more than its share.
-    expect(sent.length).toBeLessThanOrEqual(simulatedSeconds / 3 + 4);
+    // The loops began before the window and end after it: each may be in it once more than its share, and
+    // one turn of all loops is ten statements.
+    expect(sent.length).toBeLessThanOrEqual(simulatedSeconds / 3 + 10);
     expect(sent.length).toBeGreaterThan(60);
   }
 });
