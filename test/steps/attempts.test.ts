@@ -161,6 +161,21 @@ forEachStore(world => {
     expect([writes, runs, world.log.troubles]).toEqual([2, 1, ['checkpoint_failed']]);
   });
 
+  test('`job.transactional()` does not complete a suspended job while its middleware is ending', async () => {
+    const [suspended, called] = [latch(), latch()];
+    const handler = await given(world, async job => {
+      await Promise.race([job.waitForSignal('go', aDay), suspended.opened]);
+      void job.transactional(async () => {});
+      called.open();
+    });
+
+    await world.start([handler], {
+      middleware: [(_, next) => next().finally(() => (suspended.open(), called.opened))],
+    });
+
+    expect(await world.settled('j')).toMatchObject({ outcome: 'snoozed' });
+  });
+
   test('timers fire during a run of pages that never wait for I/O', async () => {
     let hasFired = false;
     const handler = await given(world, job => {

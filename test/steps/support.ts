@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe } from '@jest/globals';
+import type { EntitySchema } from '@mikro-orm/core';
 import type { RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import { storesSteps, type StepStore } from '../../src/core/contracts/step-store.ts';
 import type { EventName } from '../../src/core/events/events.ts';
@@ -111,10 +112,16 @@ export function inMemory(define: (world: StepWorld) => void): void {
   describe('in memory', () => defineOn(new StepWorld(null), define));
 }
 
-export function forEachDatabase(define: (world: StepWorld) => void, options: CreateOptions = {}): void {
+export function forEachDatabase(
+  define: (world: StepWorld) => void,
+  options: CreateOptions = {},
+  entities: EntitySchema[] = [],
+): void {
   forEachDriver(driver => {
     const world = new StepWorld(driver);
-    beforeAll(async () => void (world.orm = await createOrm(driver, [...jobEntities, noteSchema], options)));
+    beforeAll(
+      async () => void (world.orm = await createOrm(driver, [...jobEntities, noteSchema, ...entities], options)),
+    );
     beforeEach(() => deleteAll(world.orm));
     afterAll(() => dropOrm(world.orm));
 

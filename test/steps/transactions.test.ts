@@ -1,10 +1,21 @@
 import { expect, test } from '@jest/globals';
+import { EntitySchema } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { errorOf, fail, flow, given, ignore, member, type Flow } from './flow.ts';
 import { forEachDatabase, type Em } from './support.ts';
+
+class Pin {
+  id!: string;
+  note?: Note;
+}
+
+const pinSchema = new EntitySchema<Pin>({
+  class: Pin,
+  properties: { id: { type: 'string', primary: true }, note: { kind: 'm:1', entity: () => Note, nullable: true } },
+});
 
 function write(em: Em, id: string, text = ''): void {
   em.persist(em.create(Note, { id, text }));
@@ -114,6 +125,54 @@ forEachDatabase(
       expect(await world.notes()).toEqual(notes);
     });
 
+    test("a flush after a rollback writes the handler's changes, and not those of the step", async () => {
+      const handler = await given(world, async job => {
+        const [balance, failures] = await job.em.find(Note, {}, { orderBy: { id: 'asc' } });
+        const debit = async () => {
+          balance!.text += 'debited';
+          if (job.attempt === 1) fail();
+        };
+        await job.transactionalStep('a', debit).catch(() => ((failures!.text += 'failed'), job.em.flush()));
+      });
+      await world.orm.em.fork().insertMany(Note, [
+        { id: 'balance', text: '' },
+        { id: 'failures', text: '' },
+      ]);
+
+      await drainTwice(handler);
+
+      const notes = await world.orm.em.fork().find(Note, {}, { orderBy: { id: 'asc' } });
+      expect(notes.map(({ text }) => text)).toEqual(['debited', 'failed']);
+    });
+
+    test('a flush after a rollback inserts no entity that the step had related to a loaded one', async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'pin' });
+
+      const error = await errorOf(world, async job => {
+        const pin = await job.em.findOneOrFail(Pin, 'pin');
+        const attach = async (em: Em) => ((pin.note = em.create(Note, { id: 'n', text: '' })), fail());
+        await job.transactionalStep('a', attach).catch(() => job.em.flush());
+      });
+
+      expect([error, await world.notes()]).toMatchObject([{ message: 'boom' }, []]);
+    });
+
+    test('a step that leaves a transaction open fails, and is not stored', async () => {
+      const error = await errorOf(world, job => job.step('a', () => job.em.begin()));
+
+      expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('open transaction') });
+      expect(await world.history('j')).toEqual([]);
+    });
+
+    test('changes that are not flushed when the job is suspended are logged', async () => {
+      const forgetful = (job: Flow) => job.step('a', () => write(job.em, 'n')).then(() => job.sleep('nap', '1h'));
+
+      await world.start([await given(world, forgetful)]);
+      await world.settled('j');
+
+      expect(world.log.troubles).toEqual(['unflushed_work']);
+    });
+
     test('a cancel rolls back the transactional step, even without its notification', async () => {
       const handler = await given(world, async job => {
         await world.jobs.cancel('j');
@@ -203,4 +262,5 @@ forEachDatabase(
     });
   },
   { file: true },
+  [pinSchema],
 );

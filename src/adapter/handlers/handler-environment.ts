@@ -12,6 +12,7 @@ import { isClosed } from '../connection/closed-orm.ts';
 import { yieldToTimers } from '../connection/yield-to-timers.ts';
 import { AbandonableStatements } from './abandonable-statements.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
+import { discardingOnError } from './discard-unflushed.ts';
 import { HandlerForks } from './lazy-forks.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
@@ -121,7 +122,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
 
   stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
     // Not the option `clear`: MikroORM would still merge the transaction's entities into `em`.
-    return this.#transaction(isClean ? (em.fork() as Em) : em, work, checkpoint, signal);
+    const from = isClean ? (em.fork() as Em) : em;
+    return discardingOnError(from, this.#transaction(from, work, checkpoint, signal));
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

@@ -4,6 +4,7 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
+import { discardingOnError } from './discard-unflushed.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import type { Run } from '../sql/session.ts';
@@ -78,7 +79,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
 
   async stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
     const from = isClean ? (em.fork({ keepTransactionContext: true }) as Em) : em;
-    const result = await settledTransaction(from, cancelOptions(signal, em), this.#storeIn, work, checkpoint);
+    const transaction = settledTransaction(from, cancelOptions(signal, em), this.#storeIn, work, checkpoint);
+    const result = await discardingOnError(from, transaction);
     await this.#keep(em);
 
     return result;

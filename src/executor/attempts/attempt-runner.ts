@@ -107,6 +107,12 @@ export class AttemptRunner<Em> {
           warnOfUnwritten(this.#parts, attempt, lazy.em);
         }
         return value;
+      } catch (error) {
+        // The next attempt skips the steps that made these changes.
+        if (steps?.isSuspended && lazy.isMade) {
+          warnOfUnwritten(this.#parts, attempt, lazy.em);
+        }
+        throw error;
       } finally {
         // Keep the EntityManager usable until `job.transactional()` ends, even if the handler didn't await it.
         const ending = completion.handlerEnded();

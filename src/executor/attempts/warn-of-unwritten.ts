@@ -3,7 +3,7 @@ import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import { attemptFields } from '../../core/events/attempt-fields.ts';
 
-/** Warns if a handler has returned with changes in its EntityManager that are never written. */
+/** Warns if a handler has returned or is suspended with changes in its EntityManager that are never written. */
 export function warnOfUnwritten<Em>(
   { environment, logger }: { readonly environment: ExecutorEnvironment<Em>; readonly logger: Logger },
   attempt: Attempt,

@@ -114,10 +114,10 @@ export class StepSequence {
     });
   }
 
-  /** Runs `job.transactional()`, which must not complete a job that has a failed or unfinished step. */
+  /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
     const isLate = this.#phase === 'ended' || this.#run.isOver || this.#run.isCompleting;
-    return isLate ? transactional() : this.#admitted(null, transactional);
+    return isLate && this.suspension === null ? transactional() : this.#admitted(null, transactional);
   }
 
   /**

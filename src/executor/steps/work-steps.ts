@@ -25,6 +25,7 @@ export class WorkSteps {
     const stored = history.begin(name, 'step');
     const run = async () => {
       const step = doneStep(name, await work());
+      this.#refuseOpenTransaction(name);
       if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
       return step;
     };
@@ -60,6 +61,18 @@ export class WorkSteps {
     }
 
     return step;
+  }
+
+  /** Its writes would be rolled back although the step is stored, and on SQLite the checkpoint would wait forever. */
+  #refuseOpenTransaction(name: string): void {
+    const { environment, lazy } = this.#parts;
+    if (environment.hasOpenTransaction?.(lazy.em)) {
+      throw new StepError(
+        name,
+        `The step "${name}" ended while \`job.em\` had an open transaction. Commit it in the step, or use ` +
+          '`job.transactionalStep()`.',
+      );
+    }
   }
 
   #traced<T>(name: string, run: () => Promise<T>): Promise<T> {
