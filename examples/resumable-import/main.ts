@@ -15,7 +15,7 @@ const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'resumable-import-'));
 const orm = await openDatabase(folder);
 
 try {
-  await orm.schema.create(); // in production, use migrations
+  await orm.schema.execute(await orm.schema.getCreateSchemaSQL()); // in production, use migrations
   const jobs = new Jobs({ orm });
   const file = path.join(folder, 'catalog.csv');
   writeCatalog(file, 3000);
