@@ -17,7 +17,8 @@ const tables = {
     'started_at ended_at limit_key',
   durable_executor: 'id name host state lease_until started_at metadata',
   durable_job_dependency: 'scope_hash job_id parent_id',
-  durable_job_step: 'scope_hash job_id job_created_at name kind state value deadline total batch_id created_at updated_at',
+  durable_job_step:
+    'scope_hash job_id job_created_at name kind state value deadline total batch_id created_at updated_at',
   durable_job_queue: 'name paused max_running changed_by updated_at',
   durable_job_key: 'limit_key paused max_running max_starts period_ms changed_by updated_at',
   durable_recurring_job:
