@@ -36,6 +36,7 @@ export const workflowCells = {
     description:
       'With `--max-old-space-size=256`, one job iterates over a million entities in pages of 500, and 10,000 jobs suspend ten times each. The heap is sampled after garbage collection at each tenth of the work; growth is the highest sample less the first.',
     shape: { ...shape, heapMiB: 256 },
+    limitMs: 1_200_000,
     variants: [
       variant('ours', 'default', { note: 'iterate', method: 'iterateRows', size: 1_000_000 }),
       variant('ours', 'default', { note: 'suspensions', method: 'suspendJobs', size: 100_000, connections: 44 }),

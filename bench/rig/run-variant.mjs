@@ -3,8 +3,6 @@ import { othersCpu } from '../measure/processes.mjs';
 import { Rig } from './rig.mjs';
 import { withDatabase } from './with-database.mjs';
 
-const limitMs = 240_000;
-
 /** Measures one variant of a cell, on a new database and in new processes. A failure is returned as `error`. */
 export async function runVariant(server, cell, variant, options) {
   const [startedAt, othersBefore] = [performance.now(), othersCpu()];
@@ -23,6 +21,7 @@ export async function runVariant(server, cell, variant, options) {
 
 async function run(cell, shape, database, options) {
   const rig = new Rig(shape, database, options);
+  const { limitMs = 240_000 } = cell;
   const timeout = Promise.withResolvers();
   const timer = setTimeout(() => timeout.reject(new Error(`The measurement took more than ${limitMs} ms.`)), limitMs);
 
