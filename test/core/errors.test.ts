@@ -15,6 +15,7 @@ import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
+import * as stepError from '../../src/core/job/steps/step-error.ts';
 import * as result from '../../src/core/job/result.ts';
 import * as wait from '../../src/control/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
@@ -29,6 +30,7 @@ const modules = {
   ...coreErrors,
   ...handlerErrors,
   ...result,
+  ...stepError,
   ...message,
   ...middleware,
   ...readOnlyEntity,
@@ -78,6 +80,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new middleware.MiddlewareError('`next()` was called twice'), 'MIDDLEWARE', /`next\(\)` was called twice/],
   [new readOnlyEntity.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is read-only/],
   [new result.NoResultError(key, 'failed', 'its state is failed'), 'NO_RESULT', /"order-1" in scope "acme" has no result: its state is failed/],
+  [new stepError.StepError('charge', 'List it in `steps`.'), 'STEP', /^List it in `steps`\.$/],
   [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /requires the package amqplib.* npm install amqplib/],
   [new drainLimit.DrainLimitError(10), 'DRAIN_LIMIT', /ran 10 attempts .* raise `limit`/],

@@ -88,14 +88,14 @@ export class TransactionEndedError extends JobsError {
   }
 }
 
-/** The callback of `job.transactional()` called `begin`, `commit` or `rollback`. Its writes are rolled back. */
+/** The callback of `job.transactional()` or a step called `begin`, `commit` or `rollback`. Its writes are rolled back. */
 export class TransactionControlError extends JobsError {
   readonly code = 'TRANSACTION_CONTROL';
   readonly call: string;
 
   constructor(call: string) {
     super(
-      `${call} was called inside the transaction of \`job.transactional()\` or a step, which commits or rolls back by itself: return to commit, throw to roll back.`,
+      `${call} was called inside \`job.transactional()\` or a transactional step, which commits or rolls back by itself: return to commit, throw to roll back.`,
     );
     this.call = call;
   }
