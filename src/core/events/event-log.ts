@@ -75,6 +75,7 @@ export function logEvent(logger: Logger, event: JobsEvent): void {
     case 'job_merged':
     case 'attempt_started':
     case 'attempt_progressed':
+    case 'step_done':
     case 'attempt_released':
       return;
   }
