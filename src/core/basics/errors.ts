@@ -95,7 +95,7 @@ export class TransactionControlError extends JobsError {
 
   constructor(call: string) {
     super(
-      `${call} was called inside \`job.transactional()\` or a transactional step, which commits or rolls back by itself: return to commit, throw to roll back.`,
+      `${call} was called inside \`job.transactional()\` or a step, which commits or rolls back by itself: return to commit, throw to roll back.`,
     );
     this.call = call;
   }
