@@ -1,7 +1,17 @@
 import { PostgresServer } from '../../scripts/postgres-server.ts';
+import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
 
 export default async function globalSetup() {
+  globalThis.__MYSQL__ = [];
+  for (const flavor of mysqlFlavors.filter(each => process.env.DRIVERS?.split(',').includes(each))) {
+    if (!process.env[urlVariables[flavor]]) {
+      const server = await startMysql(flavor);
+      globalThis.__MYSQL__.push(server);
+      process.env[urlVariables[flavor]] = server.url;
+    }
+  }
+
   if (process.env.DRIVERS && !process.env.DRIVERS.split(',').includes('postgresql')) return;
 
   if (!process.env.TEST_PG_URL && !process.env.REQUIRE_SERVERS && !PostgresServer.isAvailable()) {

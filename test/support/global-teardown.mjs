@@ -1,5 +1,6 @@
 export default async function globalTeardown() {
   await globalThis.__POSTGRES__?.stop();
+  for (const server of globalThis.__MYSQL__) await server.stop();
 
   if (globalThis.__SKIPPED_POSTGRES__) {
     console.log(

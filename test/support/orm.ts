@@ -4,8 +4,10 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import pg from 'pg';
+import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
+import { dropMysqlDatabase, mysqlFlavors, mysqlUrl, onMysqlServer } from './mysql.ts';
 
-export type Driver = 'sqlite' | 'postgresql';
+export type Driver = 'sqlite' | 'postgresql' | MysqlFlavor;
 
 /** The PostgreSQL flavour on every driver: tests use what both have (`em.execute`, `schema`, …). */
 export type TestOrm = MikroORM;
@@ -30,6 +32,10 @@ export const drivers = (process.env.DRIVERS ?? 'sqlite,postgresql').split(',') a
 /** The major under test: 6 when started by `npm test -- --suite v6`. */
 export const mikroOrmMajor = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 
+export function isMysql(driver: Driver): driver is MysqlFlavor {
+  return driver === 'mysql' || driver === 'mariadb';
+}
+
 export function forEachDriver(define: (driver: Driver) => void): void {
   describe.each(drivers)('on %s', define);
 }
@@ -52,7 +58,7 @@ export async function openOrm(
   entities: Options['entities'],
   { dbName, ...options }: OpenOptions,
 ): Promise<TestOrm> {
-  const server = driver === 'postgresql' ? { clientUrl: postgresUrl() } : {};
+  const server = driver === 'sqlite' ? {} : { clientUrl: serverUrl(driver) };
   const orm = await initialise(driver, { entities, dbName, ...server, ...options });
   if (driver === 'sqlite' && dbName !== ':memory:') {
     await orm.em.execute('pragma journal_mode = wal');
@@ -86,9 +92,15 @@ export async function closeOrm(orm: TestOrm): Promise<void> {
 const opened = new Set<TestOrm>();
 const sqlitePrefix = path.join(os.tmpdir(), 'mikro-orm-jobs-sqlite-');
 
+const driverPackages = {
+  sqlite: () => import('@mikro-orm/sqlite'),
+  postgresql: () => import('@mikro-orm/postgresql'),
+  mysql: () => import('@mikro-orm/mysql'),
+  mariadb: () => import('@mikro-orm/mariadb'),
+};
+
 async function initialise(driver: Driver, options: object): Promise<TestOrm> {
-  const module: unknown =
-    driver === 'sqlite' ? await import('@mikro-orm/sqlite') : await import('@mikro-orm/postgresql');
+  const module: unknown = await driverPackages[driver]();
 
   return (module as { MikroORM: { init(options: object): Promise<TestOrm> } }).MikroORM.init(options);
 }
@@ -102,7 +114,12 @@ export async function createTables(orm: TestOrm): Promise<void> {
 async function createDatabase(driver: Driver, file: boolean, encoding?: string): Promise<string> {
   if (driver === 'sqlite') return file ? path.join(fs.mkdtempSync(sqlitePrefix), 'test.db') : ':memory:';
 
-  const name = `t_${randomUUID().replaceAll('-', '').slice(0, 16)}`;
+  const name = `${isMysql(driver) ? driver : 't'}_${randomUUID().replaceAll('-', '').slice(0, 16)}`;
+  if (isMysql(driver)) {
+    await onMysqlServer(driver, `create database ${name}`);
+    return name;
+  }
+
   const settings = encoding === undefined ? '' : `encoding '${encoding}' locale 'C' template template0`;
   await onServer(`create database ${name} ${settings}`);
 
@@ -110,6 +127,8 @@ async function createDatabase(driver: Driver, file: boolean, encoding?: string):
 }
 
 async function dropDatabase(name: string): Promise<void> {
+  const flavor = mysqlFlavors.find(each => name.startsWith(`${each}_`));
+  if (flavor !== undefined) await dropMysqlDatabase(flavor, name);
   if (name.startsWith('t_')) await onServer(`drop database if exists ${name} with (force)`);
   if (name.startsWith(sqlitePrefix)) fs.rmSync(path.dirname(name), { recursive: true, force: true });
 }
@@ -123,6 +142,10 @@ async function onServer(sql: string): Promise<void> {
   } finally {
     await client.end();
   }
+}
+
+export function serverUrl(driver: Exclude<Driver, 'sqlite'>): string {
+  return isMysql(driver) ? mysqlUrl(driver) : postgresUrl();
 }
 
 export function postgresUrl(): string {

@@ -1,0 +1,120 @@
+// A MySQL or MariaDB server of our own, for tests, benchmarks and examples. Needs the programs, not a running service.
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { condaPrograms } from './conda-programs.ts';
+import { freePort } from './postgres-server.ts';
+
+export type MysqlFlavor = 'mysql' | 'mariadb';
+
+type Settings = Readonly<Record<string, string>>;
+
+export class MysqlServer {
+  readonly url: string;
+  readonly #flavor: MysqlFlavor;
+  readonly #flags: readonly string[];
+  #process: ChildProcess | null = null;
+
+  private constructor(flavor: MysqlFlavor, folder: string, port: number, settings: Settings) {
+    const all = {
+      port: String(port),
+      bind_address: '127.0.0.1',
+      socket: path.join(folder, 'socket'),
+      pid_file: path.join(folder, 'pid'),
+      ...(flavor === 'mysql' && { mysqlx: 'off' }),
+      ...settings,
+    };
+    this.url = `mysql://root@127.0.0.1:${port}`;
+    this.#flavor = flavor;
+    this.#flags = [...commonFlags(folder), ...Object.entries(all).map(([name, value]) => `--${name}=${value}`)];
+    process.on('exit', () => this.#process?.kill('SIGKILL'));
+  }
+
+  /** Creates the data of a new server in an empty or missing folder. Its `root` has no password. */
+  static initialise(flavor: MysqlFlavor, folder: string): void {
+    fs.mkdirSync(folder, { recursive: true });
+    const [name, ...flags] =
+      flavor === 'mysql'
+        ? ['mysqld', '--initialize-insecure']
+        : ['mariadb-install-db', '--auth-root-authentication-method=normal', '--skip-test-db'];
+
+    execFileSync(program(flavor, name), [...commonFlags(folder), ...flags], { stdio: 'pipe' });
+  }
+
+  /** Starts a server on a free port, with its data in a folder that `initialise` has created. */
+  static async start(flavor: MysqlFlavor, folder: string, settings: Settings = {}): Promise<MysqlServer> {
+    const server = new MysqlServer(flavor, folder, await freePort(), settings);
+    await server.start();
+
+    return server;
+  }
+
+  get pid(): number {
+    return this.#process!.pid!;
+  }
+
+  /** Starts it again, on the same port and data. */
+  async start(): Promise<void> {
+    const name = this.#flavor === 'mysql' ? 'mysqld' : 'mariadbd';
+    this.#process = spawn(program(this.#flavor, name), this.#flags, { stdio: ['ignore', 'ignore', 'pipe'] });
+
+    await isReady(this.#process);
+  }
+
+  async stop(): Promise<void> {
+    await this.#end('SIGTERM');
+  }
+
+  /** As if the power failed: the next start replays the redo log. */
+  async crash(): Promise<void> {
+    await this.#end('SIGKILL');
+  }
+
+  async #end(signal: NodeJS.Signals): Promise<void> {
+    const server = this.#process!;
+    if (server.exitCode === null && server.signalCode === null) {
+      const ended = once(server, 'exit');
+      server.kill(signal);
+      await ended;
+    }
+  }
+}
+
+/** `--no-defaults` must come first. */
+function commonFlags(folder: string): string[] {
+  return ['--no-defaults', `--datadir=${folder}`, `--user=${os.userInfo().username}`];
+}
+
+async function isReady(server: ChildProcess): Promise<void> {
+  let output = '';
+
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    server.once('exit', () => reject(new Error(`The database server did not start.\n${output}`)));
+    server.stderr!.on('data', (text: Buffer) => {
+      output = (output + String(text)).slice(-10_000);
+      if (output.includes('ready for connections')) resolve();
+    });
+  });
+}
+
+function program(flavor: MysqlFlavor, name: string): string {
+  const folders = [...(process.env.PATH ?? '').split(path.delimiter), '/usr/sbin'];
+  // MariaDB's packages install `mysqld` as a link.
+  const installed = folders
+    .map(folder => path.join(folder, name))
+    .find(file => fs.existsSync(file) && (flavor === 'mariadb' || !fs.realpathSync(file).includes('mariadb')));
+
+  if (installed !== undefined) return installed;
+  if (flavor === 'mariadb') {
+    throw new Error("MariaDB wasn't found. Install it (`apt-get install mariadb-server`); it needn't run.");
+  }
+
+  try {
+    return path.join(condaPrograms('mysql', 'mysql-server=8.4'), name);
+  } catch (cause) {
+    throw new Error("MySQL wasn't found. Install MySQL 8.4 or later, or micromamba; the server needn't run.", { cause });
+  }
+}

@@ -1,0 +1,68 @@
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { MysqlServer, type MysqlFlavor } from '../../scripts/mysql-server.ts';
+
+export const mysqlFlavors: readonly MysqlFlavor[] = ['mysql', 'mariadb'];
+
+/** The environment variable with the URL of each server. */
+export const urlVariables = { mysql: 'TEST_MYSQL_URL', mariadb: 'TEST_MARIADB_URL' } as const;
+
+/** Only durability and monitoring differ from the defaults: isolation level, SQL mode and collation are under test. */
+const fast = {
+  max_connections: '900',
+  innodb_flush_log_at_trx_commit: '0',
+  innodb_doublewrite: 'off',
+  performance_schema: 'off',
+};
+
+export async function startMysql(flavor: MysqlFlavor): Promise<{ url: string; stop(): Promise<void> }> {
+  const folder = fs.mkdtempSync(path.join(dataRoot(), `mikro-orm-jobs-${flavor}-`));
+  MysqlServer.initialise(flavor, folder);
+  const server = await MysqlServer.start(flavor, folder, flavor === 'mysql' ? { ...fast, skip_log_bin: '1' } : fast);
+
+  return {
+    url: server.url,
+    stop: async () => {
+      await server.crash();
+      fs.rmSync(folder, { recursive: true, force: true });
+    },
+  };
+}
+
+/** InnoDB syncs the files of each new table whatever its settings, so prefer a file system in memory. */
+function dataRoot(): string {
+  const space = fs.existsSync('/dev/shm') ? fs.statfsSync('/dev/shm') : { bavail: 0, bsize: 0 };
+
+  return space.bavail * space.bsize > 4e9 ? '/dev/shm' : os.tmpdir();
+}
+
+export function mysqlUrl(flavor: MysqlFlavor): string {
+  const url = process.env[urlVariables[flavor]];
+  if (!url) throw new Error(`${urlVariables[flavor]} is not set: the global set-up starts the servers in DRIVERS.`);
+
+  return url;
+}
+
+/** Runs one statement outside any database. */
+export async function onMysqlServer(flavor: MysqlFlavor, sql: string): Promise<unknown> {
+  const { createConnection } = await import('mysql2/promise');
+  const connection = await createConnection(mysqlUrl(flavor));
+
+  try {
+    return (await connection.query(sql))[0];
+  } finally {
+    await connection.end();
+  }
+}
+
+/** Ends the database's connections first, because an open transaction would block the drop. */
+export async function dropMysqlDatabase(flavor: MysqlFlavor, name: string): Promise<void> {
+  const open = await onMysqlServer(flavor, `select id from information_schema.processlist where db = '${name}'`);
+  for (const { id } of open as Array<{ id: number }>) {
+    // It may have ended since.
+    await onMysqlServer(flavor, `kill ${id}`).catch(() => {});
+  }
+
+  await onMysqlServer(flavor, `drop database if exists ${name}`);
+}
