@@ -17,6 +17,9 @@ export class CheckedStringType extends FixedStringType {
     const type = super.getColumnType(prop, platform);
     if (!this.meta) return type; // The first call comes before the type is attached to an entity.
 
+    if (databaseOf(platform) === 'mysql') {
+      return type;
+    }
     if (databaseOf(platform) === 'postgresql') {
       usePostgreSqlChecks(this.meta);
 

@@ -1,10 +1,16 @@
 import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty, type Platform } from '@mikro-orm/core';
+import { databaseOf } from './database-of.ts';
+import { mysqlCollation, useMysqlSchema } from './mysql-schema.ts';
 
 // MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
 // is. These subclasses therefore keep the library's column types fixed.
 
 export class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
+    if (databaseOf(platform) === 'mysql') {
+      if (this.meta) useMysqlSchema(this.meta);
+      return `${super.getColumnType(prop, platform)} ${mysqlCollation}`;
+    }
     if (platform.getConfig().get('discovery').getMappedType !== undefined) {
       keepExistingTypes(Object.values(this.meta?.properties ?? {}));
     }
@@ -13,7 +19,12 @@ export class FixedStringType extends StringType {
   }
 }
 
-class FixedTextType extends TextType {}
+class FixedTextType extends TextType {
+  override getColumnType(prop: EntityProperty, platform: Platform): string {
+    // MySQL's `text` holds only 64 KiB.
+    return databaseOf(platform) === 'mysql' ? `mediumtext ${mysqlCollation}` : super.getColumnType(prop, platform);
+  }
+}
 
 class FixedIntegerType extends IntegerType {}
 

@@ -11,6 +11,7 @@ export interface Index {
   readonly name: string;
   readonly expression: Expression;
   readonly onSqlite: Expression;
+  readonly kind: string;
 }
 
 /**
@@ -37,8 +38,20 @@ function statements(kind: string, name: string, definition: string): Index {
 
   return {
     name,
+    kind,
     expression: statement(table => `if not exists "${name}" on ${qualified(table.schema, 'public')}"${table.name}"`),
     onSqlite: statement(table => `${qualified(table.schema, 'main')}"${name}" on "${table.name}"`),
+  };
+}
+
+/** The index with other columns and in MySQL's syntax. */
+export function createMysqlIndex({ name, kind }: Index, columns: string): Pick<Index, 'name' | 'expression'> {
+  return {
+    name,
+    expression: (first, second) => {
+      const table = (isTable(second) ? second : first) as SchemaTable;
+      return `create ${kind} \`${name}\` on ${table.schema ? `\`${table.schema}\`.` : ''}\`${table.name}\` (${columns})`;
+    },
   };
 }
 

@@ -96,22 +96,25 @@ forEachDriver(driver => {
     postgresql: ['40001', '40P01'],
   };
 
-  test.each(again[driver])('a retryable error (%s) is retried, and nothing is duplicated or lost', async code => {
-    let tries = 0;
-    const busy = async (run: Run) => {
-      await pause('busy')(run);
-      if (++tries < 3) throw Object.assign(new Error('again'), { code });
-    };
+  test.each(again[driver as 'postgresql' | 'sqlite'])(
+    'a retryable error (%s) is retried, and nothing is duplicated or lost',
+    async code => {
+      let tries = 0;
+      const busy = async (run: Run) => {
+        await pause('busy')(run);
+        if (++tries < 3) throw Object.assign(new Error('again'), { code });
+      };
 
-    await Promise.all([
-      session.atomically(pause('before')),
-      session.atomically(busy),
-      session.atomically(pause('after')),
-    ]);
+      await Promise.all([
+        session.atomically(pause('before')),
+        session.atomically(busy),
+        session.atomically(pause('after')),
+      ]);
 
-    expect(tries).toBe(3);
-    expect(await stored()).toEqual(['after', 'before', 'busy']);
-  });
+      expect(tries).toBe(3);
+      expect(await stored()).toEqual(['after', 'before', 'busy']);
+    },
+  );
 
   test('all transactions reject while the table is missing, and succeed when it is back', async () => {
     await orm.em.fork().execute('alter table durable_job_queue rename to away');

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { runnerOf } from '../../src/adapter/sql/statement.ts';
 import { Notifications } from '../../src/adapter/notifications/notifications.ts';
 import { nextTurn } from '../../src/core/loops/next-turn.ts';
 import { Log } from '../executor/support/log.ts';
@@ -41,7 +42,7 @@ test('room that is freed just after a notification is announced by the next', as
 function recorded() {
   const sent: string[] = [];
   const notifications = new Notifications({
-    run: () => async statement => (sent.push(String(statement.params[1])), []),
+    run: () => runnerOf(async statement => (sent.push(String(statement.params[1])), [])),
     connect: async () => null,
     sender: 'here',
     onHint: () => {},

@@ -36,7 +36,7 @@ describe('on postgresql', () => {
     const [paused, resumed] = [latch<Run>(), latch()];
     const pausing = (run: Run): Run => {
       return async statement => {
-        if (before.test(statement.sql)) {
+        if (typeof statement !== 'function' && before.test(statement.sql)) {
           paused.open(run);
           await resumed.opened;
         }

@@ -16,10 +16,10 @@ const large = numbered(6000, 'large');
 const small = numbered(10, 'small');
 
 forEachDriver(driver => {
-  const database = { postgresql, sqlite }[driver];
+  const database = { postgresql, sqlite }[driver as 'postgresql' | 'sqlite'];
   if (!database.isMeasurable) return;
   /** What a statement about a few jobs may cost. A scan of any table or index takes more. */
-  const few = { postgresql: 1500, sqlite: 250 }[driver];
+  const few = { postgresql: 1500, sqlite: 250 }[driver as 'postgresql' | 'sqlite'];
 
   describe.each(['never analyzed', 'analyzed with only deleted rows', 'freshly analyzed'])('%s', statistics => {
     let orm: TestOrm;

@@ -184,7 +184,7 @@ forEachDriver(driver => {
       };
 
       await inOwnWorld(async own => {
-        for (const statement of skip[driver]) await own.orm.em.fork().execute(statement);
+        for (const statement of skip[driver as 'postgresql' | 'sqlite']) await own.orm.em.fork().execute(statement);
 
         const consumed = own.unitOfWork.consume(aMessage(), 'billing', uncalled);
 

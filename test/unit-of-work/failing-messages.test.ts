@@ -196,7 +196,7 @@ forEachDriver(driver => {
           "create trigger refuse before insert on durable_inbox_message begin select raise(abort, 'no'); end",
           'drop trigger refuse',
         ],
-      }[driver] as [string, string];
+      }[driver as 'postgresql' | 'sqlite'] as [string, string];
       await execute(add);
       const refused = await inbox.attempt(aMessage({ id: 'm-2' }), uncalled);
       await execute(drop);

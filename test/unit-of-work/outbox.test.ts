@@ -263,7 +263,7 @@ forEachDriver(driver => {
       sqlite: ['create trigger skip before insert on durable_outbox_message begin select raise(ignore); end'],
     };
     const own = await createWorld(driver);
-    for (const statement of skip[driver]) await own.orm.em.fork().execute(statement);
+    for (const statement of skip[driver as 'postgresql' | 'sqlite']) await own.orm.em.fork().execute(statement);
 
     const execute = own.unitOfWork.execute(async ({ em, outbox }) => {
       em.persist(new Payment('1'));

@@ -6,7 +6,7 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn, runWithAcquireHook } from './run.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { Command } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 
 /** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
@@ -68,7 +68,7 @@ export class OwnConnections {
   }
 
   /** @param onAcquired called once a connection is acquired */
-  run(statement: Statement, onAcquired?: () => void): Promise<Row[]> {
+  run(statement: Command, onAcquired?: () => void): Promise<Row[]> {
     const run =
       onAcquired === undefined
         ? runOn(this.em, undefined, this.prepared)

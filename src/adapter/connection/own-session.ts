@@ -9,7 +9,7 @@ import { assertOrmOpen } from './closed-orm.ts';
 import { retryTransient } from './retry-transient.ts';
 import type { Row, Run, RunBatch, Session } from '../sql/session.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { Command } from '../sql/statement.ts';
 import { ownTablesOf, type Tables } from '../sql/tables.ts';
 import { takeWriteLock } from './take-write-lock.ts';
 import { TransactionSession } from './transaction-session.ts';
@@ -69,7 +69,8 @@ export class OwnSession implements Session {
       : this.#withRetry(onAcquired => this.#connections.run(statement, onAcquired));
   };
 
-  readonly write: Run = statement => this.#send(statement, ({ needsTransaction }) => needsTransaction);
+  readonly write: Run = command =>
+    this.#send(command, ({ needsTransaction }) => needsTransaction || typeof command === 'function');
 
   readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => {
     return this.#withRetry(async onAcquired =>
@@ -114,7 +115,7 @@ export class OwnSession implements Session {
     return async () => {};
   }
 
-  #send(statement: Statement, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {
+  #send(statement: Command, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {
     return this.#withRetry(async onAcquired => {
       const setup = await this.#connections.setup();
       return inTransaction(setup)

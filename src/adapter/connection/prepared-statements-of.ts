@@ -19,6 +19,8 @@ export function preparedStatementsOf(
   switch (dialect.preparedStatements) {
     case 'named':
       return new PostgresqlPreparedStatements(em, clock, isWanted);
+    case 'none':
+      return null;
     case 'handles':
       return new SqlitePreparedStatements(em);
   }

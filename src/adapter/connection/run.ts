@@ -3,7 +3,7 @@ import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { Kysely, PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing } from '../sql/database-errors.ts';
 import type { Row, Run } from '../sql/session.ts';
-import type { Statement } from '../sql/statement.ts';
+import { runnerOf, type Statement } from '../sql/statement.ts';
 
 /** MikroORM 7's connection. Its Kysely client can check out a single connection without a transaction. */
 interface Connections {
@@ -13,11 +13,12 @@ interface Connections {
 
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {
-  return statement =>
+  return runnerOf(statement =>
     send(statement, prepared, {
       on: transaction as Kysely | undefined,
-      sendUnprepared: () => runSql(em, transaction, statement.sql, statement.params),
-    });
+      sendUnprepared: () => runSql(em, transaction, statement),
+    }),
+  );
 }
 
 /**
@@ -29,12 +30,12 @@ export function runWithAcquireHook(
   onAcquired: () => void,
   prepared: PreparedStatements | null,
 ): Run {
-  return statement =>
+  return runnerOf(statement =>
     send(statement, prepared, {
       onAcquired,
-      sendUnprepared: () =>
-        withConnection(em, onAcquired, connection => runSql(em, connection, statement.sql, statement.params)),
-    });
+      sendUnprepared: () => withConnection(em, onAcquired, connection => runSql(em, connection, statement)),
+    }),
+  );
 }
 
 function send(statement: Statement, prepared: PreparedStatements | null, options: SendOptions): Promise<Row[]> {
@@ -69,6 +70,7 @@ async function withConnection<T>(
  */
 interface SqlDriver {
   execute(sql: string, params: readonly unknown[], method: 'all', transaction: unknown): Promise<Row[]>;
+  execute(sql: string, params: readonly unknown[], method: 'run', transaction: unknown): Promise<Row>;
 }
 
 /**
@@ -77,10 +79,15 @@ interface SqlDriver {
  *
  * @throws SchemaMissingError
  */
-function runSql(em: EntityManager, transaction: unknown, sql: string, params: readonly unknown[]): Promise<Row[]> {
+function runSql(em: EntityManager, transaction: unknown, { sql, params, isCounted }: Statement): Promise<Row[]> {
   const driver = em.getDriver() as unknown as SqlDriver;
 
-  return withErrorMapping(() => driver.execute(sql, params, 'all', transaction));
+  const count = async () => {
+    const { affectedRows, insertId = 0 } = await driver.execute(sql, params, 'run', transaction);
+    return [{ affected_rows: Number(affectedRows), insert_id: Number(insertId) }];
+  };
+
+  return withErrorMapping(isCounted ? count : () => driver.execute(sql, params, 'all', transaction));
 }
 
 /** @throws SchemaMissingError if a table or column doesn't exist */

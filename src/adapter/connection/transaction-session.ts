@@ -5,6 +5,7 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';
 import { isOpen, type DriverTransaction } from '../transactions/open-transaction.ts';
 import type { Run, Session } from '../sql/session.ts';
+import { runnerOf } from '../sql/statement.ts';
 import { tablesOf, type Tables } from '../sql/tables.ts';
 
 /**
@@ -26,13 +27,13 @@ export class TransactionSession implements Session {
     this.#run = runOn(em, this.#transaction, prepared);
   }
 
-  readonly write: Run = async statement => {
+  readonly write: Run = runnerOf(async statement => {
     assertNotAborted(this.#em);
     if (!isOpen(this.#transaction)) {
       throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
     }
     return this.#run(statement);
-  };
+  });
 
   readonly read: Run = this.write;
 

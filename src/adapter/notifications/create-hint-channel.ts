@@ -9,6 +9,7 @@ import { connectListener } from './connect-listener.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
 import { isConnected } from '../connection/closed-orm.ts';
 import type { Row, Run } from '../sql/session.ts';
+import { runnerOf } from '../sql/statement.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 
 /** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
@@ -76,7 +77,7 @@ function localHintsOf(em: EntityManager): LocalHints {
 function onPool(em: EntityManager, otherwise: Run): Run {
   const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };
 
-  return async statement => {
+  return runnerOf(async statement => {
     const pool = (await nativeClientOf(em)) as Pool | undefined;
 
     if (pool === undefined) {
@@ -91,5 +92,5 @@ function onPool(em: EntityManager, otherwise: Run): Run {
       }
       throw error;
     }
-  };
+  });
 }

@@ -6,6 +6,7 @@ import {
   TableNotFoundException,
   UniqueConstraintViolationException,
 } from '@mikro-orm/core';
+import { equivalentSqlState } from './mysql/error-codes.ts';
 
 const serializationFailureCode = '40001';
 const deadlockCode = '40P01';
@@ -124,6 +125,10 @@ export function withoutData<E>(error: E): E {
 /** The PostgreSQL SQLSTATE or SQLite result code name of an error from any driver; '' for other errors. */
 function codeOf(error: unknown): string {
   const { code, errcode } = (error ?? {}) as { readonly code?: unknown; readonly errcode?: unknown };
+  const equivalent = equivalentSqlState(error);
+  if (equivalent !== undefined) {
+    return equivalent;
+  }
   if (typeof errcode === 'number') {
     return resultName(errcode);
   }

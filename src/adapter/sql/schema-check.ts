@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { Session } from './session.ts';
-import { definitionsOf, type TableDefinition, type Tables } from './tables.ts';
+import { definitionsOf, type TableDefinition, type TableNames } from './tables.ts';
 
 type Privilege = 'select' | 'insert' | 'update';
 /** `limits`: an executor that has a definition with `limit`. `steps`: one that has a definition with steps. */
@@ -13,7 +13,7 @@ type Worker = 'executor' | 'limits' | 'steps' | 'relay';
  * on purpose, such as `delete` on the audit trail; a background task that needs one, such as pruning, reports its own
  * failure.
  */
-const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof Tables, readonly Privilege[]>>>> = {
+const requiredPrivileges: Readonly<Record<Worker, Partial<Record<keyof TableNames, readonly Privilege[]>>>> = {
   executor: {
     job: ['select', 'update'],
     attempt: ['select', 'insert', 'update'],
@@ -48,11 +48,11 @@ export class SchemaCheck {
   }
 
   /** Returns the tables that the database role may not read. @throws SchemaMissingError */
-  forHealth(session: Session): Promise<Array<keyof Tables>> {
+  forHealth(session: Session): Promise<Array<keyof TableNames>> {
     return this.#check(session, [...this.#workers]);
   }
 
-  async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<Array<keyof Tables>> {
+  async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<Array<keyof TableNames>> {
     const definitions = definitionsOf(this.#em, tables);
     const rows = new Map((await read(this.#dialect.describeTables(definitions))).map(row => [row.name, row]));
 

@@ -1,12 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { Statement } from './statement.ts';
+import type { Row, Run, Statement } from './statement.ts';
 import type { Tables } from './tables.ts';
 
-/** A raw result row. The types of its values depend on the driver. */
-export type Row = Readonly<Record<string, unknown>>;
-
-/** Executes one statement. */
-export type Run = (statement: Statement) => Promise<Row[]>;
+export type { Row, Run };
 
 /** Executes several statements in one transaction and one round trip. Returns the rows of the last. */
 export interface RunBatch {
@@ -20,7 +16,7 @@ export interface Session {
   readonly tables: Tables;
   /** Whether all statements run in an already open transaction. */
   readonly isTransaction: boolean;
-  /** Executes one read-only statement. */
+  /** Executes one read-only command. Outside a transaction, each statement of a script has its own snapshot. */
   readonly read: Run;
   /**
    * Set if every read needs a transaction, for its statement timeout; the reads of `work` then share one. Call it

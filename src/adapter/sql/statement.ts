@@ -7,6 +7,26 @@ export interface Statement {
   readonly params: readonly Value[];
   /** Whether to prepare the statement and cache its plan: it runs often, and its SQL text has few variants. */
   readonly isPrepared?: boolean;
+  /** Whether this write returns one row, with the `affected_rows` and the `insert_id` that the driver reports. */
+  readonly isCounted?: boolean;
+}
+
+/** A raw result row. The types of its values depend on the driver. */
+export type Row = Readonly<Record<string, unknown>>;
+
+/** Several statements that do the work of one. A session runs them in one transaction. */
+export type Script = (run: Run) => Promise<Row[]>;
+
+export type Command = Statement | Script;
+
+/** Executes one command. */
+export type Run = (command: Command) => Promise<Row[]>;
+
+/** A `Run` for an open transaction, whose single statements `send` executes. */
+export function runnerOf(send: (statement: Statement) => Promise<Row[]>): Run {
+  const run: Run = command => (typeof command === 'function' ? command(run) : send(command));
+
+  return run;
 }
 
 /** A quoted identifier or other trusted SQL fragment, interpolated verbatim. */
@@ -42,8 +62,15 @@ export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value
 }
 
 /** Marks a statement to be prepared. The flag is lost when the statement is nested in another. */
-export function prepared({ sql, params }: Statement): Statement {
-  return { sql, params, isPrepared: true };
+export function prepared<C extends Command>(command: C): C {
+  return typeof command === 'function'
+    ? command
+    : ({ sql: command.sql, params: command.params, isPrepared: true } as C);
+}
+
+/** See `Statement.isCounted`. */
+export function counted({ sql, params }: Statement): Statement {
+  return { sql, params, isCounted: true };
 }
 
 /** `?, ?, …` for a non-empty list of values. */

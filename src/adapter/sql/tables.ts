@@ -14,12 +14,20 @@ import {
   OutboxMessage,
   RecurringJob,
 } from '../../entities/index.ts';
+import { databaseOf } from '../../entities/database-of.ts';
+import { mysqlSyntax } from './mysql/mysql-syntax.ts';
 import { metadataOf } from './registered.ts';
 import { configuredSchema, tableName } from './table-name.ts';
 import { Raw } from './statement.ts';
+import { standardSyntax, type Syntax } from './syntax.ts';
 
 /** The quoted table names, qualified with the schema that an EntityManager writes to. */
-export interface Tables {
+export interface Tables extends TableNames {
+  /** The syntax of their database. */
+  readonly syntax: Syntax;
+}
+
+export interface TableNames {
   readonly job: Raw;
   readonly attempt: Raw;
   readonly executor: Raw;
@@ -69,7 +77,7 @@ export interface TableName {
 
 /** A table as its entity defines it. */
 export interface TableDefinition extends TableName {
-  readonly key: keyof Tables;
+  readonly key: keyof TableNames;
   readonly columns: readonly string[];
 }
 
@@ -89,7 +97,7 @@ export function definitionsOf(em: EntityManager, tables: Tables): TableDefinitio
   });
 }
 
-const entities: Readonly<Record<keyof Tables, abstract new () => object>> = {
+const entities: Readonly<Record<keyof TableNames, abstract new () => object>> = {
   job: Job,
   attempt: JobAttempt,
   executor: JobExecutor,
@@ -104,9 +112,11 @@ const entities: Readonly<Record<keyof Tables, abstract new () => object>> = {
   dependency: JobDependency,
   step: JobStep,
 };
-const tableKeys = Object.keys(entities) as ReadonlyArray<keyof Tables>;
+const tableKeys = Object.keys(entities) as ReadonlyArray<keyof TableNames>;
 
 function namedIn(em: EntityManager, schema: string | undefined): Tables {
   const names = tableKeys.map(key => [key, new Raw(tableName(em, entities[key], schema))]);
-  return Object.fromEntries(names) as Record<keyof Tables, Raw>;
+  const syntax = databaseOf(em.getPlatform()) === 'mysql' ? mysqlSyntax : standardSyntax;
+
+  return { ...(Object.fromEntries(names) as TableNames), syntax };
 }

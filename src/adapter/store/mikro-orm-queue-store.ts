@@ -26,16 +26,14 @@ export class MikroOrmQueueStore implements QueueStore {
   async setQueuePaused(name: string, isPaused: boolean, actor: string | null): Promise<void> {
     const action = isPaused ? 'pause_queue' : 'resume_queue';
     const pause = pauseQueue(this.#session.tables, name, isPaused, actor, this.#clock.now());
-    await this.#audit.write({ actor: actor ?? undefined }, () => noteOf(action, { scope: null, id: name }, 'done'))(
-      pause,
-    );
+    await this.#audit.writeOne({ actor: actor ?? undefined }, noteOf(action, { scope: null, id: name }, 'done'), pause);
     this.#hints.send({ kind: 'due' });
   }
 
   async setQueueLimit(name: string, maxRunning: number | null, actor: string | null): Promise<void> {
     const limit = limitQueue(this.#session.tables, name, maxRunning, actor, this.#clock.now());
     const note = { ...noteOf('limit_queue', { scope: null, id: name }, 'done'), details: { maxRunning } };
-    await this.#audit.write({ actor: actor ?? undefined }, () => note)(limit);
+    await this.#audit.writeOne({ actor: actor ?? undefined }, note, limit);
     this.#hints.send({ kind: 'due' });
   }
 

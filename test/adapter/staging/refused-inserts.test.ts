@@ -5,7 +5,7 @@ import { createHost, jobIds, orderIds, type Host } from './host.ts';
 import { anOrder } from './order.ts';
 
 /** How an application's trigger treats a job in the queue 'guarded'. */
-const skipping: Record<Driver, string[]> = {
+const skipping: Partial<Record<Driver, string[]>> = {
   sqlite: [
     `create trigger guard before insert on durable_job when new.queue = 'guarded' begin select raise(ignore); end`,
   ],
@@ -16,7 +16,7 @@ const skipping: Record<Driver, string[]> = {
   ],
 };
 
-const raising: Record<Driver, string[]> = {
+const raising: Partial<Record<Driver, string[]>> = {
   sqlite: [
     `create trigger guard before insert on durable_job when new.queue = 'guarded' begin select raise(abort, 'not in my house'); end`,
   ],
@@ -47,7 +47,7 @@ forEachDriver(driver => {
     });
 
     test('a large batch of similar jobs with explicit ids fails too, and stores nothing', async () => {
-      const skippingOne = skipping[driver].map(ddl => ddl.replace('new.queue', 'new.id'));
+      const skippingOne = skipping[driver]!.map(ddl => ddl.replace('new.queue', 'new.id'));
       const host = await hostWith(driver, { ...skipping, [driver]: skippingOne });
       const batch = Array.from({ length: 100 }, (_, n) => aSubmission({ id: n === 50 ? 'guarded' : `job-${n}` }));
 
@@ -107,9 +107,9 @@ forEachDriver(driver => {
   });
 });
 
-async function hostWith(driver: Driver, ddl: Record<Driver, string[]>): Promise<Host> {
+async function hostWith(driver: Driver, ddl: Partial<Record<Driver, string[]>>): Promise<Host> {
   const host = await createHost(driver);
-  for (const statement of ddl[driver]) await host.orm.em.execute(statement);
+  for (const statement of ddl[driver]!) await host.orm.em.execute(statement);
 
   return host;
 }

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { lastIdCharacter } from '../../../src/adapter/sql/search/last-id-character.ts';
 import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/postgresql-search.ts';
 import { sqliteSearch } from '../../../src/adapter/sql/sqlite/sqlite-search.ts';
-import { sql, values, type Statement } from '../../../src/adapter/sql/statement.ts';
+import { sql, values, runnerOf, type Statement } from '../../../src/adapter/sql/statement.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../../support/orm.ts';
 import { randomNumbers } from '../../support/random.ts';
@@ -23,7 +23,7 @@ forEachDriver(driver => {
 
     for (const prefix of ['a', 'Z', '~', '7:', ids[0]!.slice(0, 2)]) {
       const alike = [...ids.map(id => prefix + id), prefix];
-      const range = (await idsFrom(run, prefix))!;
+      const range = (await idsFrom(runnerOf(run), prefix))!;
       const count = async (some: readonly string[]) => {
         const rows = await run(sql`with given(id) as (${values(some.map(id => [id]))}) select id from given where ${range}`);
         return rows.length;

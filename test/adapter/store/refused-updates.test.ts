@@ -4,7 +4,7 @@ import { aSubmission, createJobs, openJobs, type TestJobs } from '../../support/
 import { closeOrm, dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
 
 /** An application's trigger that skips updates of jobs. */
-const skipping: Record<Driver, string[]> = {
+const skipping: Partial<Record<Driver, string[]>> = {
   sqlite: ['create trigger guard before update on durable_job begin select raise(ignore); end'],
   postgresql: [
     `create function guard() returns trigger language plpgsql as 'begin return null; end'`,
@@ -20,7 +20,7 @@ forEachDriver(driver => {
     await on.orm.em
       .fork()
       .execute(`update durable_job set state = 'failed', finished_at = 1, attempt_count = 1 where id = 'failed'`);
-    for (const statement of skipping[driver]) await on.orm.em.fork().execute(statement);
+    for (const statement of skipping[driver]!) await on.orm.em.fork().execute(statement);
   });
   afterAll(() => dropOrm(on.orm));
 

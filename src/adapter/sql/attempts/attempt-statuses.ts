@@ -1,7 +1,7 @@
 import type { AttemptRef } from '../../../core/contracts/attempt.ts';
 import { attemptKey } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import { sql, type Statement } from '../statement.ts';
 
 /**
  * Reads the status of attempts by key and fencing token: the attempt's outcome, whether it still owns its job, and the
@@ -12,7 +12,7 @@ export function attemptStatuses(t: Tables, attempts: readonly AttemptRef[]): Sta
   const rows = attempts.map(attemptKey).map(({ scope_hash, id, ordinal, token }) => [scope_hash, id, ordinal, token]);
 
   return sql`
-    with asked(scope_hash, id, ordinal, token) as (${values(rows)})
+    with asked(scope_hash, id, ordinal, token) as (${t.syntax.rows(rows)})
     select asked.scope_hash, asked.id, asked.ordinal, asked.token,
            case when j.attempt_token = asked.token and j.attempt_count = asked.ordinal then 'running' else a.state end as attempt_state, a.failure_reason, a.error, a.result_ref,
            j.state as job_state, j.attempt_count, j.attempt_token as owner, j.cancel_requested_at, j.failure_reason as job_reason

@@ -1,7 +1,7 @@
 import type { ExecutorRegistration } from '../../../core/contracts/job-store.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import { list, sql, type Command, type Statement } from '../statement.ts';
 import { hasNoExecutor } from './running-jobs.ts';
 
 export function insertExecutor(t: Tables, executor: ExecutorRegistration, now: Micros): Statement {
@@ -30,29 +30,30 @@ export function stopExecutor(t: Tables, id: string): Statement {
  * jobs are recovered separately.
  */
 export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Statement {
-  return sql`
-    with alive(id) as (${values(alive.length === 0 ? [['']] : alive.map(id => [id]))})
-    update ${t.executor} set state = 'stopped'
-    where state = 'active' and lease_until is null and id not in (select id from alive)
-  `;
+  const others = alive.length === 0 ? sql`` : sql`and id not in (${list(alive)})`;
+
+  return sql`update ${t.executor} set state = 'stopped' where state = 'active' and lease_until is null ${others}`;
 }
 
 /**
  * Extends a lease, even an expired one, unless the executor has been declared dead. `runs` is whether the executor has
  * running jobs. `keepsLater` keeps a later stored expiry, so that a delayed renewal can't shorten the lease.
  */
-export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Statement {
+export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Command {
   const end = keepsLater
     ? sql`case when lease_until > ${leaseUntil} then lease_until else ${leaseUntil} end`
     : sql`${leaseUntil}`;
 
-  return sql`
-    update ${t.executor} set lease_until = ${end}
-    where id = ${id} and state = 'active' and lease_until is not null
-    returning id, (
-      select j.queue from ${t.job} j where j.state = 'running' and j.executor_id = ${id} order by j.queue, j.executor_id limit 1
-    ) is not null as runs
-  `;
+  return t.syntax.update({
+    table: t.executor,
+    key: ['id'],
+    set: sql`lease_until = ${end}`,
+    where: sql`id = ${id} and state = 'active' and lease_until is not null`,
+    returning: sql`(
+      select j.queue from ${t.job} j where j.state = 'running' and j.executor_id = ${id}
+      order by j.queue, j.executor_id limit 1
+    ) is not null as runs`,
+  });
 }
 
 /**
@@ -60,12 +61,13 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater
  * because the lease was renewable until now. Executors that start later read that column to learn how long ago the
  * executor was declared dead.
  */
-export function expireExecutors(t: Tables, now: Micros): Statement {
-  return sql`
-    update ${t.executor} set state = 'lapsed', lease_until = ${now}
-    where state = 'active' and lease_until <= ${now}
-    returning id
-  `;
+export function expireExecutors(t: Tables, now: Micros): Command {
+  return t.syntax.update({
+    table: t.executor,
+    key: ['id'],
+    set: sql`state = 'lapsed', lease_until = ${now}`,
+    where: sql`state = 'active' and lease_until <= ${now}`,
+  });
 }
 
 /** The earliest lease expiry among active executors; no row if it is later than `horizon`. */
@@ -78,22 +80,17 @@ export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
   `;
 }
 
-/**
- * Deletes inactive executors that hold no running job. Starts with a CTE because MikroORM 6 on SQLite returns no rows
- * for a statement that starts with `delete`.
- */
-export function deleteExecutors(t: Tables, before: Micros, limit: number): Statement {
-  return sql`
-    with gone as (
+/** Deletes inactive executors that hold no running job. */
+export function deleteExecutors(t: Tables, before: Micros, limit: number): Command {
+  const chosen = sql`
       select e.id from ${t.executor} e
       where e.state <> 'active' and coalesce(e.lease_until, e.started_at) < ${before}
         and e.id not in (select j.executor_id from ${t.job} j where j.state = 'running' and j.executor_id is not null)
       order by e.id
       limit ${limit}
-    )
-    delete from ${t.executor} where id in (select id from gone)
-    returning id
-  `;
+    `;
+
+  return t.syntax.delete({ table: t.executor, key: ['id'], chosen });
 }
 
 /**

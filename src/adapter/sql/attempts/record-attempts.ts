@@ -1,19 +1,23 @@
 import type { Tables } from '../tables.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import { sql, type Statement } from '../statement.ts';
 
-/** The columns of an attempt, in the order in which `recordAttempts` takes them. */
-const columns = new Raw(
-  `scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error, result_ref,
-   started_at, ended_at`,
-);
+// The columns of an attempt, in the order in which `recordAttempts` takes them.
+const key = ['scope_hash', 'job_id', 'ordinal'];
+const outcome = 'token executor_id state progress progress_message failure_reason error result_ref'.split(' ');
+const columns = [...key, ...outcome, 'started_at', 'ended_at'];
 
-const onConflict = new Raw(
-  `on conflict (scope_hash, job_id, ordinal) do update
-   set token = excluded.token, executor_id = excluded.executor_id, state = excluded.state, progress = excluded.progress,
-       progress_message = excluded.progress_message, failure_reason = excluded.failure_reason, error = excluded.error,
-       result_ref = excluded.result_ref, ended_at = excluded.ended_at,
-       started_at = case when a.token = excluded.token then a.started_at else excluded.started_at end`,
-);
+function upsert(t: Tables, rows: Statement, further: readonly string[] = []): Statement {
+  return t.syntax.upsert({
+    table: t.attempt,
+    key,
+    columns: [...columns, ...further],
+    rows,
+    overwrite: [...outcome, 'ended_at', ...further],
+    merge: (stored, given) => sql`
+      started_at = case when ${stored('token')} = ${given('token')} then ${stored('started_at')} else ${given('started_at')} end
+    `,
+  });
+}
 
 /**
  * Writes the rows of the attempts that have just started. The first attempt of a job with the retention option
@@ -22,13 +26,13 @@ const onConflict = new Raw(
  * @param jobs the started jobs as `j`: a `from` list and its `where`
  */
 export function recordStarts(t: Tables, jobs: Statement): Statement {
-  return sql`
-    insert into ${t.attempt} as a (${columns}, limit_key)
+  const rows = sql`
     select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null, null, j.started_at, null,
            nullif(j.limit_key, '')
     from ${jobs} and (j.keep is null or j.attempt_count > 1)
-    ${onConflict}, limit_key = excluded.limit_key
-  `;
+    `;
+
+  return upsert(t, rows, ['limit_key']);
 }
 
 /**
@@ -37,5 +41,5 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
  * While an attempt runs, the job's row holds its token, executor, number and start time.
  */
 export function recordAttempts(t: Tables, attempts: Statement): Statement {
-  return sql`insert into ${t.attempt} as a (${columns}) ${attempts} ${onConflict}`;
+  return upsert(t, attempts);
 }

@@ -5,9 +5,8 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import { readStored } from '../../../core/job/stored-fields.ts';
 import { oneOf } from '../one-of.ts';
 import type { Row } from '../session.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import { sql, values, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 
 export function insertAudit(
   t: Tables,
@@ -40,21 +39,19 @@ export function listAudit(
     from ${t.audit}
     where ${range(filter, after)} ${to === null ? sql`` : sql`and id >= ${to}`} ${matching(filter)}
     order by id desc
-    limit ${opaqueLimit(limit)}
+    limit ${t.syntax.limit(limit)}
   `;
 }
 
 /** The `count`th entry after the cursor, newest first. As `to` of `listAudit`, it bounds an unindexed search. */
 export function auditBound(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
-  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${opaqueLimit(count - 1)}`;
+  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${t.syntax.limit(count - 1)}`;
 }
 
-export function pruneAudit(t: Tables, before: Micros, limit: number): Statement {
-  return sql`
-    with old(id) as (select id from ${t.audit} where id < ${firstIdAt(before)} order by id limit ${limit})
-    delete from ${t.audit} where id in (select id from old)
-    returning id
-  `;
+export function pruneAudit(t: Tables, before: Micros, limit: number): Command {
+  const chosen = sql`select id from ${t.audit} where id < ${firstIdAt(before)} order by id limit ${limit}`;
+
+  return t.syntax.delete({ table: t.audit, key: ['id'], chosen });
 }
 
 export function toAuditEntry(row: Row): AuditEntry {

@@ -43,7 +43,7 @@ export function jobsInTurns(t: Tables, dialect: KeyStatements, claim: KeyClaim, 
   `;
 
   return sql`
-    keys as materialized (
+    keys as ${t.syntax.materialized} (
       select l.*, ${keyRoom(t, dialect, now)} as room
       from (${effectiveLimits(t, dialect.rows(rows, types))}) l
       where ${isLocked} and ${queueMayStart(t, new Raw('l.queue'), new Raw('l.has_queue_limit'))}

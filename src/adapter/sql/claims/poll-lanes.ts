@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import type { Poll, QueuedRange, SqlDialect } from '../dialect.ts';
+import type { Poll, QueuedRange } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 import { isStartable } from './may-start.ts';
 
@@ -9,18 +9,16 @@ import { isStartable } from './may-start.ts';
  */
 const isAnyLane = new Raw('lanes.priority between -2147483648 and 2147483647');
 
+/** A join with the first queued job `j`, in the order of `durable_job_claim`, of the first range that has one. */
+type JoinFirstQueued = (tables: Tables, ranges: readonly QueuedRange[]) => Statement;
+
 /**
- * The query with which an executor polls for jobs. For each lane (the queued jobs with one queue, name, version and
- * priority) that matches the request, it returns the due and creation time of the job that is due first, and the
- * queue's settings. It takes no locks and skip-scans `durable_job_claim` from one lane's first job to the next lane's,
- * so its cost depends on the number of lanes that exist, not on jobs or on queues × definitions.
- *
- * `is_blocked`: the first job is due but can't start, because it has a cancel request or no attempt left. `is_cutoff`:
- * the lane is the last of `depth` due lanes of its queue and definition, whose lower priorities are left out.
+ * `SqlDialect.pollLanes` as a skip scan of `durable_job_claim` from one lane's first job to the next lane's, so its cost
+ * depends on the number of lanes that exist, not on jobs or on queues × definitions.
  *
  * The empty select gives `definitions` the columns' collation, so that its names sort as they do in the index.
  */
-export function pollLanes(t: Tables, { joinFirstQueued }: Pick<SqlDialect, 'joinFirstQueued'>, poll: Poll): Statement {
+export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Poll): Statement {
   const { definitions, queues, depth, now } = poll;
   const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = queues.queue`;
   const isDue = sql`case when j.next_run_at <= ${now} then 1 else 0 end`;

@@ -1,15 +1,9 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import { sql, values, type Statement, type Value } from '../statement.ts';
 
 export function pauseQueue(t: Tables, name: string, isPaused: boolean, actor: string | null, now: Micros): Statement {
-  return sql`
-    insert into ${t.queue} (name, paused, changed_by, updated_at)
-    values (${name}, ${isPaused}, ${actor}, ${now})
-    on conflict (name) do update
-    set paused = excluded.paused, changed_by = excluded.changed_by, updated_at = excluded.updated_at
-    returning name
-  `;
+  return changeQueue(t, 'paused', [name, isPaused, null, actor, now]);
 }
 
 export function limitQueue(
@@ -19,13 +13,17 @@ export function limitQueue(
   actor: string | null,
   now: Micros,
 ): Statement {
-  return sql`
-    insert into ${t.queue} (name, paused, max_running, changed_by, updated_at)
-    values (${name}, ${false}, ${maxRunning}, ${actor}, ${now})
-    on conflict (name) do update
-    set max_running = excluded.max_running, changed_by = excluded.changed_by, updated_at = excluded.updated_at
-    returning name
-  `;
+  return changeQueue(t, 'max_running', [name, false, maxRunning, actor, now]);
+}
+
+function changeQueue(t: Tables, changed: string, row: readonly Value[]): Statement {
+  return t.syntax.upsert({
+    table: t.queue,
+    key: ['name'],
+    columns: ['name', 'paused', 'max_running', 'changed_by', 'updated_at'],
+    rows: values([row]),
+    overwrite: [changed, 'changed_by', 'updated_at'],
+  });
 }
 
 export function readQueues(t: Tables): Statement {
@@ -35,7 +33,7 @@ export function readQueues(t: Tables): Statement {
 /** Counts the running jobs of queues with a concurrency limit. Uses the index `durable_job_running`. */
 export function countRunning(t: Tables, queues: readonly string[]): Statement {
   return sql`
-    with limited(name) as (${values(queues.map(queue => [queue]))})
+    with limited(name) as (${t.syntax.rows(queues.map(queue => [queue]))})
     select limited.name, (select count(*) from ${t.job} j where j.queue = limited.name and j.state = 'running') as running
     from limited
   `;

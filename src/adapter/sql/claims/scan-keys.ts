@@ -81,7 +81,7 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
 
   return sql`
     with recursive
-    lanes as materialized (select * from ${dialect.rows(lanes, { ...positionTypes, after: 'varchar' })} given),
+    lanes as ${t.syntax.materialized} (select * from ${dialect.rows(lanes, { ...positionTypes, after: 'varchar' })} given),
     turns(lane, queue, name, version, priority, after, packed, step, has_wrapped) as (
       select lane, queue, name, version, priority, after, cast(${timeOffset} as text) || after, 0, false from lanes
       union all
@@ -92,10 +92,10 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
       where l.step < cast(${scan.steps} as integer) and ${isAnyLane('l')}
         and not (l.has_wrapped and (l.packed is null or coalesce(${packedKey} >= l.after, false)))
     ),
-    ends as materialized (
+    ends as ${t.syntax.materialized} (
       ${end('first', byDueTime)} union all ${end('last', sql`j.next_run_at desc, j.created_at desc`)}
     ),
-    found as materialized (
+    found as ${t.syntax.materialized} (
       select lane, limit_key, min(step) as step, min(first_due_at) as first_due_at
       from (
         select lane, ${packedKey} as limit_key, step, ${packedTime} as first_due_at from turns l where step > 0
@@ -105,13 +105,13 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
       where limit_key is not null
       group by lane, limit_key
     ),
-    keys as materialized (
+    keys as ${t.syntax.materialized} (
       select l.*, coalesce(l.first_due_at, (
         select j.next_run_at from ${t.job} j where ${isQueuedInLane} and j.limit_key = l.limit_key order by j.next_run_at limit 1
       )) as due_at
       from (${effectiveLimits(t, keys)}) l
     ),
-    rooms as materialized (
+    rooms as ${t.syntax.materialized} (
       select l.*, case when l.due_at <= ${now} then ${keyRoom(t, dialect, scan.now)} end as room from keys l
     )
     select 'key' as kind, l.lane, l.limit_key, l.step as n, l.due_at, l.room, l.has_row, l.max_starts is not null as has_rate,

@@ -10,7 +10,7 @@ import { isStartable } from './may-start.ts';
  */
 export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros): Statement {
   return sql`
-    with head as materialized (
+    with head as ${t.syntax.materialized} (
       select j.scope_hash, j.scope, j.id, ${isStartable('j')} as is_startable
       from ${t.job} j
       where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}

@@ -19,7 +19,7 @@ export function countCancelledChildren(t: Tables, children: Statement): Statemen
  */
 function selectCancelled(t: Tables, children: Statement, columns: Statement): Statement {
   return sql`
-    with candidates(scope_hash, id) as materialized (${children})
+    with candidates(scope_hash, id) as ${t.syntax.materialized} (${children})
     select ${columns}
     from candidates c
     where (

@@ -16,7 +16,7 @@ export function missingParents(t: Tables, dependencies: readonly Dependency[]): 
   const flaw = sql`case when p.keep = 'nothing' then 'unkept' when ${isMergeableRow('p')} then 'mergeable' else 'none' end`;
 
   return sql`
-    with wanted(scope_hash, job_id, parent_id) as (${values(dependencies)})
+    with wanted(scope_hash, job_id, parent_id) as (${t.syntax.rows(dependencies)})
     select wanted.scope_hash, wanted.job_id, wanted.parent_id, (select ${flaw} ${parent}) as flaw
     from wanted
     where coalesce((select ${flaw} ${parent}), 'missing') <> 'none'

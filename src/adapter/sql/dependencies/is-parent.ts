@@ -1,7 +1,7 @@
 import type { RowKey } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import { isBatch } from './is-batch.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
  * Whether a job has children (jobs that depend on it) or is a member of a batch. When any other job finishes, the
@@ -19,18 +19,18 @@ export function isParent(
 ): Statement {
   const [scopeHash, id] = [new Raw(row.scopeHash), new Raw(row.id)];
 
-  return sql`${id} in (
-    select d.parent_id from ${t.dependency} d
-    where d.scope_hash = ${scopeHash} and d.parent_id between ${id} and ${id}${condition}
-    order by d.parent_id limit 1
-  )`;
+  return sql`((
+    select d.parent_id from ${t.dependency} d ${t.syntax.useIndex('durable_job_dependency_resolve')}
+    where d.scope_hash = ${scopeHash} and ${t.syntax.seek('d.parent_id', id)}${condition}
+    ${t.syntax.inIndexOrder('d.parent_id')} limit 1
+  ) is not null)`;
 }
 
 /** Those of the jobs that have children. */
 export function parentsAmong(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select column1 as scope_hash, column2 as id
-    from (${values(keys)}) as asked
+    from (${t.syntax.rows(keys)}) as asked
     where ${isParent(t, { scopeHash: 'asked.column1', id: 'asked.column2' }, sql` and not ${isBatch('d.job_id')}`)}
   `;
 }

@@ -18,11 +18,11 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
  * succeeded, otherwise `waiting`.
  */
 export function parentsState(t: Tables, dependenciesBy: DependenciesBy): Statement {
-  const parents = sql`select 1 from (${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d`;
+  const parents = sql`select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}`;
 
   return sql`
-    case when (${parents} where ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
-         when (${parents} where ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
+    case when (${parents} and ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
+         when (${parents} and ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
          else 'ready' end
   `;
 }

@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import type { Candidates, SqlDialect } from '../dialect.ts';
 import { isBatch } from './is-batch.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import { sql, type Statement } from '../statement.ts';
 
 /**
  * Selects the keys of the jobs to resolve, that is, to queue or cancel according to their parents' states. Uses the
@@ -14,7 +14,7 @@ export function resolveCandidates(
 ): Statement {
   switch (of) {
     case 'keys':
-      return values(keys);
+      return t.syntax.rows(keys);
     case 'children':
       // As a candidate, a batch would have all its members read.
       return sql`select * from (${childrenOf(t, keys)}) c where not ${isBatch('c.job_id')}`;

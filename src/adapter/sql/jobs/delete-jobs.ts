@@ -1,9 +1,7 @@
 import type { Tables } from '../tables.ts';
-import { sql, values, type Statement } from '../statement.ts';
+import type { Command } from '../statement.ts';
 
 /** Deletes jobs that this transaction has just inserted, so no other transaction has seen them. */
-export function deleteJobs(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
-  return sql`
-    delete from ${t.job} where (scope_hash, id) in (${values(keys)})
-  `;
+export function deleteJobs(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Command {
+  return t.syntax.delete({ table: t.job, key: ['scope_hash', 'id'], chosen: t.syntax.rows(keys) });
 }

@@ -1,4 +1,5 @@
 import { insertedColumns, insertedNames, jobColumns, type NewJobRow } from '../job-columns.ts';
+import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
@@ -18,7 +19,7 @@ const copied: Partial<Record<keyof NewJobRow, Raw>> = {
   trace_state: new Raw('j.trace_state'),
 };
 
-const types = new Map(Object.values(jobColumns).map(({ name, type }) => [name, new Raw(type)]));
+const types = new Map(Object.values(jobColumns).map(({ name, type }) => [name, type]));
 
 /**
  * Inserts failure jobs (`onFailure`). Each has its own branch of a union, which is a primary key lookup whatever the
@@ -26,17 +27,13 @@ const types = new Map(Object.values(jobColumns).map(({ name, type }) => [name, n
  */
 export function insertFailureJobs(t: Tables, jobs: readonly FailureJobRow[]): Statement {
   const selects = jobs.map(({ row, original, failure }) => {
-    const columns = insertedNames.map(name => sql`${copied[name] ?? sql`cast(${row[name]} as ${types.get(name)!})`}`);
+    const columns = insertedNames.map(name => sql`${copied[name] ?? t.syntax.cast(row[name], types.get(name)!)}`);
 
     return sql`
-      select ${joined(columns, ', ')}, cast(${failure} as text)
+      select ${joined(columns, ', ')}, ${t.syntax.cast(failure, 'text')}
       from ${t.job} j where j.scope_hash = ${original.scope_hash} and j.id = ${original.id}
     `;
   });
 
   return sql`insert into ${t.job} (${insertedColumns}, failure) ${joined(selects, ' union all ')}`;
-}
-
-function joined(parts: readonly Statement[], separator: string): Statement {
-  return { sql: parts.map(part => part.sql).join(separator), params: parts.flatMap(part => part.params) };
 }

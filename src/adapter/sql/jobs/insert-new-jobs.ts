@@ -1,6 +1,6 @@
-import { insertedColumns, insertedValues, type NewJobRow } from '../job-columns.ts';
+import { insertedNames, insertedValues, type NewJobRow } from '../job-columns.ts';
 import type { Tables } from '../tables.ts';
-import { prepared, sql, values, type Statement } from '../statement.ts';
+import { prepared, type Command } from '../statement.ts';
 
 /** Batches up to this size are prepared, as one statement per size. */
 const maxPreparedRows = 10;
@@ -11,13 +11,13 @@ const maxPreparedRows = 10;
  * library's own transactions, which are READ COMMITTED: under REPEATABLE READ, `on conflict` can raise a serialization
  * error.
  */
-export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
-  const insert = sql`
-    insert into ${t.job} (${insertedColumns})
-    ${values(rows.map(insertedValues))}
-    on conflict do nothing
-    returning scope_hash, id
-  `;
+export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command {
+  const insert = t.syntax.insertNew({
+    table: t.job,
+    columns: insertedNames,
+    rows: rows.map(insertedValues),
+    returning: ['scope_hash', 'id'],
+  });
 
   return rows.length <= maxPreparedRows ? prepared(insert) : insert;
 }

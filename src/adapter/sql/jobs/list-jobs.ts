@@ -53,7 +53,7 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
  */
 export function readExecutors(t: Tables, onlyActive: boolean): Statement {
   return sql`
-    with held as materialized (
+    with held as ${t.syntax.materialized} (
       select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
     )
     select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, e.metadata, coalesce(held.running, 0) as running

@@ -1,4 +1,4 @@
-import { sql, values, type Statement } from '../statement.ts';
+import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
@@ -8,7 +8,7 @@ import type { Tables } from '../tables.ts';
  */
 export function newestOfLimitKeys(t: Tables, keys: readonly string[]): Statement {
   return sql`
-    with wanted(limit_key) as (${values(keys.map(key => [key]))})
+    with wanted(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
     select wanted.limit_key, (
       select j.created_at from ${t.job} j
       where j.limit_key between wanted.limit_key and wanted.limit_key

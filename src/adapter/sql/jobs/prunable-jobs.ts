@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
 import type { DependenciesBy, Prunable } from '../dialect.ts';
 import { isParent } from '../dependencies/is-parent.ts';
-import { list, sql, values, type Statement } from '../statement.ts';
+import { list, sql, type Statement } from '../statement.ts';
 
 /**
  * Selects finished jobs to delete, except parents of awaiting jobs. Retention also spares a result that a queued or
@@ -14,9 +14,8 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
     : sql`c.state = 'awaiting'`;
   // `offset 0` keeps this a lookup for each parent: as a join it may read all dependencies or all awaiting jobs.
   const isNotNeeded = sql`not (${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} and exists (
-    select 1
-    from (${dependenciesBy(t, 'parent_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}) d
-    where (select ${needsParent} from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id)
+    select 1 ${dependenciesBy(t, 'parent_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}
+      and (select ${needsParent} from ${t.job} c where c.scope_hash = d.scope_hash and c.id = d.job_id)
     limit 1 offset 0
   ))`;
 
@@ -35,7 +34,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
       // state.
       return sql`
         select j.scope_hash, j.id, j.state
-        from (${values(prunable.keys)}) as wanted
+        from (${t.syntax.rows(prunable.keys)}) as wanted
         cross join ${t.job} j
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
           and (j.state in (${list(prunable.states)}) and j.finished_at is not null) is true and ${isNotNeeded}

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import { snapshotColumns } from '../job-columns.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 
 export function readJob(t: Tables, scopeHash: string, id: string): Statement {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
@@ -9,7 +9,7 @@ export function readJob(t: Tables, scopeHash: string, id: string): Statement {
 /** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
 export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return sql`
-    with wanted(scope_hash, id) as (${values(keys)})
+    with wanted(scope_hash, id) as (${t.syntax.rows(keys)})
     select j.scope_hash, j.payload, ${snapshotColumns('j')}
     from wanted join ${t.job} j on j.scope_hash = wanted.scope_hash and j.id = wanted.id
   `;
@@ -30,7 +30,7 @@ export function readResults(t: Tables, scopeHash: string, ids: readonly string[]
 /** Reads the unfinished jobs that hold these unique keys. */
 export function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
   return sql`
-    with wanted(unique_hash) as (${values(hashes.map(hash => [hash]))})
+    with wanted(unique_hash) as (${t.syntax.rows(hashes.map(hash => [hash]))})
     select j.unique_hash, ${snapshotColumns('j')}
     from wanted join ${t.job} j on j.unique_hash = wanted.unique_hash
   `;

@@ -2,8 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { KeySearch } from '../../../core/contracts/queries/limit-queries.ts';
 import type { LaneKey } from '../dialect.ts';
 import { hasState } from '../has-state.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
-import { list, sql, values, type Statement } from '../statement.ts';
+import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { isConfigured } from './key-settings.ts';
 
@@ -15,15 +14,16 @@ const maxStartedKeys = 1000;
 /** The keys of a search, which selects at least one set. They are sorted here, because `after` needs the collation. */
 export function findKeys(t: Tables, { after, keys, configured, minRunning, startedAfter }: KeySearch): Statement {
   const sets = [
-    keys.length > 0 && sql`select column1 as limit_key from (${values(keys.map(key => [key]))}) as given`,
+    keys.length > 0 && sql`select column1 as limit_key from (${t.syntax.rows(keys.map(key => [key]))}) as given`,
     configured !== undefined &&
       sql`
         select limit_key from ${t.limitKey} where ${isConfigured} and limit_key > ${after}
-        order by limit_key limit ${opaqueLimit(configured)}
+        order by limit_key limit ${t.syntax.limit(configured)}
       `,
     minRunning !== undefined &&
       sql`
         select limit_key from ${firstRows(
+          t,
           examined,
           sql`
           select j.limit_key from ${t.job} j where ${hasState('j.state', 'running')} and j.limit_key > ${after}
@@ -35,6 +35,7 @@ export function findKeys(t: Tables, { after, keys, configured, minRunning, start
     startedAfter !== undefined &&
       sql`
         select limit_key from ${firstRows(
+          t,
           examined,
           sql`
           select limit_key from ${t.attempt} where length(limit_key) > 0 and started_at > ${startedAfter}
@@ -70,6 +71,7 @@ export function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit
       return [
         sql`
           select ${lane}, limit_key, min(next_run_at) as first_due_at from ${firstRows(
+            t,
             limit,
             sql`
             select j.limit_key, j.next_run_at from ${inLane} and j.state = 'queued' and j.next_run_at <= ${now}
@@ -103,7 +105,7 @@ export function interruptedKeys(t: Tables, names: readonly string[], limit: numb
   return sql`
     select distinct limit_key from (
       select j.name, j.limit_key from ${t.job} j where j.state = 'interrupted' and j.finished_at is not null
-      order by j.finished_at desc limit ${opaqueLimit(examined)}
+      order by j.finished_at desc limit ${t.syntax.limit(examined)}
     ) as interrupted
     where name in (${list(names)}) and limit_key <> ''
     order by limit_key
@@ -115,8 +117,8 @@ export function interruptedKeys(t: Tables, names: readonly string[], limit: numb
  * The inner limit keeps the index scan under any statistics. The outer one keeps the estimated cost, which is otherwise
  * a tenth of the table's, below the threshold of JIT compilation.
  */
-function firstRows(count: number, ordered: Statement): Statement {
-  return sql`(select * from (${ordered} limit ${opaqueLimit(count)}) as scanned limit ${count})`;
+function firstRows(t: Tables, count: number, ordered: Statement): Statement {
+  return sql`(select * from (${ordered} limit ${t.syntax.limit(count)}) as scanned limit ${count})`;
 }
 
 /** Wraps each query, because SQLite allows `order by`, `limit` and `with` only for a whole union. */

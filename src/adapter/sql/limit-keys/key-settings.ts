@@ -50,7 +50,7 @@ export function deleteUnusedKeys(t: Tables, after: string, last: string, lock: S
   const isInPage = sql`limit_key > ${after} and limit_key <= ${last}`;
 
   return sql`
-    with unused as materialized (
+    with unused as ${t.syntax.materialized} (
       select k.limit_key from ${t.limitKey} k
       where ${isInPage} and not ${isConfigured} and k.limit_key <> coalesce((
         select j.limit_key from ${t.job} j

@@ -1,8 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { StartQuestion } from '../../../core/contracts/queries/limit-queries.ts';
 import { hasState } from '../has-state.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
-import { sql, values, type Raw, type Statement } from '../statement.ts';
+import { sql, type Raw, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { unionOf } from './find-keys.ts';
 
@@ -13,7 +12,7 @@ import { unionOf } from './find-keys.ts';
  */
 export function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw, startedUntil: Micros): Statement {
   return sql`
-    with asked(limit_key) as (${values(keys.map(key => [key]))})
+    with asked(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
     select asked.limit_key,
       (
         select cast(${jsonArray}(k.paused, k.max_running, k.max_starts, k.period_ms, k.changed_by, k.updated_at) as text)
@@ -58,7 +57,7 @@ export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]):
           where a.limit_key = asked.column1 and a.started_at > ${after} and a.started_at <= ${until}
           order by a.started_at desc limit 1 offset ${n - 1}
         ) as started_at
-        from (${values(keys.map(key => [key]))}) as asked
+        from (${t.syntax.rows(keys.map(key => [key]))}) as asked
       `;
     }),
   );
@@ -73,7 +72,7 @@ export function countBeforeInKey(t: Tables, scopeHash: string, id: string, now: 
         where j.queue = own.queue and j.name = own.name and j.version = own.version and j.priority = own.priority
           and ${hasState('j.state', 'queued')} and j.limit_key = own.limit_key
           and (j.limit_key, j.next_run_at, j.created_at) < (own.limit_key, own.next_run_at, own.created_at)
-        limit ${opaqueLimit(upTo)}
+        limit ${t.syntax.limit(upTo)}
       ) as counted
     ) as count
     from ${t.job} own

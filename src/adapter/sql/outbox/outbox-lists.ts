@@ -5,7 +5,6 @@ import { outboxStates, type OutboxState } from '../../../core/messages/outbox-st
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 
 const listed = new Raw(
   'id, name, version, destination, ordering_key, state, stop_code, send_count, failure_count, last_error, next_send_at, ' +
@@ -63,7 +62,7 @@ export function firstDue({ outbox }: Tables): Statement {
 export function unsentMessages(t: Tables, limit: number): Statement {
   const oldest = (state: OutboxState) => sql`
     select min(created_at) from (
-      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${opaqueLimit(limit)}
+      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${t.syntax.limit(limit)}
     ) as next_in_line
   `;
 
@@ -73,7 +72,7 @@ export function unsentMessages(t: Tables, limit: number): Statement {
       (${oldest('pending')}) as oldest_pending,
       (${oldest('sending')}) as oldest_sending,
       (
-        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${opaqueLimit(limit)}) as newest
+        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${t.syntax.limit(limit)}) as newest
       ) as stopped
   `;
 }

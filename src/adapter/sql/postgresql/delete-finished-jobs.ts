@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { Prunable } from '../dialect.ts';
-import { dependenciesBy } from './dependencies-by.ts';
+import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
 import { stepDeletion } from './delete-steps.ts';
 import { hasKey } from './key-joins.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
@@ -20,7 +20,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
 
   return sql`
     with prunable as materialized (
-      ${prunableJobs(t, prunable, dependenciesBy)}
+      ${prunableJobs(t, prunable, fromDependencies)}
       for update of j skip locked
     ),
     dependencies as (

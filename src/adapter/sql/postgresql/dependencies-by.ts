@@ -1,4 +1,5 @@
 import type { Tables } from '../tables.ts';
+import type { DependenciesBy } from '../dependencies/dependencies-by.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
@@ -24,3 +25,5 @@ export function dependenciesBy(
     order by ${column}
   `;
 }
+
+export const fromDependencies: DependenciesBy = (t, by, job) => sql`from (${dependenciesBy(t, by, job)}) d where true`;

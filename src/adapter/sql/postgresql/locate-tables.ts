@@ -3,7 +3,7 @@ import type { Row } from '../session.ts';
 import type { Tables } from '../tables.ts';
 
 /** Reads the schema of each table from the catalog, because only the server can resolve `search_path`. */
-export function locateTables(tables: Tables): Statement {
+export function locateTables({ syntax: _, ...tables }: Tables): Statement {
   const sought = Object.entries<Raw>({ ...tables }).map(([table, { sql: name }]) => [table, name]);
 
   return sql`

@@ -5,7 +5,7 @@ import { snapshotColumns } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { lastIdCharacter } from '../search/last-id-character.ts';
-import { dependenciesBy } from './dependencies-by.ts';
+import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
 import { nextDueJobs } from './next-due-jobs.ts';
 import { nextLanes } from './next-lanes.ts';
 import { dueTimes } from '../search/due-times.ts';
@@ -35,7 +35,8 @@ export const postgresqlSearch: SearchStatements = {
 
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
-  dependenciesBy,
+
+  dependenciesBy: fromDependencies,
   // By row id, because without statistics PostgreSQL compares a list of ids with every job of the scope.
   isMemberOf: (t, batches) => sql`ctid = any(array(
     select (select m.ctid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)

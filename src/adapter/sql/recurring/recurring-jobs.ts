@@ -6,7 +6,7 @@ import { snapshotColumns } from '../job-columns.ts';
 import type { RowKey } from '../job-row.ts';
 import { oneOf } from '../one-of.ts';
 import type { Tables } from '../tables.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 
 export const recurringColumns = new Raw(
   `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
@@ -62,7 +62,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
 /** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
 export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Statement {
   return sql`
-    with kept(id) as (${values(ids.length === 0 ? [['']] : ids.map(id => [id]))})
+    with kept(id) as (${t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]))})
     delete from ${t.recurring}
     where scope_hash = ${hash} and id not in (select id from kept)
       and not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
@@ -73,7 +73,7 @@ export function removeOtherRecurring(t: Tables, hash: string, ids: readonly stri
 /** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
 export function removeRecurring(t: Tables, hash: string, id: string): Statement {
   return sql`
-    with removed(scope_hash, id) as (${values([[hash, id]])})
+    with removed(scope_hash, id) as (${t.syntax.rows([[hash, id]])})
     delete from ${t.recurring}
     where (scope_hash, id) in (select scope_hash, id from removed)
     returning id
@@ -190,7 +190,7 @@ export function activeOfRecurring(t: Tables, hash: string, id: string): Statemen
 export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select asked.column1 as scope_hash, asked.column2 as id
-    from (${values(keys)}) as asked
+    from (${t.syntax.rows(keys)}) as asked
     where exists (
       select 1 from ${t.job} j
       where j.scope_hash = asked.column1 and j.recurring_id = asked.column2 and j.finished_at is null

@@ -1,4 +1,3 @@
-import { opaqueLimit } from '../opaque-limit.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { IndexRange } from './index-ranges.ts';
@@ -21,7 +20,7 @@ export function countInRange(
       from ${t.job}
       where ${where}
       order by ${order}
-      limit ${opaqueLimit(limit)} offset ${offset}
+      limit ${t.syntax.limit(limit)} offset ${offset}
     ) as part
   `;
 }

@@ -1,6 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../dialect.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { countInRange } from './count-in-range.ts';
@@ -36,7 +35,7 @@ export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: S
       from ${t.job}
       where ${where}
       order by ${order}
-      limit ${opaqueLimit(limit)}
+      limit ${t.syntax.limit(limit)}
     ) as part`;
   });
 

@@ -4,7 +4,6 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { ofRecurringJob, ofState, type IndexRange } from './index-ranges.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 
 /**
  * Index ranges that together cover all matches of a filter, but not in the requested sort order. If they hold few jobs,
@@ -64,7 +63,7 @@ export function jobsOfSet(
   return set
     .map(({ where, order }) => {
       const inOrder = order === null ? sql`` : sql`order by ${order}`;
-      return sql`select ${new Raw(name)} from (select ${selected} from ${t.job} where ${where} ${inOrder} limit ${opaqueLimit(limit)}) as part`;
+      return sql`select ${new Raw(name)} from (select ${selected} from ${t.job} where ${where} ${inOrder} limit ${t.syntax.limit(limit)}) as part`;
     })
     .reduce((before, part) => sql`${before} union all ${part}`);
 }

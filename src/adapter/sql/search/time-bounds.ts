@@ -2,7 +2,6 @@ import type { FinishedState } from '../../../core/job/states.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { InstantRange } from './search-statements.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 
 /**
  * The creation time of the job that has `count` newer jobs in the range. It is the lower bound for a search statement
@@ -14,7 +13,7 @@ export function createdAtBound(t: Tables, { first, last }: InstantRange, count: 
     from ${t.job}
     where created_at <= ${last} and created_at >= ${first}
     order by created_at desc
-    limit 1 offset ${opaqueLimit(count)}
+    limit 1 offset ${t.syntax.limit(count)}
   `;
 }
 
@@ -34,7 +33,7 @@ export function finishedAtBound(
       from ${t.job}
       where state = ${state} and finished_at is not null and finished_at <= ${last} and finished_at >= ${first}
       order by finished_at desc
-      limit 1 offset ${opaqueLimit(Math.ceil(count / states.length))}
+      limit 1 offset ${t.syntax.limit(Math.ceil(count / states.length))}
     ) as share`;
   });
 

@@ -2,6 +2,6 @@ import type { DependenciesBy } from '../dialect.ts';
 import { Raw, sql } from '../statement.ts';
 
 export const dependenciesBy: DependenciesBy = (t, by, { scopeHash, id }) => sql`
-  select d.scope_hash, d.job_id, d.parent_id from ${t.dependency} d
+  from ${t.dependency} d
   where d.scope_hash = ${new Raw(scopeHash)} and d.${new Raw(by)} = ${new Raw(id)}
 `;

@@ -2,15 +2,19 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { DefinitionCounts, PeriodCounts } from '../../../core/contracts/queries/statistics-queries.ts';
 import { readStored } from '../../../core/job/stored-fields.ts';
 import type { Row } from '../session.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, values, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
+const key = ['since', 'executor_id'];
+
 export function writeStatistics(t: Tables, { since, executorId, definitions }: PeriodCounts): Statement {
-  return sql`
-    insert into ${t.statistics} (since, executor_id, numbers)
-    values (${since}, ${executorId}, ${JSON.stringify(definitions)})
-    on conflict (since, executor_id) do update set numbers = excluded.numbers
-  `;
+  return t.syntax.upsert({
+    table: t.statistics,
+    key,
+    columns: [...key, 'numbers'],
+    rows: values([[since, executorId, JSON.stringify(definitions)]]),
+    overwrite: ['numbers'],
+  });
 }
 
 /** A keyset page of statistics rows, in primary key order. */
@@ -28,16 +32,12 @@ export function readStatistics(
   `;
 }
 
-/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
-export function pruneStatistics(t: Tables, before: Micros, limit: number): Statement {
-  return sql`
-    with expired as (
-      select since, executor_id from ${t.statistics} where since < ${before} order by since, executor_id limit ${limit}
-    )
-    delete from ${t.statistics}
-    where since < ${before} and (since, executor_id) in (select since, executor_id from expired)
-    returning since
+export function pruneStatistics(t: Tables, before: Micros, limit: number): Command {
+  const chosen = sql`
+    select since, executor_id from ${t.statistics} where since < ${before} order by since, executor_id limit ${limit}
   `;
+
+  return t.syntax.delete({ table: t.statistics, key, chosen, where: sql`since < ${before}` });
 }
 
 export function toPeriodCounts(row: Row): PeriodCounts {

@@ -1,5 +1,4 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 import type { Row } from '../session.ts';
 import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -59,7 +58,7 @@ function probe(t: Tables, isAsked: Statement, limit: number, isSuspended: Statem
       from ${t.step} s
       where s.state = 'open' and s.batch_id is not null and ${isAsked}
       order by s.batch_id
-      limit ${opaqueLimit(limit)}
+      limit ${t.syntax.limit(limit)}
     ) b
     order by b.batch_id
   `;

@@ -25,9 +25,8 @@ export function hasOwner(
   condition: Statement,
 ): Statement {
   return sql`(
-    select 1
-    from (${dependenciesBy(t, 'parent_id', member)}) d
-    where ${isBatch('d.job_id')} and (
+    select 1 ${dependenciesBy(t, 'parent_id', member)}
+      and ${isBatch('d.job_id')} and (
       select ${ofOwner(t, condition)} from ${t.step} s where s.state in ('open', 'done') and s.batch_id = d.job_id limit 1
     )
     limit 1

@@ -1,5 +1,4 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { opaqueLimit } from '../opaque-limit.ts';
 import type { Row } from '../session.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -25,7 +24,7 @@ export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): St
       select scope_hash, job_id, job_created_at from ${t.step}
       where (scope_hash, job_id, job_created_at) > (${after.scope_hash}, ${after.id}, ${after.created_at})
       order by scope_hash, job_id, job_created_at
-      limit ${opaqueLimit(limit)}
+      limit ${t.syntax.limit(limit)}
     ) p
     group by p.scope_hash, p.job_id, p.job_created_at
     order by p.scope_hash, p.job_id, p.job_created_at

@@ -3,6 +3,7 @@ import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/c
 import type { Micros } from '../../../core/basics/time.ts';
 import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
 import type { Row, Run } from '../../sql/session.ts';
+import type { Statement } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 /** Entries per insert, to stay within the limit on bound parameters. */
@@ -38,6 +39,13 @@ export class AuditTrail {
         return rows;
       });
     };
+  }
+
+  /** Executes a change that returns no rows, and writes one audit entry if `by` has an `actor`. */
+  async writeOne(by: DoneBy, note: AuditNote, change: Statement): Promise<void> {
+    const { write, atomically } = this.#deps.session;
+
+    await (by.actor ? atomically(run => run(change).then(() => this.note(run, by, [note]))) : write(change));
   }
 
   /**

@@ -22,7 +22,7 @@ import {
 import { dueInOrder, earliest, hasCapacity, toLane, type PolledLane } from './polled-lane.ts';
 import type { Session } from '../../sql/session.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { pollLanes } from '../../sql/claims/poll-lanes.ts';
+
 import { prepared } from '../../sql/statement.ts';
 import { DefinedLimits } from '../limits/defined-limits.ts';
 import { KeyedClaims } from '../limits/keyed-claims.ts';
@@ -171,7 +171,7 @@ export class DueJobs {
     depth = request.limit + sparePriorities,
   ): Promise<PollAnswer> {
     const { executorId, limit, definitions, queues } = request;
-    const statement = pollLanes(this.#session.tables, this.#dialect, { definitions, queues, depth, now });
+    const statement = this.#dialect.pollLanes(this.#session.tables, { definitions, queues, depth, now });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
     // pay an extra statement per poll to discard them.
     const isBusy = this.#laneCaches.has(executorId) || this.#keyed.get(executorId)?.isBusy(now);

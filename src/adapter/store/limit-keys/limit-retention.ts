@@ -8,7 +8,7 @@ import {
   longestOverriddenPeriod,
   pageOfKeys,
 } from '../../sql/limit-keys/key-settings.ts';
-import { opaqueLimit } from '../../sql/opaque-limit.ts';
+
 import type { Session } from '../../sql/session.ts';
 import { list, sql, type Statement } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
@@ -36,7 +36,7 @@ export async function pruneLimitKeys(
   after: string,
   limit: number,
 ): Promise<string | null> {
-  const keys = (await read(pageOfKeys(tables, after, opaqueLimit(limit)))).map(row => row.limit_key as string);
+  const keys = (await read(pageOfKeys(tables, after, tables.syntax.limit(limit)))).map(row => row.limit_key as string);
   if (keys.length > 0) {
     await write(
       deleteUnusedKeys(tables, after, keys.at(-1)!, dialect.hasOneWriter ? sql`` : sql`for update of k skip locked`),

@@ -1,7 +1,7 @@
 import { attemptColumns } from '../../job-row.ts';
 import type { Tables } from '../../tables.ts';
 import type { Claim, Lane } from '../../dialect.ts';
-import { opaqueLimit } from '../../opaque-limit.ts';
+import { opaqueLimit } from '../../syntax.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
 import { andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
 import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';

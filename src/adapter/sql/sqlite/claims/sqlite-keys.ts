@@ -1,6 +1,6 @@
 import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
 import type { KeyStatements } from '../../claims/key-statements.ts';
-import { opaqueLimit } from '../../opaque-limit.ts';
+import { opaqueLimit } from '../../syntax.ts';
 import { prepared, Raw, sql } from '../../statement.ts';
 import { startDueJobs } from './claim-jobs.ts';
 import { startWithAttempts } from './start-with-attempts.ts';

@@ -1,5 +1,5 @@
 import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox/outbox-claims.ts';
-import { opaqueLimit } from '../../opaque-limit.ts';
+import { opaqueLimit } from '../../syntax.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { hasState } from '../../has-state.ts';

@@ -1,0 +1,36 @@
+import { list, Raw, sql, type Row, type Statement, type Value } from '../statement.ts';
+import { joined } from '../syntax.ts';
+
+/**
+ * Follows the table of every statement that locks rows by key. Given a condition on `state`, the optimizer may prefer a
+ * secondary index, and then waits for the locks of unrelated rows.
+ */
+export const byPrimaryKey = new Raw('force index (primary)');
+
+/**
+ * The condition that a row has one of the keys, grouped by all columns but the last. MariaDB turns a long list of row
+ * values into a subquery, and then scans the table.
+ */
+export function hasKey(columns: readonly string[], keys: ReadonlyArray<readonly Value[]>): Statement {
+  const groups = new Map<string, Array<readonly Value[]>>();
+  for (const key of keys) {
+    const prefix = JSON.stringify(key.slice(0, -1));
+    (groups.get(prefix) ?? groups.set(prefix, []).get(prefix)!).push(key);
+  }
+
+  const ranges = [...groups.values()].map(group => {
+    const equal = columns.slice(0, -1).map((column, index) => sql`${new Raw(column)} = ${group[0]![index]!} and `);
+    return sql`${joined(equal, '')}${new Raw(columns.at(-1)!)} in (${list(group.map(key => key.at(-1)!))})`;
+  });
+
+  return ranges.length === 0 ? sql`1 = 0` : sql`(${joined(ranges, ' or ')})`;
+}
+
+/** The condition that the job `j` is one of these. */
+export function isOneOfJobs(keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
+  return hasKey(['j.scope_hash', 'j.id'], keys);
+}
+
+export function jobKeysOf(rows: readonly Row[]): Array<readonly [scopeHash: string, id: string]> {
+  return rows.map(row => [row.scope_hash as string, row.id as string]);
+}

@@ -1,0 +1,65 @@
+import type { Prunable } from '../dialect.ts';
+import { prunableJobs } from '../jobs/prunable-jobs.ts';
+import { sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { dependenciesBy } from './dependencies.ts';
+import { deleteByKey } from './mysql-syntax.ts';
+
+/**
+ * See `SqlDialect.deleteFinished`. It locks the jobs by key and checks them again, so it never deletes a job that is
+ * being retried. Dependencies on a job that didn't succeed remain, so that its children count it as cancelled. Call it
+ * in a transaction.
+ */
+export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable): Promise<Row[]> {
+  const found = await run(prunableJobs(t, prunable, dependenciesBy));
+  const isStillFinished =
+    prunable.of === 'state'
+      ? sql`j.state = ${prunable.state} and j.finished_at < ${prunable.before}`
+      : hasKey(
+          ['j.state'],
+          prunable.states.map(state => [state]),
+        );
+  const lock = sql`
+    select j.scope_hash, j.id, j.state, j.limit_key, j.created_at from ${t.job} j ${byPrimaryKey}
+    where ${isOneOfJobs(jobKeysOf(found))} and ${isStillFinished} ${prunable.condition ?? sql``}
+    for update skip locked
+  `;
+  const jobs = found.length === 0 ? found : await run(lock);
+  if (jobs.length === 0) {
+    return jobs;
+  }
+
+  const isOfJobs = hasKey(['scope_hash', 'job_id'], jobKeysOf(jobs));
+  const succeeded = jobKeysOf(jobs.filter(({ state }) => state === 'succeeded'));
+  if (!prunable.ignoresSteps) {
+    await deleteSteps(run, t, jobs);
+  }
+  await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))));
+  await run(deleteByKey(t.attempt, isOfJobs));
+  await deleteDependencies(run, t, sql`${isOfJobs} or ${hasKey(['scope_hash', 'parent_id'], succeeded)}`);
+
+  return jobs;
+}
+
+/** Deletes the steps of these jobs, and the member lists of their batches. Call it in a transaction. */
+export async function deleteSteps(run: Run, t: Tables, jobs: readonly Row[]): Promise<void> {
+  const keys = jobs.map(job => [job.scope_hash, job.id, Number(job.created_at)] as Value[]);
+  const isOfJobs = hasKey(['scope_hash', 'job_id', 'job_created_at'], keys);
+  const steps = await run(
+    sql`select distinct scope_hash, batch_id as id from ${t.step} ${byPrimaryKey} where ${isOfJobs}`,
+  );
+
+  if (steps.length > 0) {
+    const batches = jobKeysOf(steps.filter(({ id }) => id !== null));
+    await run(deleteByKey(t.dependency, hasKey(['scope_hash', 'job_id'], batches)));
+    await run(deleteByKey(t.step, isOfJobs));
+  }
+}
+
+/** Reads first, because a `delete` of a range waits for the lock of the row after it, and may lock the gap. */
+export function deleteDependencies(run: Run, t: Tables, where: Statement): Promise<Row[]> {
+  const chosen = sql`select scope_hash, job_id, parent_id from ${t.dependency} where ${where}`;
+
+  return run(t.syntax.delete({ table: t.dependency, key: ['scope_hash', 'job_id', 'parent_id'], chosen }));
+}

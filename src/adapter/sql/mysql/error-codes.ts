@@ -1,0 +1,30 @@
+/** The PostgreSQL SQLSTATE of each error number that the library handles. MySQL's own SQLSTATE is `HY000` for most. */
+const equivalents: Readonly<Record<number, string>> = {
+  1020: '40001', // MariaDB: the row has changed since the snapshot
+  1054: '42703',
+  1062: '23505',
+  1142: '42501',
+  1143: '42501',
+  1146: '42P01',
+  1205: '55P03',
+  1213: '40P01',
+  1290: '25006',
+  1317: '57014',
+  1644: 'P0001', // a trigger's `signal`
+  1792: '25006',
+  1836: '25006',
+  1969: '57014', // MariaDB: `max_statement_time`
+  3024: '57014', // MySQL: `max_execution_time`
+  3819: '23514',
+};
+
+/** The SQLSTATE that PostgreSQL would report for an error of a MySQL server. Undefined for all other errors. */
+export function equivalentSqlState(error: unknown): string | undefined {
+  const { errno, sqlState } = (error ?? {}) as { readonly errno?: unknown; readonly sqlState?: unknown };
+  if (typeof errno !== 'number' || typeof sqlState !== 'string') {
+    return undefined;
+  }
+
+  // Of the other errors, only bad data and violated constraints are certain to have written nothing.
+  return equivalents[errno] ?? (/^2[23]/.test(sqlState) ? sqlState : 'XX000');
+}

@@ -1,0 +1,88 @@
+import { IsolationLevel } from '@mikro-orm/core';
+import { SchemaMissingError } from '../../../core/basics/errors.ts';
+import { isPermissionDenied } from '../database-errors.ts';
+import type { JobKeyRow, JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
+import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
+import { sqliteDialect } from '../sqlite/sqlite-dialect.ts';
+import { list, Raw, sql } from '../statement.ts';
+import { byPrimaryKey, hasKey } from './by-key.ts';
+import { claimJobs } from './claims/claim-jobs.ts';
+import { nextLanes, pollLanes } from './claims/lanes.ts';
+import { startJob } from './claims/start-jobs.ts';
+import { mysqlSyntax } from './mysql-syntax.ts';
+import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
+import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
+import { readJobs, writeJobs } from './patch-jobs.ts';
+import { settleSuccesses } from './settle-successes.ts';
+
+/**
+ * MySQL and MariaDB, in the SQL that both have. A write is one transaction of several statements: it locks its rows,
+ * decides in TypeScript, and writes by primary key.
+ */
+export const mysqlDialect: SqlDialect = {
+  transactionOptions: Object.freeze({ isolationLevel: IsolationLevel.READ_COMMITTED }),
+  hasOneWriter: false,
+  hasNotifications: false,
+  canCancelStatements: false,
+  preparedStatements: 'none',
+  timeouts: { statement: null, idle: null },
+  rowLock: new Raw('for update'),
+  byteLength: text => sql`octet_length(${text})`,
+
+  // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
+  setup: () => Promise.resolve({ needsTransaction: true, hasWaitingCommit: false, hasWaitingRead: false }),
+  locate: (_, tables) => Promise.resolve(tables),
+  describeTables: tables => sql`
+    select sought.column1 as name, null as denied, (
+      select group_concat(c.column_name) from information_schema.columns c
+      where c.table_schema = database() and c.table_name = sought.column1 collate utf8mb4_bin
+    ) as \`columns\`
+    from (${mysqlSyntax.rows(tables.map(({ name }) => [name]))}) as sought
+  `,
+  hasTable: async (run, table) => {
+    try {
+      await run(sql`select 1 from ${table} where 1 = 0`);
+      return true;
+    } catch (error) {
+      if (error instanceof SchemaMissingError || isPermissionDenied(error)) return false;
+      throw error;
+    }
+  },
+  transaction: (run, work) => work(run),
+
+  insertJobs: async (run, tables, rows) => (await run(insertNewJobs(tables, rows))) as JobKeyRow[],
+
+  nextLanes,
+  pollLanes,
+  lockQueues: (run, tables, names) =>
+    run(
+      sql`select name, paused, max_running from ${tables.queue} ${byPrimaryKey} where name in (${list(names)}) for update`,
+    ),
+  claimJobs: ({ write, tables }, claim) => write(run => claimJobs(run, tables, claim)),
+  startJob: async ({ write, tables }, start) => (await write(run => startJob(run, tables, start)))[0],
+  readJobs,
+  writeJobs: async (run, tables, batch) => (await run(within => writeJobs(within, tables, batch))) as WrittenRow[],
+  settleSuccesses: ({ atomically, tables }, attempts, now) =>
+    atomically(run => settleSuccesses(run, tables, attempts, now)),
+
+  search: sqliteDialect.search,
+
+  keys: sqliteDialect.keys,
+
+  merge: sqliteDialect.merge,
+  advanceRecurring: sqliteDialect.advanceRecurring,
+
+  childrenOf,
+  dependenciesBy,
+  deleteDependencies: (tables, jobs) => run => deleteDependencies(run, tables, hasKey(['scope_hash', 'job_id'], jobs)),
+  resolveJobs: async (session, candidates, now) => (await resolveJobs(session, candidates, now)) as ResolvedRow[],
+  touchParents,
+  deleteFinished: async ({ write, tables }, prunable) =>
+    (await write(run => deleteFinishedJobs(run, tables, prunable))) as JobStateRow[],
+  deleteOrphanedSteps: ({ atomically, tables }, jobs) => atomically(run => deleteSteps(run, tables, jobs)),
+
+  recentReceipts: sqliteDialect.recentReceipts,
+  newestOfKeys: sqliteDialect.newestOfKeys,
+  claimMessages: sqliteDialect.claimMessages,
+  settleMessages: sqliteDialect.settleMessages,
+};

@@ -1,0 +1,115 @@
+import { isUniqueViolation } from '../database-errors.ts';
+import { counted, Raw, sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { assignmentsOf, joined, names, type Insert, type Syntax } from '../syntax.ts';
+import { byPrimaryKey, hasKey } from './by-key.ts';
+import { jsonTable } from './json-table.ts';
+
+/** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
+export const mysqlSyntax: Syntax = {
+  materialized: new Raw(''),
+  rows: rows => {
+    const columns = rows[0]!.map((_, index) => `column${index + 1}`);
+    return sql`select * from ${jsonTable(columns, rows)} as given`;
+  },
+  // Values need no type, and a cast to `char` would have the connection's collation.
+  cast: value => sql`${value}`,
+  concat: (...texts) => sql`concat(${joined(texts, ', ')})`,
+  limit: count => sql`${count}`,
+  useIndex,
+  seek: (column, value) => sql`${new Raw(column)} = ${value}`,
+  // A correlated query would sort all its rows, although the index is in order.
+  inIndexOrder: () => new Raw(''),
+
+  insertNew: insert => async run => {
+    const positions = insert.returning.map(column => [column, insert.columns.indexOf(column)] as const);
+    const inserted = await insertNew(run, insert);
+
+    return inserted.map(row => Object.fromEntries(positions.map(([column, index]) => [column, row[index]])));
+  },
+
+  upsert: upsert => {
+    const stored = (column: string) => new Raw(`${upsert.table.sql}.${column}`);
+
+    return sql`
+      insert into ${upsert.table} (${names(upsert.columns)}) ${upsert.rows}
+      on duplicate key update ${assignmentsOf(upsert, stored, column => new Raw(`values(${column})`))}
+    `;
+  },
+
+  update:
+    ({ table, alias = '', key, index = 'primary', set, where, returning }) =>
+    async run => {
+      const target = sql`${table} ${new Raw(alias)}`;
+      const rows = await run(sql`select ${names(key)} from ${target} ${useIndex(index)} where ${where} for update`);
+      if (rows.length === 0) {
+        return rows;
+      }
+
+      const isLocked = hasKeyOf(key, rows);
+      await run(sql`update ${target} ${byPrimaryKey} set ${set} where ${isLocked}`);
+
+      return returning === undefined
+        ? rows
+        : run(sql`select ${returning} from ${target} ${byPrimaryKey} where ${isLocked} for update`);
+    },
+
+  delete:
+    ({ table, key, chosen, where = sql`1 = 1` }) =>
+    async run => {
+      const found = await run(sql`with chosen(${names(key)}) as (${chosen}) select * from chosen`);
+      const lock = sql`
+        select ${names(key)} from ${table} ${byPrimaryKey} where ${hasKeyOf(key, found)} and (${where}) for update
+      `;
+      const rows = found.length === 0 ? found : await run(lock);
+      if (rows.length > 0) {
+        await run(deleteByKey(table, hasKeyOf(key, rows)));
+      }
+
+      return rows;
+    },
+};
+
+/** Only the multi-table form of `delete` takes an index hint. `where` may call the table `j`. */
+export function deleteByKey(table: Raw, where: Statement): Statement {
+  return sql`delete j from ${table} j ${byPrimaryKey} where ${where}`;
+}
+
+function useIndex(name: string): Raw {
+  return new Raw(`force index (${name})`);
+}
+
+function hasKeyOf(key: readonly string[], rows: readonly Row[]): Statement {
+  return hasKey(
+    key,
+    rows.map(row => key.map(column => row[column] as Value)),
+  );
+}
+
+/**
+ * Inserts all rows at once, or one by one if a key is taken: that error undoes only its statement. `insert ignore` is no
+ * alternative, because it also truncates values.
+ *
+ * @returns the inserted rows
+ */
+async function insertNew(run: Run, { table, columns, rows }: Insert): Promise<Insert['rows']> {
+  const insert = (some: Insert['rows']) => sql`insert into ${table} (${names(columns)}) ${values(some)}`;
+  if (rows.length > 1) {
+    try {
+      await run(insert(rows));
+      return rows;
+    } catch (error) {
+      if (!isUniqueViolation(error)) throw error;
+    }
+  }
+
+  // The count of affected rows depends on the connection's flags, so a duplicate is reported as the insert id.
+  const first = new Raw(columns[0]!);
+  const onDuplicate = sql`on duplicate key update ${first} = if(last_insert_id(1), ${first}, ${first})`;
+  const inserted: Array<readonly Value[]> = [];
+  for (const row of rows) {
+    const [result] = await run(counted(sql`${insert([row])} ${onDuplicate}`));
+    if (result!.insert_id === 0) inserted.push(row);
+  }
+
+  return inserted;
+}

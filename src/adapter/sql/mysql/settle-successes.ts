@@ -1,0 +1,85 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
+import { recordAttempts } from '../attempts/record-attempts.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import type { SettledTokens, Successes } from '../dialect.ts';
+import { sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { byPrimaryKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { keyOfRowId } from './claims/start-jobs.ts';
+import { jsonRecords } from './json-table.ts';
+import { deleteByKey } from './mysql-syntax.ts';
+
+/**
+ * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
+ * Jobs that are locked, have a cancel request or are no longer owned are left to the general path. Call it in a
+ * transaction.
+ *
+ * A child may commit between the snapshot that `is_parent` reads and the job's lock. It then raises the job's revision,
+ * so every job that has changed since its start counts as a parent.
+ */
+export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, now: Micros): Promise<SettledTokens> {
+  const { keep, tokens } = attempts;
+  const locked = await run(sql`
+    select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, j.progress, j.progress_message,
+      coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash,
+      not ${hasNoOtherRows('j')} or ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+    from ${t.job} j ${byPrimaryKey}
+    where ${isOneOfJobs(attempts.rowIds.map(keyOfRowId))} and j.state = 'running' and j.cancel_requested_at is null
+      ${keep === 'everything' ? sql`` : sql`and ${hasNoOtherRows('j')}`}
+    for update skip locked
+  `);
+  const positions = new Map(tokens.map((token, index) => [token, index]));
+  const jobs = locked
+    .filter(job => positions.has(job.attempt_token as string))
+    .map(job => withResult(job, attempts, positions.get(job.attempt_token as string)!));
+
+  if (jobs.length > 0) {
+    await run(keep === 'nothing' ? deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))) : succeed(t, jobs, attempts, now));
+    if (keep === 'everything') {
+      await run(recordAttempts(t, values(jobs.map(job => attemptOf(job, now)))));
+    }
+  }
+
+  return {
+    tokens: jobs.map(job => job.attempt_token as string),
+    parents: jobs.filter(job => job.is_parent).map(job => job.attempt_token as string),
+    dedupeHashes: jobs.flatMap(job => (job.dedupe_hash as string | null) ?? []),
+  };
+}
+
+function withResult(job: Row, { results, json, tokens }: Successes, position: number): Row {
+  const given = results?.[position];
+
+  return {
+    ...job,
+    progress: Math.max(Number(job.progress), given?.new_progress ?? 0),
+    progress_message: given?.new_message ?? job.progress_message,
+    result_ref: given?.new_result_ref ?? null,
+    result: json?.get(tokens[position]!) ?? null,
+  };
+}
+
+function succeed(t: Tables, jobs: readonly Row[], { keep, results, json }: Successes, now: Micros): Statement {
+  const assignments = sql`
+    j.state = 'succeeded', j.attempt_token = null, ${keep === 'job' ? sql`` : sql`j.executor_id = null,`}
+    j.failure_reason = null, j.finished_at = ${now}, j.unique_hash = null, j.revision = j.revision + 1
+  `;
+
+  return results === null && json === null
+    ? sql`update ${t.job} j ${byPrimaryKey} set ${assignments} where ${isOneOfJobs(jobKeysOf(jobs))}`
+    : sql`
+        update ${jsonRecords(jobs, ['scope_hash', 'id', 'progress', 'progress_message', 'result_ref', 'result'])} as o
+        straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = o.scope_hash and j.id = o.id
+        set ${assignments}, j.progress = o.progress, j.progress_message = o.progress_message,
+          j.result_ref = o.result_ref, j.result = o.result
+      `;
+}
+
+/** The values for `recordAttempts`. */
+function attemptOf(job: Row, now: Micros): Value[] {
+  const identity = [job.scope_hash, job.id, job.attempt_count, job.attempt_token, job.executor_id];
+  const outcome = ['succeeded', job.progress, job.progress_message, null, null, job.result_ref];
+
+  return [...identity, ...outcome, job.started_at, now] as Value[];
+}

@@ -1,0 +1,143 @@
+import type { ColumnType } from './job-columns.ts';
+import { Raw, sql, values, type Command, type Statement, type Value } from './statement.ts';
+
+/**
+ * The SQL constructs that not every database has. Statements that all databases share take them from `Tables.syntax`.
+ */
+export interface Syntax {
+  /** Follows the `as` of a CTE that must be evaluated once. */
+  readonly materialized: Raw;
+  /** A query for a non-empty list of rows, whose columns are `column1`, `column2`, … */
+  rows(rows: ReadonlyArray<readonly Value[]>): Statement;
+  cast(value: Value | Raw | Statement, type: ColumnType): Statement;
+  concat(...texts: readonly Statement[]): Statement;
+  /** The argument of a LIMIT or OFFSET whose query must scan an index in order. See `opaqueLimit`. */
+  limit(count: number): Statement;
+  /** Follows a table and its alias, for a database that must be told which index to use. */
+  useIndex(name: string): Raw;
+  /** An equality with a column of an enclosing query, in the form that makes the database seek in the column's index. */
+  seek(column: string, value: Raw | Statement): Statement;
+  /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
+  inIndexOrder(columns: string): Raw;
+  /** Inserts rows, skipping those whose primary or unique key is taken. Returns `returning` of the inserted ones. */
+  insertNew(insert: Insert): Command;
+  /** Inserts rows, or changes the stored rows with the same key. Returns nothing. */
+  upsert(upsert: Upsert): Statement;
+  /** Returns a row for each row that matched, whether or not its values changed. */
+  update(update: Update): Command;
+  /** Returns the key of each deleted row. */
+  delete(deletion: Deletion): Command;
+}
+
+export interface Insert {
+  readonly table: Raw;
+  readonly columns: readonly string[];
+  readonly rows: ReadonlyArray<readonly Value[]>;
+  /** Some of `columns`. */
+  readonly returning: readonly string[];
+}
+
+export interface Upsert {
+  readonly table: Raw;
+  readonly key: readonly string[];
+  readonly columns: readonly string[];
+  /** A `values` list, or a `select` with a `where`. */
+  readonly rows: Statement;
+  /** The columns of a stored row that get the given values. */
+  readonly overwrite: readonly string[];
+  /** Further assignments to a stored row. They may read the columns of `overwrite`, but not each other's. */
+  readonly merge?: (stored: ColumnOf, given: ColumnOf) => Statement;
+}
+
+export type ColumnOf = (name: string) => Raw;
+
+export interface Update {
+  readonly table: Raw;
+  readonly alias?: string;
+  /** The columns of the primary key. */
+  readonly key: readonly string[];
+  /** The index that `where` uses. @default the primary key */
+  readonly index?: string;
+  /** An assignment must not read a column that an earlier one has set: some databases would give it the new value. */
+  readonly set: Statement;
+  readonly where: Statement;
+  /** A select list over the updated row. @default the key */
+  readonly returning?: Statement | Raw;
+}
+
+export interface Deletion {
+  readonly table: Raw;
+  /** The columns of the primary key. */
+  readonly key: readonly string[];
+  /** A query for the keys of the rows to delete. It takes no locks. */
+  readonly chosen: Statement;
+  /** A condition that a chosen row must still meet when it is locked. */
+  readonly where?: Statement;
+}
+
+export function names(columns: readonly string[]): Raw {
+  return new Raw(columns.join(', '));
+}
+
+/** The `set` list of an upsert. `merge` comes first, so that it reads the stored values on every database. */
+export function assignmentsOf({ overwrite, merge }: Upsert, stored: ColumnOf, given: ColumnOf): Statement {
+  const copies = overwrite.map(column => sql`${new Raw(column)} = ${given(column)}`);
+
+  return joined([...(merge === undefined ? [] : [merge(stored, given)]), ...copies], ', ');
+}
+
+export function joined(parts: readonly Statement[], separator: string): Statement {
+  return { sql: parts.map(part => part.sql).join(separator), params: parts.flatMap(part => part.params) };
+}
+
+/** The syntax of PostgreSQL and SQLite. */
+export const standardSyntax: Syntax = {
+  materialized: new Raw('materialized'),
+  rows: values,
+  cast: (value, type) => sql`cast(${value} as ${new Raw(type)})`,
+  concat: (...texts) => joined(texts, ' || '),
+  limit: opaqueLimit,
+  useIndex: () => new Raw(''),
+  // With `=`, PostgreSQL would drop the column from the order, and could use any index.
+  seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
+  inIndexOrder: columns => new Raw(`order by ${columns}`),
+
+  insertNew: ({ table, columns, rows, returning }) => sql`
+    insert into ${table} (${names(columns)})
+    ${values(rows)}
+    on conflict do nothing
+    returning ${names(returning)}
+  `,
+
+  upsert: upsert => {
+    const [stored, given] = ['stored', 'excluded'].map(row => (column: string) => new Raw(`${row}.${column}`));
+
+    return sql`
+      insert into ${upsert.table} as stored (${names(upsert.columns)}) ${upsert.rows}
+      on conflict (${names(upsert.key)}) do update set ${assignmentsOf(upsert, stored!, given!)}
+    `;
+  },
+
+  update: ({ table, alias, key, set, where, returning = names(key) }) => sql`
+    update ${table}${new Raw(alias === undefined ? '' : ` as ${alias}`)} set ${set}
+    where ${where}
+    returning ${returning}
+  `,
+
+  // It starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
+  delete: ({ table, key, chosen, where }) => sql`
+    with chosen(${names(key)}) as (${chosen})
+    delete from ${table}
+    where (${names(key)}) in (select ${names(key)} from chosen) ${where === undefined ? sql`` : sql`and (${where})`}
+    returning ${names(key)}
+  `,
+};
+
+/**
+ * A LIMIT or OFFSET that the planner can't evaluate, so that it prefers an index scan that stops early. If it knows the
+ * number and the statistics predict fewer rows than that, PostgreSQL reads and sorts every matching row.
+ * SQLite recompiles a prepared statement for each execution if it can evaluate a bound LIMIT.
+ */
+export function opaqueLimit(count: number): Statement {
+  return sql`(select ${count})`;
+}

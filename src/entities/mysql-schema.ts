@@ -1,0 +1,70 @@
+import type { EntityMetadata } from '@mikro-orm/core';
+import { createMysqlIndex, type Index } from './create-index.ts';
+
+/**
+ * Compares texts as bytes. The one binary collation that MySQL and MariaDB share, `utf8mb4_bin`, ignores trailing
+ * spaces, so each server gets its own in a comment that the other skips.
+ */
+export const mysqlCollation =
+  'character set utf8mb4 /*!80017 collate utf8mb4_0900_bin */ /*M! collate utf8mb4_nopad_bin */';
+
+/**
+ * The columns of each index on MySQL, which has no partial indexes: the columns of the condition come first instead.
+ * Null if another index serves the purpose.
+ */
+const indexColumns: Readonly<Record<string, string | null>> = {
+  // A loose index scan needs ascending columns.
+  durable_job_claim: 'state, queue, name, version, priority, next_run_at, created_at',
+  durable_job_running: null,
+  durable_job_awaiting: null,
+
+  durable_job_key_claim: 'state, queue, name, version, priority, limit_key, next_run_at, created_at',
+  durable_job_key_running: null,
+  durable_job_key_order: 'limit_key, state, created_at',
+  durable_job_attempt_key: 'limit_key, started_at',
+  durable_job_attempt_keyed: null,
+  durable_job_key_set: null,
+
+  durable_job_recurring: 'recurring_id, scope_hash, created_at',
+  durable_job_recurring_active: 'recurring_id, scope_hash, finished_at',
+  durable_recurring_job_due: 'paused, next_fire_at',
+  durable_job_unique: 'unique_hash',
+  durable_job_dedupe: 'finished_at, unique_hash, dedupe_hash',
+
+  durable_job_finished: 'state, finished_at',
+  durable_job_listing: 'created_at',
+  durable_job_audit_target: 'scope_hash, target, id',
+  durable_job_audit_call: 'call_id, id',
+
+  durable_job_dependency_resolve: 'scope_hash, parent_id, job_id',
+
+  durable_job_step_batch: 'state, batch_id',
+  durable_idempotency_claim_results: 'result_expires_at',
+  durable_idempotency_claim_claims: 'claim_expires_at',
+
+  durable_inbox_message_finished: 'state, finished_at',
+  durable_outbox_message_due: 'finished_at, ordering_key, next_send_at',
+  durable_outbox_message_key: 'finished_at, ordering_key, created_at',
+  durable_outbox_message_review: null,
+  durable_outbox_message_unsent: 'state, next_send_at',
+  durable_outbox_message_finished: 'state, finished_at',
+};
+
+/**
+ * Adapts an entity to MySQL. Its CHECK constraints are omitted, because each server rewrites their text in its own way
+ * and MikroORM would report a permanent schema diff. Indexes and constraints that the application added are unchanged.
+ */
+export function useMysqlSchema(meta: EntityMetadata): void {
+  meta.checks = meta.checks.filter(check => !('onPostgreSql' in check));
+  meta.indexes = meta.indexes.flatMap(index => {
+    const columns = 'onSqlite' in index ? indexColumns[index.name!] : undefined;
+    if (columns === undefined) return index;
+
+    return columns === null ? [] : createMysqlIndex(index as unknown as Index, columns);
+  });
+
+  // MikroORM can't read the collation from a column's type.
+  for (const property of Object.values(meta.properties)) {
+    property.ignoreSchemaChanges = ['type', 'collation' as 'type'];
+  }
+}
