@@ -1,3 +1,4 @@
+import type { Connection } from 'mysql2/promise';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -45,24 +46,37 @@ export function mysqlUrl(flavor: MysqlFlavor): string {
 }
 
 /** Runs one statement outside any database. */
-export async function onMysqlServer(flavor: MysqlFlavor, sql: string): Promise<unknown> {
+export function onMysqlServer(flavor: MysqlFlavor, sql: string): Promise<unknown> {
+  return withMysqlConnection(flavor, async server => (await server.query(sql))[0]);
+}
+
+export async function withMysqlConnection<T>(
+  flavor: MysqlFlavor,
+  work: (server: Connection) => Promise<T>,
+): Promise<T> {
   const { createConnection } = await import('mysql2/promise');
-  const connection = await createConnection(mysqlUrl(flavor));
+  const connection = await createConnection({ uri: mysqlUrl(flavor), multipleStatements: true });
 
   try {
-    return (await connection.query(sql))[0];
+    return await work(connection);
   } finally {
     await connection.end();
   }
 }
 
 /** Ends the database's connections first, because an open transaction would block the drop. */
-export async function dropMysqlDatabase(flavor: MysqlFlavor, name: string): Promise<void> {
-  const open = await onMysqlServer(flavor, `select id from information_schema.processlist where db = '${name}'`);
-  for (const { id } of open as Array<{ id: number }>) {
-    // It may have ended since.
-    await onMysqlServer(flavor, `kill ${id}`).catch(() => {});
-  }
+export async function dropMysqlDatabase(
+  flavor: MysqlFlavor,
+  name: string,
+  keep?: (server: Connection, name: string) => Promise<boolean>,
+): Promise<void> {
+  await withMysqlConnection(flavor, async server => {
+    const [open] = await server.query(`select id from information_schema.processlist where db = '${name}'`);
+    for (const { id } of open as Array<{ id: number }>) {
+      // It may have ended since.
+      await server.query(`kill ${id}`).catch(() => {});
+    }
 
-  await onMysqlServer(flavor, `drop database if exists ${name}`);
+    if (!(await keep?.(server, name))) await server.query(`drop database if exists ${name}`);
+  });
 }

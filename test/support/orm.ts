@@ -5,6 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import pg from 'pg';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
+import { keepAsSpare, reuseOrCreateTables } from './mysql-spares.ts';
 import { dropMysqlDatabase, mysqlFlavors, mysqlUrl, onMysqlServer } from './mysql.ts';
 
 export type Driver = 'sqlite' | 'postgresql' | MysqlFlavor;
@@ -47,7 +48,7 @@ export async function createOrm(
   { file = false, createSchema = true, encoding, ...options }: CreateOptions = {},
 ): Promise<TestOrm> {
   const orm = await openOrm(driver, entities, { ...options, dbName: await createDatabase(driver, file, encoding) });
-  if (createSchema) await createTables(orm);
+  if (createSchema) await (driver === 'mysql' ? reuseTables(orm) : createTables(orm));
 
   return orm;
 }
@@ -111,6 +112,15 @@ export async function createTables(orm: TestOrm): Promise<void> {
   await (schema.create ? schema.create() : schema.createSchema!());
 }
 
+async function reuseTables(orm: TestOrm): Promise<void> {
+  const statements = await orm.schema.getCreateSchemaSQL();
+  const staysInOneDatabase = statements.includes('create table') && !statements.includes('`.`');
+
+  await (staysInOneDatabase
+    ? reuseOrCreateTables(dbNameOf(orm), statements, () => createTables(orm))
+    : createTables(orm));
+}
+
 async function createDatabase(driver: Driver, file: boolean, encoding?: string): Promise<string> {
   if (driver === 'sqlite') return file ? path.join(fs.mkdtempSync(sqlitePrefix), 'test.db') : ':memory:';
 
@@ -128,7 +138,7 @@ async function createDatabase(driver: Driver, file: boolean, encoding?: string):
 
 async function dropDatabase(name: string): Promise<void> {
   const flavor = mysqlFlavors.find(each => name.startsWith(`${each}_`));
-  if (flavor !== undefined) await dropMysqlDatabase(flavor, name);
+  if (flavor !== undefined) await dropMysqlDatabase(flavor, name, keepAsSpare);
   if (name.startsWith('t_')) await onServer(`drop database if exists ${name} with (force)`);
   if (name.startsWith(sqlitePrefix)) fs.rmSync(path.dirname(name), { recursive: true, force: true });
 }
