@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Row, Session } from '../adapter/sql/session.ts';
-import type { Statement } from '../adapter/sql/statement.ts';
+import type { Command } from '../adapter/sql/statement.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import {
   inboxDifferences,
@@ -44,7 +44,7 @@ const maxTries = 3;
 
 /**
  * Reads and writes inbox receipts: one row per message and consumer, with its processing state and lease. Each state
- * transition is one conditional statement, and all except `complete()` run outside any transaction.
+ * transition is one conditional write, and all except `complete()` commit by themselves.
  */
 export class Inbox {
   readonly #session: Session;
@@ -127,7 +127,7 @@ export class Inbox {
   }
 
   async probe(): Promise<void> {
-    await this.#transition(probeInbox(this.#session.tables));
+    await this.#session.write(probeInbox(this.#session.tables));
   }
 
   async #take(delivery: Delivery): Promise<Receipt | null> {
@@ -141,8 +141,8 @@ export class Inbox {
     return taken === undefined ? null : receiptOf(delivery, lease, taken);
   }
 
-  async #transition(statement: Statement, { write }: Session = this.#session): Promise<boolean> {
-    return (await write(statement)).length === 1;
+  async #transition(command: Command, { write }: Session = this.#session): Promise<boolean> {
+    return (await write(command)).length === 1;
   }
 
   #newLease(now: Micros): Lease {

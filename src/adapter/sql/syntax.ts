@@ -23,6 +23,8 @@ export interface Syntax {
   insertNew(insert: Insert): Command;
   /** Inserts rows, or changes the stored rows with the same key. Returns nothing. */
   upsert(upsert: Upsert): Statement;
+  /** Inserts a row, or updates the stored one if it meets a condition. Returns the key if it did either. */
+  insertOrUpdate(write: InsertOrUpdate): Command;
   /** Returns a row for each row that matched, whether or not its values changed. */
   update(update: Update): Command;
   /** Returns the key of each deleted row. */
@@ -51,6 +53,16 @@ export interface Upsert {
 
 export type ColumnOf = (name: string) => Raw;
 
+export interface InsertOrUpdate extends Pick<Update, 'table' | 'set' | 'where'> {
+  /** The name of the stored row in `where`. */
+  readonly alias: string;
+  /** The row's primary key, by column. */
+  readonly key: Readonly<Record<string, Value>>;
+  readonly columns: readonly string[];
+  /** A `values` list with one row, or a `select` with a `where`. If that finds no row, nothing is written. */
+  readonly row: Statement;
+}
+
 export interface Update {
   readonly table: Raw;
   readonly alias?: string;
@@ -60,6 +72,8 @@ export interface Update {
   readonly index?: string;
   /** An assignment must not read a column that an earlier one has set: some databases would give it the new value. */
   readonly set: Statement;
+  /** A query for the keys of the only rows that may be updated. It takes no locks. */
+  readonly chosen?: Statement;
   readonly where: Statement;
   /** A select list over the updated row. @default the key */
   readonly returning?: Statement | Raw;
@@ -118,9 +132,15 @@ export const standardSyntax: Syntax = {
     `;
   },
 
-  update: ({ table, alias, key, set, where, returning = names(key) }) => sql`
+  insertOrUpdate: ({ table, alias, key, columns, row, set, where }) => sql`
+    insert into ${table} as ${new Raw(alias)} (${names(columns)}) ${row}
+    on conflict (${names(Object.keys(key))}) do update set ${set} where ${where}
+    returning ${names(Object.keys(key))}
+  `,
+
+  update: ({ table, alias, key, set, chosen, where, returning = names(key) }) => sql`
     update ${table}${new Raw(alias === undefined ? '' : ` as ${alias}`)} set ${set}
-    where ${where}
+    where ${chosen === undefined ? where : sql`(${names(key)}) in (${chosen}) and (${where})`}
     returning ${returning}
   `,
 

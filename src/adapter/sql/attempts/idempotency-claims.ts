@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Command, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
 
 /** An idempotency key of `job.once()`, and the job key and fencing token of the attempt that requests it. */
@@ -25,19 +25,26 @@ export function claimKey(
   endedToken: string | null,
   expiresAt: Micros,
   now: Micros,
-): Statement {
-  return sql`
-    insert into ${t.idempotency} as c (key_hash, scope, key, state, owner_job_id, owner_token, claim_expires_at)
-    select ${keyHash}, j.scope, ${key}, 'in_progress', j.id, j.attempt_token, ${expiresAt}
-    from ${t.job} j
-    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
-    on conflict (key_hash) do update
-    set state = excluded.state, owner_job_id = excluded.owner_job_id, owner_token = excluded.owner_token,
-        claim_expires_at = excluded.claim_expires_at, result_expires_at = null, value = null
-    where c.result_expires_at <= ${now} or c.claim_expires_at <= ${now}
-      or (c.state = 'in_progress' and c.owner_token in (excluded.owner_token, ${endedToken ?? token}))
-    returning key_hash
-  `;
+): Command {
+  return t.syntax.insertOrUpdate({
+    table: t.idempotency,
+    alias: 'c',
+    key: { key_hash: keyHash },
+    columns: ['key_hash', 'scope', 'key', 'state', 'owner_job_id', 'owner_token', 'claim_expires_at'],
+    row: sql`
+      select ${keyHash}, j.scope, ${key}, 'in_progress', j.id, j.attempt_token, ${expiresAt}
+      from ${t.job} j
+      where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
+    `,
+    set: sql`
+      state = 'in_progress', owner_job_id = ${id}, owner_token = ${token}, claim_expires_at = ${expiresAt},
+      result_expires_at = null, value = null
+    `,
+    where: sql`
+      c.result_expires_at <= ${now} or c.claim_expires_at <= ${now}
+        or (c.state = 'in_progress' and c.owner_token in (${token}, ${endedToken ?? token}))
+    `,
+  });
 }
 
 /**
@@ -62,17 +69,19 @@ export function completeKey(
   { keyHash, scopeHash, id, token }: KeyRequest,
   value: string | null,
   expiresAt: Micros,
-): Statement {
-  return sql`
-    update ${t.idempotency}
-    set state = 'completed', claim_expires_at = null, result_expires_at = ${expiresAt}, value = ${value}
-    where key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
+): Command {
+  return t.syntax.update({
+    table: t.idempotency,
+    key: ['key_hash'],
+    set: sql`state = 'completed', claim_expires_at = null, result_expires_at = ${expiresAt}, value = ${value}`,
+    where: sql`
+      key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
       and exists (
         select 1 from ${t.job} j
         where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
       )
-    returning key_hash
-  `;
+    `,
+  });
 }
 
 export function releaseKey(t: Tables, { keyHash, token }: KeyRequest): Statement {
@@ -83,22 +92,21 @@ export function releaseKey(t: Tables, { keyHash, token }: KeyRequest): Statement
 
 /**
  * Deletes expired results and claims. The expiry is checked again on delete, because a key may be claimed after it was
- * selected; `is true` keeps the plan on the primary key. Starts with a CTE because MikroORM 6 on SQLite returns no rows
- * for a statement that starts with `delete`.
+ * selected; `is true` keeps the plan on the primary key.
  */
-export function pruneKeys(t: Tables, limit: number, now: Micros): Statement {
-  return sql`
-    with results as (
-      select key_hash from ${t.idempotency} where result_expires_at <= ${now} order by result_expires_at limit ${limit}
-    ),
-    claims as (
-      select key_hash from ${t.idempotency} where claim_expires_at <= ${now} order by claim_expires_at limit ${limit}
-    ),
-    expired as (
-      select key_hash from (select key_hash from results union all select key_hash from claims) as either limit ${limit}
-    )
-    delete from ${t.idempotency}
-    where (result_expires_at <= ${now} or claim_expires_at <= ${now}) is true and key_hash in (select key_hash from expired)
-    returning key_hash
+export function pruneKeys(t: Tables, limit: number, now: Micros): Command {
+  const expired = (at: Statement) => sql`
+    select key_hash from ${t.idempotency} where ${at} <= ${now} order by ${at} limit ${limit}
   `;
+
+  return t.syntax.delete({
+    table: t.idempotency,
+    key: ['key_hash'],
+    chosen: sql`
+      select key_hash from (${expired(sql`result_expires_at`)}) as results
+      union all select key_hash from (${expired(sql`claim_expires_at`)}) as claims
+      limit ${limit}
+    `,
+    where: sql`(result_expires_at <= ${now} or claim_expires_at <= ${now}) is true`,
+  });
 }

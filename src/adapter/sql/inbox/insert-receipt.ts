@@ -1,4 +1,4 @@
-import { sql, type Statement } from '../statement.ts';
+import type { Command } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
@@ -9,16 +9,28 @@ import type { Receipt } from './receipt.ts';
  * the row; the other waits and gets none.
  */
 export function insertReceipt(
-  { inbox }: Tables,
+  t: Tables,
   { messageId, consumer, name, version, contentHash }: Delivery,
   { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
   now: Micros,
-): Statement {
-  return sql`
-    insert into ${inbox}
-      (message_id, consumer, name, version, content_hash, state, token, lease_until, failure_count, received_at)
-    values (${messageId}, ${consumer}, ${name}, ${version}, ${contentHash}, 'processing', ${token}, ${leaseUntil}, 0, ${now})
-    on conflict do nothing
-    returning failure_count
-  `;
+): Command {
+  const row = {
+    message_id: messageId,
+    consumer,
+    name,
+    version,
+    content_hash: contentHash,
+    state: 'processing',
+    token,
+    lease_until: leaseUntil,
+    failure_count: 0,
+    received_at: now,
+  };
+
+  return t.syntax.insertNew({
+    table: t.inbox,
+    columns: Object.keys(row),
+    rows: [Object.values(row)],
+    returning: ['failure_count'],
+  });
 }

@@ -1,4 +1,4 @@
-import { sql, type Statement } from '../statement.ts';
+import { sql, values, type Command } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { Delivery } from '../../../core/messages/message.ts';
 import type { Micros } from '../../../core/basics/time.ts';
@@ -9,16 +9,30 @@ import type { Micros } from '../../../core/basics/time.ts';
  * delivery as usual.
  */
 export function markDiscarded(
-  { inbox }: Tables,
+  t: Tables,
   { messageId, consumer, name, version, contentHash }: Delivery,
   now: Micros,
-): Statement {
-  return sql`
-    insert into ${inbox} as receipt
-      (message_id, consumer, name, version, content_hash, state, failure_count, next_attempt_at, received_at, finished_at)
-    values (${messageId}, ${consumer}, ${name}, ${version}, ${contentHash}, 'failed', 0, ${now}, ${now}, ${now})
-    on conflict (message_id, consumer) do update set finished_at = excluded.finished_at
-    where receipt.finished_at is null and receipt.state in ('processing', 'failed')
-    returning message_id
-  `;
+): Command {
+  const key = { message_id: messageId, consumer };
+  const row = {
+    ...key,
+    name,
+    version,
+    content_hash: contentHash,
+    state: 'failed',
+    failure_count: 0,
+    next_attempt_at: now,
+    received_at: now,
+    finished_at: now,
+  };
+
+  return t.syntax.insertOrUpdate({
+    table: t.inbox,
+    alias: 'receipt',
+    key,
+    columns: Object.keys(row),
+    row: values([Object.values(row)]),
+    set: sql`finished_at = ${now}`,
+    where: sql`receipt.finished_at is null and receipt.state in ('processing', 'failed')`,
+  });
 }

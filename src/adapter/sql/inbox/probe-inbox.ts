@@ -6,5 +6,5 @@ import type { Tables } from '../tables.ts';
  * without the UPDATE privilege.
  */
 export function probeInbox({ inbox }: Tables): Statement {
-  return sql`update ${inbox} set token = null where message_id = '' and consumer = '' returning message_id`;
+  return sql`update ${inbox} set token = null where message_id = '' and consumer = ''`;
 }

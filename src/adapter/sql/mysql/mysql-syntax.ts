@@ -36,11 +36,26 @@ export const mysqlSyntax: Syntax = {
     `;
   },
 
+  insertOrUpdate:
+    ({ key, columns, row, where, ...update }) =>
+    async run => {
+      const quoted = names(columns.map(column => `\`${column}\``));
+      const insert = sql`insert into ${update.table} (${quoted}) ${row}`;
+      const [result] = await run(orLockDuplicate(insert, `${update.table.sql}.${columns[0]!}`));
+      if (result!.insert_id === 0) {
+        return result!.affected_rows === 0 ? [] : [key];
+      }
+
+      const isStored = sql`${hasKeyOf(Object.keys(key), [key])} and (${where})`;
+      return run(mysqlSyntax.update({ ...update, key: Object.keys(key), where: isStored }));
+    },
+
   update:
-    ({ table, alias = '', key, index = 'primary', set, where, returning }) =>
+    ({ table, alias = '', key, index = 'primary', set, chosen, where, returning }) =>
     async run => {
       const target = sql`${table} ${new Raw(alias)}`;
-      const rows = await run(sql`select ${names(key)} from ${target} ${useIndex(index)} where ${where} for update`);
+      const isMatch = chosen === undefined ? where : sql`${hasKeyOf(key, await run(chosen))} and (${where})`;
+      const rows = await run(sql`select ${names(key)} from ${target} ${useIndex(index)} where ${isMatch} for update`);
       if (rows.length === 0) {
         return rows;
       }
@@ -102,14 +117,18 @@ async function insertNew(run: Run, { table, columns, rows }: Insert): Promise<In
     }
   }
 
-  // The count of affected rows depends on the connection's flags, so a duplicate is reported as the insert id.
-  const first = new Raw(columns[0]!);
-  const onDuplicate = sql`on duplicate key update ${first} = if(last_insert_id(1), ${first}, ${first})`;
   const inserted: Array<readonly Value[]> = [];
   for (const row of rows) {
-    const [result] = await run(counted(sql`${insert([row])} ${onDuplicate}`));
+    const [result] = await run(orLockDuplicate(insert([row]), columns[0]!));
     if (result!.insert_id === 0) inserted.push(row);
   }
 
   return inserted;
+}
+
+/** Reports a duplicate key as the insert id 1, because the count of affected rows depends on the connection's flags. */
+function orLockDuplicate(insert: Statement, anyColumn: string): Statement {
+  const column = new Raw(anyColumn);
+
+  return counted(sql`${insert} on duplicate key update ${column} = if(last_insert_id(1), ${column}, ${column})`);
 }
