@@ -19,6 +19,17 @@ export interface Syntax {
   seek(column: string, value: Raw | Statement): Statement;
   /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
   inIndexOrder(columns: string): Raw;
+  /** A row comparison, in the form that the database reads as an index range. */
+  compare(columns: readonly string[], operator: Comparison, row: ReadonlyArray<Value | Raw | Statement>): Statement;
+  /**
+   * Evaluates a select list once for each of some rows. Its subqueries may use the row's values anywhere: in derived
+   * tables, and as the bounds of an index range. Pass a few hundred rows at most.
+   */
+  selectForEach<C extends string>(
+    name: string,
+    rows: ReadonlyArray<RowOf<C>>,
+    select: (row: RowOf<C>) => Statement,
+  ): Statement;
   /** Inserts rows, skipping those whose primary or unique key is taken. Returns `returning` of the inserted ones. */
   insertNew(insert: Insert): Command;
   /** Inserts rows, or changes the stored rows with the same key. Returns nothing. */
@@ -30,6 +41,10 @@ export interface Syntax {
   /** Returns the key of each deleted row. */
   delete(deletion: Deletion): Command;
 }
+
+export type Comparison = '<' | '<=' | '>' | '>=';
+
+export type RowOf<C extends string> = Readonly<Record<C, Value | Raw | Statement>>;
 
 export interface Insert {
   readonly table: Raw;
@@ -104,6 +119,15 @@ export function joined(parts: readonly Statement[], separator: string): Statemen
   return { sql: parts.map(part => part.sql).join(separator), params: parts.flatMap(part => part.params) };
 }
 
+export function unionAll(queries: readonly Statement[]): Statement {
+  return joined(queries, ' union all ');
+}
+
+function tuple(row: ReadonlyArray<Value | Raw | Statement>): Statement {
+  const parts = row.map(value => sql`${value}`);
+  return sql`(${joined(parts, ', ')})`;
+}
+
 /** The syntax of PostgreSQL and SQLite. */
 export const standardSyntax: Syntax = {
   materialized: new Raw('materialized'),
@@ -115,6 +139,18 @@ export const standardSyntax: Syntax = {
   // With `=`, PostgreSQL would drop the column from the order, and could use any index.
   seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
   inIndexOrder: columns => new Raw(`order by ${columns}`),
+  compare: (columns, operator, row) => sql`(${names(columns)}) ${new Raw(operator)} ${tuple(row)}`,
+
+  selectForEach: (name, rows, select) => {
+    const columns = Object.keys(rows[0]!);
+    const row = Object.fromEntries(columns.map(column => [column, new Raw(`${name}.${column}`)]));
+    const tuples = rows.map(each => tuple(Object.values(each)));
+
+    return sql`
+      with ${new Raw(name)}(${names(columns)}) as (values ${joined(tuples, ', ')})
+      select ${select(row as RowOf<string>)} from ${new Raw(name)}
+    `;
+  },
 
   insertNew: ({ table, columns, rows, returning }) => sql`
     insert into ${table} (${names(columns)})

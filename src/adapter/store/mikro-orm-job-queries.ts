@@ -94,7 +94,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   }
 
   async find(id: string): Promise<JobSnapshot[]> {
-    return readTogether(this.#searching, within => findJobs(within, id));
+    return readTogether(this.#searching, within => findJobs(within, this.#statements, id));
   }
 
   async details(key: JobKey): Promise<JobDetails | null> {

@@ -1,5 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../dialect.ts';
+import type { RowOf } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 
@@ -9,23 +10,37 @@ import { sql, type Statement } from '../statement.ts';
  * PostgreSQL would scan the whole table for a lane's few jobs.
  */
 export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement {
-  const rows = lanes.map(({ queue, name, version, priority }) => {
-    return sql`(${queue}, ${name}, ${version}, cast(${priority} as integer))`;
-  });
-  const inLane = sql`
-    j.queue = lanes.queue and j.name = lanes.name and j.version = lanes.version and j.priority = lanes.priority and j.state = 'queued'
-  `;
+  const rows = lanes.map(lane => laneRow(t, lane));
 
-  return sql`
-    with lanes(queue, name, version, priority) as (values ${rows.reduce((all, row) => sql`${all}, ${row}`)})
-    select lanes.queue, lanes.name, lanes.version, lanes.priority,
-      (select j.next_run_at from ${t.job} j where ${inLane} order by j.next_run_at limit 1) as first_due_at,
+  return t.syntax.selectForEach('lanes', rows, lane => {
+    const jobs = jobsOfLane(t, lane);
+
+    return sql`
+      ${laneColumns(lane)}, (select j.next_run_at ${jobs} order by j.next_run_at limit 1) as first_due_at,
       (select count(*) from (
-        select 1 from ${t.job} j where ${inLane} and j.next_run_at <= ${now} order by j.next_run_at limit ${limit}
+        select 1 ${jobs} and j.next_run_at <= ${now} order by j.next_run_at limit ${limit}
       ) as counted) as due,
       (select count(*) from (
-        select 1 from ${t.job} j where ${inLane} and j.next_run_at > ${now} order by j.next_run_at limit ${limit}
+        select 1 ${jobs} and j.next_run_at > ${now} order by j.next_run_at limit ${limit}
       ) as counted) as scheduled
-    from lanes
+    `;
+  });
+}
+
+type LaneRow = RowOf<keyof LaneKey>;
+
+export function laneRow(t: Tables, { queue, name, version, priority }: LaneKey): LaneRow {
+  return { queue, name, version, priority: t.syntax.cast(priority, 'integer') };
+}
+
+export function laneColumns({ queue, name, version, priority }: LaneRow): Statement {
+  return sql`${queue} as queue, ${name} as name, ${version} as version, ${priority} as priority`;
+}
+
+/** The `from` and `where` of a query for the queued jobs `j` of a lane. */
+export function jobsOfLane(t: Tables, { queue, name, version, priority }: LaneRow): Statement {
+  return sql`
+    from ${t.job} j ${t.syntax.useIndex('durable_job_claim')}
+    where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority} and j.state = 'queued'
   `;
 }

@@ -3,6 +3,7 @@ import type { LaneKey, LanePosition } from '../dialect.ts';
 import type { Tables } from '../tables.ts';
 import { sql, type Statement } from '../statement.ts';
 import { hasState } from '../has-state.ts';
+import { jobsOfLane, laneColumns, laneRow } from './count-lanes.ts';
 
 /** A queued job's position in the order in which executors claim jobs: priority, due time, creation time. */
 export interface JobPosition extends LanePosition {
@@ -29,25 +30,19 @@ export function countLanesBefore(
   now: Micros,
   limit: number,
 ): Statement {
-  const rows = lanes.map(({ queue, name, version, priority }) => {
-    const end = priority > position.priority ? { nextRunAt: now + 1, createdAt: 0 } : position;
-    return sql`(${queue}, ${name}, ${version}, cast(${priority} as integer), cast(${end.nextRunAt} as bigint), cast(${end.createdAt} as bigint))`;
+  const { cast, compare, selectForEach } = t.syntax;
+  const rows = lanes.map(lane => {
+    const end = lane.priority > position.priority ? { nextRunAt: now + 1, createdAt: 0 } : position;
+    return { ...laneRow(t, lane), end_run_at: cast(end.nextRunAt, 'bigint'), end_created_at: cast(end.createdAt, 'bigint') };
   });
 
-  return sql`
-    with lanes(queue, name, version, priority, end_run_at, end_created_at) as (
-      values ${rows.reduce((all, row) => sql`${all}, ${row}`)}
-    )
-    select lanes.queue, lanes.name, lanes.version, lanes.priority, 0 as first_due_at, 0 as scheduled, (
-      select count(*) from (
-        select 1
-        from ${t.job} j
-        where j.queue = lanes.queue and j.name = lanes.name and j.version = lanes.version and j.priority = lanes.priority
-          and j.state = 'queued' and (j.next_run_at, j.created_at) < (lanes.end_run_at, lanes.end_created_at)
-        order by j.next_run_at
-        limit ${limit}
-      ) as counted
-    ) as due
-    from lanes
-  `;
+  return selectForEach('lanes', rows, lane => {
+    const isBefore = compare(['j.next_run_at', 'j.created_at'], '<', [lane.end_run_at, lane.end_created_at]);
+
+    return sql`
+      ${laneColumns(lane)}, 0 as first_due_at, 0 as scheduled, (
+        select count(*) from (select 1 ${jobsOfLane(t, lane)} and ${isBefore} order by j.next_run_at limit ${limit}) as counted
+      ) as due
+    `;
+  });
 }

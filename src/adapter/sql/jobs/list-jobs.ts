@@ -32,7 +32,7 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
   return members === null
     ? sql`from ${t.job} where 1 = 1 ${matching(t, filter, search)}`
     : sql`
-        from (${jobsOfSet(t, members.jobs, null, Number.MAX_SAFE_INTEGER)}) as members
+        from (${jobsOfSet(t, members.jobs, '*', Number.MAX_SAFE_INTEGER)}) as members
         where 1 = 1 ${matching(t, { ...filter, batchOf: undefined }, search)}
       `;
 }

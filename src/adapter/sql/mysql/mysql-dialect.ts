@@ -13,6 +13,7 @@ import { mysqlSyntax } from './mysql-syntax.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
 import { readJobs, writeJobs } from './patch-jobs.ts';
+import { mysqlSearch } from './search/mysql-search.ts';
 import { settleSuccesses } from './settle-successes.ts';
 
 /**
@@ -65,7 +66,7 @@ export const mysqlDialect: SqlDialect = {
   settleSuccesses: ({ atomically, tables }, attempts, now) =>
     atomically(run => settleSuccesses(run, tables, attempts, now)),
 
-  search: sqliteDialect.search,
+  search: mysqlSearch,
 
   keys: sqliteDialect.keys,
 

@@ -1,6 +1,6 @@
 import { isUniqueViolation } from '../database-errors.ts';
 import { counted, Raw, sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
-import { assignmentsOf, joined, names, type Insert, type Syntax } from '../syntax.ts';
+import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
 import { jsonTable } from './json-table.ts';
 
@@ -19,6 +19,16 @@ export const mysqlSyntax: Syntax = {
   seek: (column, value) => sql`${new Raw(column)} = ${value}`,
   // A correlated query would sort all its rows, although the index is in order.
   inIndexOrder: () => new Raw(''),
+  compare: (columns, operator, row) => {
+    const term = (index: number, sign: string) => sql`${new Raw(`${columns[index]} ${sign}`)} ${row[index]!}`;
+    const from = (index: number): Statement =>
+      index === columns.length - 1
+        ? term(index, operator)
+        : sql`(${term(index, operator[0]!)} or (${term(index, '=')} and ${from(index + 1)}))`;
+
+    return from(0);
+  },
+  selectForEach: (_, rows, select) => unionAll(rows.map(row => sql`select ${select(row)}`)),
 
   insertNew: insert => async run => {
     const positions = insert.returning.map(column => [column, insert.columns.indexOf(column)] as const);

@@ -8,6 +8,8 @@ import { lastIdCharacter } from '../search/last-id-character.ts';
 import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
 import { nextDueJobs } from './next-due-jobs.ts';
 import { nextLanes } from './next-lanes.ts';
+import { isInBatchOf } from '../search/batch-filter.ts';
+import { scopeHashes } from '../search/scope-hashes.ts';
 import { dueTimes } from '../search/due-times.ts';
 import { allLanes, afterCursor, orders } from '../search/positions.ts';
 import type { SearchStatements } from '../search/search-statements.ts';
@@ -36,7 +38,9 @@ export const postgresqlSearch: SearchStatements = {
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
 
-  dependenciesBy: fromDependencies,
+  scopeHashes,
+
+  isInBatchOf: (t, ownerId) => isInBatchOf(t, fromDependencies, ownerId),
   // By row id, because without statistics PostgreSQL compares a list of ids with every job of the scope.
   isMemberOf: (t, batches) => sql`ctid = any(array(
     select (select m.ctid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
@@ -79,7 +83,7 @@ export const postgresqlSearch: SearchStatements = {
     `;
   },
 
-  due: (t, { lanes, after, to, matching, limit }) => sql`
+  due: async (_, t, { lanes, after, to, matching, limit }) => sql`
     with ${waitingLanes(t)}
     select scope_hash, ${snapshotColumns()}
     from lane cross join lateral (
@@ -100,7 +104,7 @@ export const postgresqlSearch: SearchStatements = {
 
   readSmallSet: (t, set, order, { matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
-    from (${jobsOfSet(t, set, null, 2 * postgresqlSearch.maxSmallSetSize)}) as few_jobs
+    from (${jobsOfSet(t, set, '*', 2 * postgresqlSearch.maxSmallSetSize)}) as few_jobs
     where true ${matching}
     order by ${order}
     limit ${limit}

@@ -21,7 +21,7 @@ export function briefSearch(search: SearchStatements): SearchStatements {
     ...search,
     created: (...asked) => briefly(search.created(...asked), 'created'),
     ended: (...asked) => briefly(search.ended(...asked), 'ended'),
-    due: (...asked) => briefly(search.due(...asked), 'due'),
+    due: async (...asked) => briefly(await search.due(...asked), 'due'),
     readSmallSet: (t, set, order, part) =>
       sql`select ${columns} from (${search.readSmallSet(t, set, order, part)}) as found order by ${order}`,
   };

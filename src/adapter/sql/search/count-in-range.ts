@@ -1,6 +1,6 @@
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import type { IndexRange } from './index-ranges.ts';
+import { fromRange, type IndexRange } from './index-ranges.ts';
 
 /**
  * Counts the jobs in a slice of an index range (`looked_at`), and those that meet `matching` (`matches`).
@@ -9,17 +9,15 @@ import type { IndexRange } from './index-ranges.ts';
  */
 export function countInRange(
   t: Tables,
-  { where, order }: IndexRange,
+  range: IndexRange,
   matching: Statement,
   { offset, limit }: { readonly offset: number; readonly limit: number },
 ): Statement {
   return sql`
-    select count(*) as looked_at, count(*) filter (where is_match) as matches
+    select count(*) as looked_at, count(case when is_match then 1 end) as matches
     from (
       select (1 = 1 ${matching}) as is_match
-      from ${t.job}
-      where ${where}
-      order by ${order}
+      ${fromRange(t, range)}
       limit ${t.syntax.limit(limit)} offset ${offset}
     ) as part
   `;

@@ -5,12 +5,17 @@ import { microsOf } from '../../../core/basics/time.ts';
 import { hasOnly } from './matching.ts';
 import { oneOf } from '../one-of.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
 
 /** A range of one index of the job table, which a count or a search scans for the jobs that match a filter. */
 export interface IndexRange {
+  /** The index of a database that must be told. Without partial indexes, `durable_job_claim` has all unfinished jobs. */
+  readonly index: string;
   readonly where: Statement;
   /** The columns of the index. Without an `order by`, the planner might scan the table. */
-  readonly order: Raw;
+  readonly order: string;
+  /** Whether `order` makes the scan start at the newest job. Otherwise it only selects the index. */
+  readonly isNewestFirst?: true;
   /** Whether every job in the range matches the filter. */
   readonly isExact: boolean;
   /**
@@ -18,6 +23,16 @@ export interface IndexRange {
    * jobs with one queue, name, version and priority).
    */
   readonly hasLanes?: boolean;
+}
+
+/** One index range. `order` is null if the condition is so selective that the planner picks the index anyway. */
+export type ScannedRange = Pick<IndexRange, 'index' | 'where' | 'isNewestFirst'> & { readonly order: string | null };
+
+/** The clauses from `from` to `order by` of a query that scans the range. */
+export function fromRange({ job, syntax }: Tables, { index, where, order, isNewestFirst }: ScannedRange): Statement {
+  const inOrder = order === null ? sql`` : isNewestFirst ? new Raw(`order by ${order}`) : syntax.inIndexOrder(order);
+
+  return sql`from ${job} ${syntax.useIndex(index)} where ${where} ${inOrder}`;
 }
 
 /**
@@ -41,24 +56,29 @@ export function accessPathsFor(filter: JobFilter): ReadonlyArray<readonly IndexR
 
 export function ofRecurringJob(filter: JobFilter, scope: string, recurringId: string): IndexRange {
   return {
+    index: 'durable_job_recurring',
     where: sql`scope_hash = ${scopeHash(scope)} and recurring_id = ${recurringId}`,
-    order: new Raw('scope_hash, recurring_id, created_at desc'),
+    order: 'created_at desc',
+    isNewestFirst: true,
     isExact: hasOnly(filter, ['scope', 'recurringId']),
   };
 }
 
 export function ofScope(filter: JobFilter, scope: string): IndexRange {
   return {
+    index: 'primary',
     where: sql`scope_hash = ${scopeHash(scope)} ${oneOf(sql`id`, filter.ids)}`,
-    order: new Raw('scope_hash, id'),
+    order: 'scope_hash, id',
     isExact: hasOnly(filter, ['scope', 'ids']),
   };
 }
 
 function byCreation(filter: JobFilter): IndexRange {
   return {
+    index: 'durable_job_listing',
     where: sql`created_at ${between(filter.createdFrom, filter.createdBefore)}`,
-    order: new Raw('created_at desc'),
+    order: 'created_at desc',
+    isNewestFirst: true,
     isExact: hasOnly(filter, ['createdFrom', 'createdBefore']),
   };
 }
@@ -69,14 +89,17 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
 
   if (isFinished(state)) {
     return {
+      index: 'durable_job_finished',
       where: sql`${isIn} and finished_at is not null and finished_at ${between(filter.finishedFrom, filter.finishedBefore)}`,
-      order: new Raw('state, finished_at desc'),
+      order: 'finished_at desc',
+      isNewestFirst: true,
       isExact: hasOnly(filter, ['states', 'finishedFrom', 'finishedBefore']),
     };
   }
 
   if (state === 'running' && filter.queues !== undefined && filter.queues.length > 0) {
     return {
+      index: 'durable_job_claim',
       where: sql`${isIn} and queue in (${list(filter.queues)})`,
       order: activeOrders.running,
       isExact: hasOnly(filter, ['states', 'queues']),
@@ -84,6 +107,7 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
   }
 
   return {
+    index: 'durable_job_claim',
     where: sql`${isIn}`,
     order: activeOrders[state as keyof typeof activeOrders],
     isExact: hasOnly(filter, ['states']),
@@ -93,10 +117,10 @@ export function ofState(filter: JobFilter, state: JobState): IndexRange {
 
 /** The leading columns of the indexes `durable_job_awaiting`, `durable_job_claim` and `durable_job_running`. */
 const activeOrders = {
-  awaiting: new Raw('scope_hash, id'),
-  queued: new Raw('queue, name, version, priority desc'),
-  running: new Raw('queue'),
-} satisfies Partial<Record<JobState, Raw>>;
+  awaiting: 'scope_hash, id',
+  queued: 'queue, name, version, priority desc',
+  running: 'queue',
+} satisfies Partial<Record<JobState, string>>;
 
 function between(from: Date | undefined, before: Date | undefined): Statement {
   const [first, last] = [from && microsOf(from), before && microsOf(before) - 1];

@@ -5,7 +5,7 @@ import { isFinished } from '../../../core/job/states.ts';
 import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { isInBatchOf, type BatchLookups } from './batch-filter.ts';
+import type { BatchLookups } from './batch-filter.ts';
 
 /** A database's substring tests. */
 export interface TextFunctions {
@@ -43,7 +43,7 @@ export function matching(t: Tables, filter: JobFilter, search: TextFunctions & B
     idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
     hasLabels(filter, search.positionOf),
     hasText(filter, search),
-    batchOf === undefined ? sql`` : sql`and ${isInBatchOf(t, search, batchOf)}`,
+    batchOf === undefined ? sql`` : sql`and ${search.isInBatchOf(t, batchOf)}`,
   ]);
 }
 

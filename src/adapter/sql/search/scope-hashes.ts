@@ -1,11 +1,7 @@
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/**
- * The hashes of the scopes that have jobs, at one primary key lookup per scope.
- *
- * @param after the last hash of the previous page; '' for the first page
- */
+/** `SearchStatements.scopeHashes` as a skip scan. */
 export function scopeHashes(t: Tables, after: string, limit: number): Statement {
   return sql`
     with recursive scope(hash) as (

@@ -3,7 +3,7 @@ import type { SearchPosition } from '../../../core/contracts/queries/operator-qu
 import type { FinishedState } from '../../../core/job/states.ts';
 import type { RowKey } from '../job-row.ts';
 import type { Run } from '../session.ts';
-import type { Raw, Statement } from '../statement.ts';
+import type { Command, Raw, Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import type { BatchLookups } from './batch-filter.ts';
 import type { TextFunctions } from './matching.ts';
@@ -31,20 +31,26 @@ export interface SearchStatements extends TextFunctions, BatchLookups {
   readonly jsonArray: Raw;
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
+  /**
+   * The hashes (`hash`) of the scopes that have jobs, at one primary key lookup per scope.
+   *
+   * @param after the last hash of the previous page; '' for the first page
+   */
+  scopeHashes(t: Tables, after: string, limit: number): Command;
 
   /** Jobs by creation time, newest first. Uses the index `durable_job_listing`. */
   created(t: Tables, part: BackwardPart): Statement;
   /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
   ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement;
-  /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). */
-  due(t: Tables, part: DuePart): Statement;
+  /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). A database that can't join the lanes with their ranges reads them first, with `run`. */
+  due(run: Run, t: Tables, part: DuePart): Promise<Statement>;
   /**
    * Like `due`, for a filter on lane columns only, but it finds the end of the page itself, which saves a round trip.
    * Without it, `dueTimes` finds that end and `due` reads the page.
    */
   duePage?(t: Tables, page: DuePage): Statement;
   /** For the `most` lanes that are due first: the due and creation times of the next jobs, as `<due> <created>,…`. */
-  dueTimes(t: Tables, part: DueTimesPart): Statement;
+  dueTimes(t: Tables, part: DueTimesPart): Command;
   /** Reads a small set through its indexes and sorts it. The set may have grown a little since it was counted. */
   readSmallSet(t: Tables, set: SmallSet, order: Raw, part: Pick<Part, 'matching' | 'limit'>): Statement;
 
@@ -52,7 +58,7 @@ export interface SearchStatements extends TextFunctions, BatchLookups {
    * The dependency graph around a job, nearest first; a deleted job is a row of nulls. Follows at most `limit` parents
    * and `limit` children of each job.
    */
-  dependencyGraph(t: Tables, key: RowKey, limit: number): Statement;
+  dependencyGraph(t: Tables, key: RowKey, limit: number): Command;
 }
 
 interface Part {

@@ -2,17 +2,15 @@ import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import type { JobOrder } from '../../../core/contracts/queries/operator-queries.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
+import { unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { ofRecurringJob, ofState, type IndexRange } from './index-ranges.ts';
+import { fromRange, ofRecurringJob, ofState, type ScannedRange } from './index-ranges.ts';
 
 /**
  * Index ranges that together cover all matches of a filter, but not in the requested sort order. If they hold few jobs,
  * it pays to read and sort them all.
  */
-export type SmallSet = readonly SetPart[];
-
-/** One index range. `order` is null if the condition is so selective that the planner picks the index anyway. */
-type SetPart = Pick<IndexRange, 'where'> & { readonly order: IndexRange['order'] | null };
+export type SmallSet = readonly ScannedRange[];
 
 /**
  * The alternative `SmallSet`s for a filter: by scope and id, by recurring job, and by state. They may not be small.
@@ -40,32 +38,19 @@ export function smallSetsFor(
 /** Counts the jobs of each set up to `upTo`, as the columns `set_0`, `set_1`, … */
 export function countSets(t: Tables, sets: readonly SmallSet[], upTo: number): Statement {
   const counts = sets.map((set, index) => {
-    return sql`(select count(*) from (${jobsOfSet(t, set, { one: '1' }, upTo)}) as few) as ${new Raw(`set_${index}`)}`;
+    return sql`(select count(*) from (${jobsOfSet(t, set, '1 as one', upTo)}) as few) as ${new Raw(`set_${index}`)}`;
   });
 
   return sql`select ${counts.reduce((before, count) => sql`${before}, ${count}`)}`;
 }
 
-/**
- * Selects at most `limit` jobs from each range of the set.
- *
- * @param value the one column to select, as `{ alias: expression }`; null for all columns
- */
-export function jobsOfSet(
-  t: Tables,
-  set: SmallSet,
-  value: { readonly [name: string]: string } | null,
-  limit: number,
-): Statement {
-  const [[name, expression]] = Object.entries(value ?? { '*': '*' }) as [[string, string]];
-  const selected = new Raw(value === null ? '*' : `${expression} as ${name}`);
-
-  return set
-    .map(({ where, order }) => {
-      const inOrder = order === null ? sql`` : sql`order by ${order}`;
-      return sql`select ${new Raw(name)} from (select ${selected} from ${t.job} where ${where} ${inOrder} limit ${t.syntax.limit(limit)}) as part`;
-    })
-    .reduce((before, part) => sql`${before} union all ${part}`);
+/** Selects `columns` of at most `limit` jobs from each range of the set. */
+export function jobsOfSet(t: Tables, set: SmallSet, columns: string, limit: number): Statement {
+  return unionAll(
+    set.map(range => {
+      return sql`select * from (select ${new Raw(columns)} ${fromRange(t, range)} limit ${t.syntax.limit(limit)}) as part`;
+    }),
+  );
 }
 
 function ofKeys({ ids }: JobFilter, scopes: readonly string[], begins: Statement | null): SmallSet | null {
@@ -75,6 +60,6 @@ function ofKeys({ ids }: JobFilter, scopes: readonly string[], begins: Statement
   const where = sql`scope_hash in (${list(scopes)})`;
 
   return ids === undefined
-    ? [{ where: begins === null ? where : sql`${where} and ${begins}`, order: new Raw('scope_hash, id') }]
-    : [{ where: sql`${where} and id in (${list(ids)})`, order: null }];
+    ? [{ index: 'primary', where: begins === null ? where : sql`${where} and ${begins}`, order: 'scope_hash, id' }]
+    : [{ index: 'primary', where: sql`${where} and id in (${list(ids)})`, order: null }];
 }

@@ -10,7 +10,7 @@ import type { InstantRange } from './search-statements.ts';
 export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number): Statement {
   return sql`
     select created_at as part_end
-    from ${t.job}
+    from ${t.job} ${t.syntax.useIndex('durable_job_listing')}
     where created_at <= ${last} and created_at >= ${first}
     order by created_at desc
     limit 1 offset ${t.syntax.limit(count)}
@@ -30,7 +30,7 @@ export function finishedAtBound(
   const ends = states.map(state => {
     return sql`select * from (
       select finished_at
-      from ${t.job}
+      from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
       where state = ${state} and finished_at is not null and finished_at <= ${last} and finished_at >= ${first}
       order by finished_at desc
       limit 1 offset ${t.syntax.limit(Math.ceil(count / states.length))}

@@ -6,6 +6,8 @@ import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy } from './dependencies-by.ts';
 import { nextLanes } from './next-lanes.ts';
+import { isInBatchOf } from '../search/batch-filter.ts';
+import { scopeHashes } from '../search/scope-hashes.ts';
 import { dueTimes } from '../search/due-times.ts';
 import { allLanes, afterCursor, orders } from '../search/positions.ts';
 import type { SearchStatements } from '../search/search-statements.ts';
@@ -29,7 +31,8 @@ export const sqliteSearch: SearchStatements = {
   },
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
-  dependenciesBy,
+  scopeHashes,
+  isInBatchOf: (t, ownerId) => isInBatchOf(t, dependenciesBy, ownerId),
   isMemberOf: (t, batches) => sql`rowid in (
     select (select m.rowid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
     from (${batches}) b cross join ${t.dependency} d
@@ -59,7 +62,7 @@ export const sqliteSearch: SearchStatements = {
     return sql`${parts.reduce((all, part) => sql`${all} union all ${part}`)} order by ${orders.ended} limit ${limit}`;
   },
 
-  due: (t, { lanes, after, to, matching, limit }) => sql`
+  due: async (_, t, { lanes, after, to, matching, limit }) => sql`
     with ${waitingLanes(t)}
     select scope_hash, ${snapshotColumns()}
     from lane cross join ${t.job} indexed by durable_job_claim
@@ -76,7 +79,7 @@ export const sqliteSearch: SearchStatements = {
   readSmallSet: (t, set, order, { matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}
     from ${t.job}
-    where rowid in (${jobsOfSet(t, set, { row_id: 'rowid' }, 2 * sqliteSearch.maxSmallSetSize)})
+    where rowid in (${jobsOfSet(t, set, 'rowid as row_id', 2 * sqliteSearch.maxSmallSetSize)})
       and (1 = 1 ${matching}) is true
     order by +${order}
     limit ${limit}

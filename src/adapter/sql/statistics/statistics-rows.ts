@@ -26,7 +26,7 @@ export function readStatistics(
 ): Statement {
   return sql`
     select since, executor_id, numbers from ${t.statistics}
-    where (since, executor_id) > (${after.since}, ${after.executorId}) and since < ${before}
+    where ${t.syntax.compare(key, '>', [after.since, after.executorId])} and since < ${before}
     order by since, executor_id
     limit ${limit}
   `;

@@ -33,10 +33,10 @@ export function byDueTime({ session: { read, tables }, statements, filter, match
       // Skip jobs with exactly the cursor's timestamps: they may all be listed already, so they can't fill a page.
       const later = after && { ...after, createdAt: after.createdAt + 1 };
       const end = to ?? (isExact ? await endOf(later, limit, part) : null) ?? endOfTime;
-      return read(statements.due(tables, { lanes, after, to: end, matching, limit }));
+      return read(await statements.due(read, tables, { lanes, after, to: end, matching, limit }));
     },
     endOf: (after, count) => {
-      const share = sql`(select cast(${count} / count(*) + 1 as integer) from lane)`;
+      const share = sql`(select ${tables.syntax.cast(sql`${count} / count(*) + 1`, 'integer')} from lane)`;
       return endOf(startOf(after, filter.dueAfter), count, { most: allLanes, share });
     },
   };

@@ -13,7 +13,6 @@ import { memberSetOf } from '../../sql/search/member-set.ts';
 import { matching } from '../../sql/search/matching.ts';
 import { afterCursor, orders } from '../../sql/search/positions.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
-import { scopeHashes } from '../../sql/search/scope-hashes.ts';
 import { countSets, smallSetsFor, type SmallSet } from '../../sql/search/small-sets.ts';
 import { toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
@@ -147,7 +146,7 @@ export class JobSearch {
   async #scopes({ ids }: JobFilter): Promise<string[] | null> {
     const { read, tables } = this.#session;
     const most = Math.min(maxScopes, Math.floor(this.#statements.maxSmallSetSize / Math.max(1, ids?.length ?? 1)));
-    const rows = await read(scopeHashes(tables, '', most + 1));
+    const rows = await read(this.#statements.scopeHashes(tables, '', most + 1));
 
     return rows.length > most ? null : rows.map(({ hash }) => hash as string);
   }

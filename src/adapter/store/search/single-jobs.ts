@@ -9,7 +9,6 @@ import { readResults } from '../../sql/jobs/read-jobs.ts';
 import { dependenciesOf } from '../../sql/search/dependencies-of.ts';
 import { readDetails, toDetails } from '../../sql/search/job-details.ts';
 import { jobsWithId } from '../../sql/search/jobs-with-id.ts';
-import { scopeHashes } from '../../sql/search/scope-hashes.ts';
 import type { SearchStatements } from '../../sql/search/search-statements.ts';
 import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
 import type { Row, Session } from '../../sql/session.ts';
@@ -18,11 +17,11 @@ const scopeBatchSize = 500;
 const idBatchSize = 100;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
-export async function findJobs({ read, tables }: Session, id: string): Promise<JobSnapshot[]> {
+export async function findJobs({ read, tables }: Session, statements: SearchStatements, id: string): Promise<JobSnapshot[]> {
   const rows: Row[] = [];
 
   for (let last = '', isMore = true; isMore;) {
-    const hashes = (await read(scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash as string);
+    const hashes = (await read(statements.scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash as string);
     rows.push(...(hashes.length === 0 ? [] : await read(jobsWithId(tables, hashes, [id]))));
     last = hashes.at(-1) ?? last;
     isMore = hashes.length === scopeBatchSize;

@@ -9,10 +9,10 @@ import type { Tables } from '../../tables.ts';
  * Each lane with its first due time, by a loose index scan. That needs `state` in the grouping. A recursive skip scan
  * is no alternative, because a correlated subquery can't seek to the start of a range.
  */
-function queuedLanes(t: Tables): Statement {
+export function queuedLanes(t: Tables, since = 0): Statement {
   return sql`
     select state, queue, name, version, priority, min(next_run_at) as next_run_at
-    from ${t.job} force index (durable_job_claim) where state = 'queued'
+    from ${t.job} force index (durable_job_claim) where state = 'queued' ${since === 0 ? sql`` : sql`and next_run_at >= ${since}`}
     group by state, queue, name, version, priority
     limit 1000000
   `;

@@ -1,0 +1,106 @@
+import { caseVariants } from '../../../../core/input/text-search.ts';
+import { isBatch } from '../../dependencies/is-batch.ts';
+import { snapshotColumns } from '../../job-columns.ts';
+import type { RowKey } from '../../job-row.ts';
+import { jobsWithId } from '../../search/jobs-with-id.ts';
+import { afterCursor, orders } from '../../search/positions.ts';
+import type { SearchStatements } from '../../search/search-statements.ts';
+import { jobsOfSet } from '../../search/small-sets.ts';
+import { list, Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
+import { hasOwner } from '../../steps/batch-owners.ts';
+import { unionAll } from '../../syntax.ts';
+import type { Tables } from '../../tables.ts';
+import { byPrimaryKey } from '../by-key.ts';
+import { dependenciesBy } from '../dependencies.ts';
+import { due, dueTimes } from './due-jobs.ts';
+
+/** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */
+export const mysqlSearch: SearchStatements = {
+  jsonArray: new Raw('json_array'),
+  examined: 10_000,
+  examinedPerStatement: 10_000,
+  countedPerStatement: 100_000,
+  maxSmallSetSize: 5000,
+  positionOf: new Raw('instr'),
+  containsText,
+  // Ids are compared bytewise and contain no character above `~`.
+  idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
+  scopeHashes: (t, after, limit) => sql`
+    select scope_hash as hash from ${t.job} ${byPrimaryKey} where scope_hash > ${after}
+    group by scope_hash order by scope_hash limit ${limit}
+  `,
+
+  // The job's `scope_hash` would be shadowed inside the subquery. `= 1` keeps that a lookup instead of a semi-join.
+  isInBatchOf: (t, ownerId) => sql`(scope_hash in (
+    select m.scope_hash from ${t.dependency} m force index (durable_job_dependency_resolve)
+    where m.parent_id = id and ${isBatch('m.job_id')}
+      and ${hasOwner(t, dependenciesBy, { scopeHash: 'm.scope_hash', id: 'm.parent_id' }, sql`o.id = ${ownerId}`)}
+  )) = 1`,
+  isMemberOf: (t, batches) => sql`(scope_hash, id) in (
+    select d.scope_hash, d.parent_id
+    from (${batches}) b join ${t.dependency} d ${byPrimaryKey} on d.scope_hash = b.scope_hash and d.job_id = b.batch_id
+  )`,
+
+  created: (t, { range, after, matching, limit }) => sql`
+    select scope_hash, ${snapshotColumns()} from ${t.job} force index (durable_job_listing)
+    where created_at between ${range.first} and ${range.last} ${afterCursor('created', after)} ${matching}
+    order by ${orders.created} limit ${limit}
+  `,
+  ended: (t, states, { range, after, matching, limit }) => {
+    const parts = states.map(state => {
+      return sql`(
+        select scope_hash, ${snapshotColumns()} from ${t.job} force index (durable_job_finished)
+        where state = ${state} and finished_at between ${range.first} and ${range.last}
+          ${afterCursor('ended', after)} ${matching}
+        order by ${orders.ended} limit ${limit}
+      )`;
+    });
+
+    return sql`select * from (${unionAll(parts)}) as parts order by ${orders.ended} limit ${limit}`;
+  },
+  due,
+  dueTimes,
+  readSmallSet: (t, set, order, { matching, limit }) => sql`
+    select scope_hash, ${snapshotColumns()}
+    from (${jobsOfSet(t, set, 'scope_hash as few_hash, id as few_id', 2 * mysqlSearch.maxSmallSetSize)}) as few_jobs
+    straight_join ${t.job} ${byPrimaryKey} on scope_hash = few_hash and id = few_id
+    where true ${matching}
+    order by ${order} limit ${limit}
+  `,
+  dependencyGraph: (t, key, limit) => run => dependencyGraph(run, t, key, limit),
+};
+
+/** Folds only the letters of the text. Each server has its own `lower()`, and MySQL limits the steps of a `regexp`. */
+function containsText(column: Raw, text: string): Statement {
+  const folds = new Map(
+    caseVariants(text).flatMap(([first, ...others]) =>
+      (/^[a-z]$/.test(first!) ? [first!.toUpperCase()] : others).map(other => [other, first!] as const),
+    ),
+  );
+  const folded = [...folds].reduce((inner, [from, to]) => sql`replace(${inner}, ${from}, ${to})`, sql`${column}`);
+
+  return sql`instr(${folded}, ${[...folds].reduce((all, [from, to]) => all.replaceAll(from, to), text)}) > 0`;
+}
+
+/** A breadth-first search with one query per level, because a recursive query can't stop at a limit on MariaDB. */
+async function dependencyGraph(run: Run, t: Tables, [scopeHash, id]: RowKey, limit: number): Promise<Row[]> {
+  const ids = new Set([id]);
+  for (let level = [id]; level.length > 0 && ids.size < limit;) {
+    const near = await run(sql`
+      select * from (
+        select distinct parent_id as id from ${t.dependency} ${byPrimaryKey}
+        where scope_hash = ${scopeHash} and job_id in (${list(level)}) limit ${limit}
+      ) as parents
+      union all (
+        select distinct job_id from ${t.dependency} force index (durable_job_dependency_resolve)
+        where scope_hash = ${scopeHash} and parent_id in (${list(level)}) and not ${isBatch('job_id')} limit ${limit}
+      )
+    `);
+    level = near.map(row => row.id as string).filter(each => ids.size < ids.add(each).size);
+  }
+
+  const closest = [...ids].slice(0, limit);
+  const jobs = new Map((await run(jobsWithId(t, [scopeHash], closest))).map(job => [job.id, job]));
+
+  return closest.map(each => jobs.get(each) ?? { id: null });
+}
