@@ -25,7 +25,7 @@ const indexColumns: Readonly<Record<string, string | null>> = {
   durable_job_attempt_keyed: null,
   durable_job_key_set: null,
 
-  durable_job_recurring: 'recurring_id, scope_hash, created_at',
+  durable_job_recurring: 'recurring_id, scope_hash, created_at desc',
   durable_job_recurring_active: 'recurring_id, scope_hash, finished_at',
   durable_recurring_job_due: 'paused, next_fire_at',
   durable_job_unique: 'unique_hash',

@@ -13,7 +13,7 @@ export function isMergeableRow(alias: string): Raw {
  * jobs, which run without their key. Its predicate doesn't name the state, or PostgreSQL could use
  * `durable_job_awaiting` for the same queries, and would scan all of it if its statistics show no awaiting job.
  */
-const isAwaitingKey = sql`
+export const isAwaitingKey = sql`
   j.dedupe_hash is not null and j.unique_hash is null and j.finished_at is null
   and ${hasState('j.state', 'awaiting')} and ${isMergeableRow('j')}
 `;
@@ -26,7 +26,10 @@ export const mergedColumns = new Raw(
 
 /** The `from` clause and the rest of a query for the awaiting jobs `j` of these keys. */
 export function awaitingOfKeys(t: Tables, hashes: readonly string[]): Statement {
-  return sql`from ${t.job} j where j.dedupe_hash in (${list(hashes)}) and ${isAwaitingKey} order by j.dedupe_hash`;
+  return sql`
+    from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
+    where j.dedupe_hash in (${list(hashes)}) and ${isAwaitingKey} order by j.dedupe_hash
+  `;
 }
 
 /** Those of the keys that have an awaiting job. */
@@ -45,7 +48,7 @@ export function holdersOfKeys(t: Tables, hashes: readonly string[]): Statement {
  */
 export function unmergedKeys(t: Tables, after: string, limit: number): Statement {
   return sql`
-    select distinct j.dedupe_hash from ${t.job} j
+    select distinct j.dedupe_hash from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
     where j.dedupe_hash > ${after} and ${isAwaitingKey}
       and coalesce((select h.state = 'queued' and h.attempt_count = 0 from ${t.job} h where h.unique_hash = j.dedupe_hash), true)
     order by j.dedupe_hash

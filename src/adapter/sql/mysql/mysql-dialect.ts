@@ -9,6 +9,9 @@ import { byPrimaryKey, hasKey } from './by-key.ts';
 import { claimJobs } from './claims/claim-jobs.ts';
 import { nextLanes, pollLanes } from './claims/lanes.ts';
 import { startJob } from './claims/start-jobs.ts';
+import { advanceRecurring } from './advance-recurring.ts';
+import { mysqlMerge } from './mysql-merge.ts';
+import { mysqlSteps } from './mysql-steps.ts';
 import { mysqlSyntax } from './mysql-syntax.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
@@ -70,8 +73,9 @@ export const mysqlDialect: SqlDialect = {
 
   keys: sqliteDialect.keys,
 
-  merge: sqliteDialect.merge,
-  advanceRecurring: sqliteDialect.advanceRecurring,
+  merge: mysqlMerge,
+  advanceRecurring,
+  steps: mysqlSteps,
 
   childrenOf,
   dependenciesBy,

@@ -7,11 +7,14 @@ import { inScope, keyLimit } from './key-joins.ts';
 export const postgresqlMerge: MergeStatements = {
   // Row locks alone would deadlock, because concurrent merges of a key see different jobs. The advisory locks end with
   // the transaction, so they work through a pooler, and are taken in the order of `hashes`.
-  lockKeys: (_, hashes, waitMs) => sql`
-    select set_config('lock_timeout', ${`${waitMs}ms`}, true),
-           pg_advisory_xact_lock(('x' || left(hash, 16))::bit(64)::bigint)::text
-    from unnest(string_to_array(${hashes.join()}, ',')) as hash
-  `,
+  exclusively: async (run, { hashes, waitMs }, work) => {
+    await run(sql`
+      select set_config('lock_timeout', ${`${waitMs}ms`}, true),
+             pg_advisory_xact_lock(('x' || left(hash, 16))::bit(64)::bigint)::text
+      from unnest(string_to_array(${hashes.join()}, ',')) as hash
+    `);
+    return work(run);
+  },
 
   lockAwaiting: (t, hashes) => sql`
     select ${mergedColumns}, j.xmin::text as row_version ${awaitingOfKeys(t, hashes)} for update

@@ -6,7 +6,9 @@ import { snapshotColumns } from '../job-columns.ts';
 import type { RowKey } from '../job-row.ts';
 import { oneOf } from '../one-of.ts';
 import type { Tables } from '../tables.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Command, type Statement } from '../statement.ts';
+
+const key = ['scope_hash', 'id'];
 
 export const recurringColumns = new Raw(
   `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
@@ -29,55 +31,63 @@ export const lastFired = new Raw(
  */
 export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): Statement {
   const { template, missed } = job;
+  const settings = {
+    cron: job.cron,
+    time_zone: job.timeZone,
+    name: template.name,
+    version: template.version,
+    payload: template.payload,
+    queue: template.queue,
+    priority: template.priority,
+    max_attempts: template.maxAttempts,
+    timeout_ms: template.timeoutMs,
+    retry_policy: template.retryPolicy === null ? null : JSON.stringify(template.retryPolicy),
+    lifetime_ms: template.lifetimeMs,
+    on_interrupt: template.onInterrupt,
+    metadata: template.metadata === null ? null : JSON.stringify(template.metadata),
+    missed: typeof missed === 'string' ? missed : 'all',
+    missed_limit: typeof missed === 'string' ? null : missed.upTo,
+    overlap: job.overlap,
+    limit_key: template.limitKey ?? null,
+    failure_limit_key: template.failureLimitKey ?? null,
+    updated_at: now,
+  };
+  const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
+  const row = { ...identity, ...settings, next_fire_at: job.nextFireAt, paused: false, created_at: now };
 
-  return sql`
-    insert into ${t.recurring} as r (
-      scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
-      lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, paused, created_at, updated_at,
-      limit_key, failure_limit_key
-    )
-    values (
-      ${scopeHash(job.scope)}, ${job.id}, ${job.scope}, ${job.cron}, ${job.timeZone}, ${template.name}, ${template.version},
-      ${template.payload}, ${template.queue}, ${template.priority}, ${template.maxAttempts}, ${template.timeoutMs},
-      ${template.retryPolicy === null ? null : JSON.stringify(template.retryPolicy)}, ${template.lifetimeMs},
-      ${template.onInterrupt}, ${template.metadata === null ? null : JSON.stringify(template.metadata)},
-      ${typeof missed === 'string' ? missed : 'all'}, ${typeof missed === 'string' ? null : missed.upTo}, ${job.overlap},
-      ${job.nextFireAt}, ${false}, ${now}, ${now}, ${template.limitKey ?? null}, ${template.failureLimitKey ?? null}
-    )
-    on conflict (scope_hash, id) do update
-    set cron = excluded.cron, time_zone = excluded.time_zone, name = excluded.name, version = excluded.version,
-        payload = excluded.payload, queue = excluded.queue, priority = excluded.priority,
-        max_attempts = excluded.max_attempts, timeout_ms = excluded.timeout_ms, retry_policy = excluded.retry_policy,
-        lifetime_ms = excluded.lifetime_ms, on_interrupt = excluded.on_interrupt, metadata = excluded.metadata,
-        missed = excluded.missed, missed_limit = excluded.missed_limit, overlap = excluded.overlap,
-        limit_key = excluded.limit_key, failure_limit_key = excluded.failure_limit_key,
-        next_fire_at = case
-          when r.cron = excluded.cron and r.time_zone = excluded.time_zone then coalesce(r.next_fire_at, excluded.next_fire_at)
-          else excluded.next_fire_at
-        end,
-        updated_at = excluded.updated_at
-  `;
+  return t.syntax.upsert({
+    table: t.recurring,
+    key,
+    columns: Object.keys(row),
+    rows: values([Object.values(row)]),
+    overwrite: Object.keys(settings),
+    merge: (stored, given) => sql`
+      next_fire_at = case
+        when ${stored('cron')} = ${given('cron')} and ${stored('time_zone')} = ${given('time_zone')}
+        then coalesce(${stored('next_fire_at')}, ${given('next_fire_at')})
+        else ${given('next_fire_at')}
+      end
+    `,
+  });
 }
 
 /** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
-export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Statement {
-  return sql`
-    with kept(id) as (${t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]))})
-    delete from ${t.recurring}
-    where scope_hash = ${hash} and id not in (select id from kept)
-      and not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
-    returning id
-  `;
+export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Command {
+  const kept = t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]));
+
+  return t.syntax.delete({
+    table: t.recurring,
+    key,
+    chosen: sql`select scope_hash, id from ${t.recurring} where scope_hash = ${hash} and id not in (${kept})`,
+    where: sql`
+      not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
+    `,
+  });
 }
 
-/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
-export function removeRecurring(t: Tables, hash: string, id: string): Statement {
-  return sql`
-    with removed(scope_hash, id) as (${t.syntax.rows([[hash, id]])})
-    delete from ${t.recurring}
-    where (scope_hash, id) in (select scope_hash, id from removed)
-    returning id
-  `;
+/** `chosen` doesn't read the table, because the snapshot of an application's transaction may lack the row. */
+export function removeRecurring(t: Tables, hash: string, id: string): Command {
+  return t.syntax.delete({ table: t.recurring, key, chosen: t.syntax.rows([[hash, id]]) });
 }
 
 export function readRecurring(t: Tables, hash: string, id: string): Statement {
@@ -132,20 +142,21 @@ export function farthestRecurring(t: Tables): Statement {
  * Rewinds recurring jobs that were advanced too far by a process whose clock was ahead. Skips rows created after `now`,
  * because then it is this process's clock that is behind.
  */
-export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutBack, now: Micros): Statement {
-  return sql`
-    update ${t.recurring} set next_fire_at = ${next}
-    where cron = ${cron} and time_zone = ${timeZone} and next_fire_at > ${after} and not paused and created_at <= ${now}
-    returning id
+export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutBack, now: Micros): Command {
+  const where = sql`
+    cron = ${cron} and time_zone = ${timeZone} and next_fire_at > ${after} and not paused and created_at <= ${now}
   `;
+
+  return t.syntax.update({ table: t.recurring, key, set: sql`next_fire_at = ${next}`, where });
 }
 
-export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros): Statement {
-  return sql`
-    update ${t.recurring} set paused = ${true}, updated_at = ${now}
-    where scope_hash = ${hash} and id = ${id}
-    returning id
-  `;
+export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`paused = ${true}, updated_at = ${now}`,
+    where: sql`scope_hash = ${hash} and id = ${id}`,
+  });
 }
 
 /**
@@ -158,43 +169,47 @@ export function resumeRecurring(
   id: string,
   { cron, timeZone, next }: Resumption,
   now: Micros,
-): Statement {
-  return sql`
-    update ${t.recurring}
-    set next_fire_at = case when paused then coalesce(${next}, next_fire_at) else next_fire_at end,
-        paused = ${false}, updated_at = ${now}
-    where scope_hash = ${hash} and id = ${id} and cron = ${cron} and time_zone = ${timeZone}
-    returning id
-  `;
+): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`
+      next_fire_at = case when paused then coalesce(${next}, next_fire_at) else next_fire_at end,
+      paused = ${false}, updated_at = ${now}
+    `,
+    where: sql`scope_hash = ${hash} and id = ${id} and cron = ${cron} and time_zone = ${timeZone}`,
+  });
 }
 
 /** Locks and returns a recurring job, to run it outside its schedule. The lock lasts until the transaction ends. */
-export function lockRecurring(t: Tables, hash: string, id: string): Statement {
-  return sql`
-    update ${t.recurring} set updated_at = updated_at
-    where scope_hash = ${hash} and id = ${id}
-    returning ${recurringColumns}
-  `;
+export function lockRecurring(t: Tables, hash: string, id: string): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`updated_at = updated_at`,
+    where: sql`scope_hash = ${hash} and id = ${id}`,
+    returning: recurringColumns,
+  });
 }
 
-/** Any one unfinished job that the recurring job has enqueued. Uses the index `durable_job_recurring_active`. */
+/** Any one unfinished job that the recurring job has enqueued. */
 export function activeOfRecurring(t: Tables, hash: string, id: string): Statement {
-  return sql`
-    select ${snapshotColumns()} from ${t.job}
-    where scope_hash = ${hash} and recurring_id = ${id} and finished_at is null
-    limit 1
-  `;
+  return sql`select ${snapshotColumns()} ${activeJobs(t, sql`${hash}`, sql`${id}`)} limit 1`;
 }
 
-/** Selects those of the recurring jobs that have an unfinished job. Uses the index `durable_job_recurring_active`. */
+/** Selects those of the recurring jobs that have an unfinished job. */
 export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select asked.column1 as scope_hash, asked.column2 as id
     from (${t.syntax.rows(keys)}) as asked
-    where exists (
-      select 1 from ${t.job} j
-      where j.scope_hash = asked.column1 and j.recurring_id = asked.column2 and j.finished_at is null
-    )
+    where exists (select 1 ${activeJobs(t, sql`asked.column1`, sql`asked.column2`)})
+  `;
+}
+
+function activeJobs(t: Tables, hash: Statement, id: Statement): Statement {
+  return sql`
+    from ${t.job} j ${t.syntax.useIndex('durable_job_recurring_active')}
+    where j.scope_hash = ${hash} and j.recurring_id = ${id} and j.finished_at is null
   `;
 }
 
@@ -202,11 +217,11 @@ function lastJob(t: Tables): Statement {
   return sql`${ofLastJob(t, 'state')} as last_state, ${ofLastJob(t, 'id')} as last_job_id`;
 }
 
-/** A column of the newest job that the recurring job `r` has enqueued. Uses the index `durable_job_recurring`. */
+/** A column of the newest job that the recurring job `r` has enqueued. */
 function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
   return sql`(
-    select j.${new Raw(column)} from ${t.job} j
+    select j.${new Raw(column)} from ${t.job} j ${t.syntax.useIndex('durable_job_recurring')}
     where j.scope_hash = r.scope_hash and j.recurring_id = r.id
-    order by j.created_at desc limit 1
+    ${t.syntax.inIndexOrder('j.created_at desc')} limit 1
   )`;
 }

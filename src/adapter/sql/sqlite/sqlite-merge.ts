@@ -7,7 +7,10 @@ import { columnOf } from './patch-jobs.ts';
 
 export const sqliteMerge: MergeStatements = {
   // An update that matches no row takes the write lock, which covers every key and job.
-  lockKeys: t => prepared(sql`update ${t.job} set revision = revision where rowid = 0`),
+  exclusively: async (run, { tables }, work) => {
+    await run(prepared(sql`update ${tables.job} set revision = revision where rowid = 0`));
+    return work(run);
+  },
 
   lockAwaiting: (t, hashes) => sql`select ${mergedColumns} ${awaitingOfKeys(t, hashes)}`,
 

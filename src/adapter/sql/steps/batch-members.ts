@@ -1,7 +1,7 @@
 import { endedMemberStates } from '../../../core/job/steps/step-rules.ts';
 import { isBatch } from '../dependencies/is-batch.ts';
 import { stateOfParent } from '../dependencies/parents-of.ts';
-import { list, sql, values, type Statement } from '../statement.ts';
+import { list, sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The scope hash and the id of a batch, as SQL expressions. */
@@ -11,12 +11,13 @@ export interface BatchKey {
 }
 
 /** Returns a row for each job that wasn't a member yet. */
-export function insertMembers(t: Tables, scopeHash: string, batchId: string, ids: readonly string[]): Statement {
-  return sql`
-    insert into ${t.dependency} (scope_hash, job_id, parent_id) ${values(ids.map(id => [scopeHash, batchId, id]))}
-    on conflict do nothing
-    returning parent_id
-  `;
+export function insertMembers(t: Tables, scopeHash: string, batchId: string, ids: readonly string[]): Command {
+  return t.syntax.insertNew({
+    table: t.dependency,
+    columns: ['scope_hash', 'job_id', 'parent_id'],
+    rows: ids.map(id => [scopeHash, batchId, id]),
+    returning: ['parent_id'],
+  });
 }
 
 /** Counts the members by state. A deleted job that is still a member hadn't succeeded, and counts as cancelled. */
@@ -25,7 +26,7 @@ export function countMembers(t: Tables, batch: BatchKey): Statement {
     select state, count(*) as count
     from (
       select ${stateOfParent(t, 'cancelled')} as state
-      from ${t.dependency} d
+      from ${t.dependency} d ${t.syntax.useIndex('primary')}
       where ${isInBatch(batch)}
       order by d.job_id
     ) members
@@ -42,7 +43,7 @@ export function countMembers(t: Tables, batch: BatchKey): Statement {
 export function pendingMember(t: Tables, batch: BatchKey, from?: Statement): Statement {
   return sql`
     select d.parent_id
-    from ${t.dependency} d
+    from ${t.dependency} d ${t.syntax.useIndex('primary')}
     where ${isInBatch(batch, from)} and ${stateOfParent(t, 'cancelled')} not in (${list(endedMemberStates)})
     order by d.job_id desc, d.parent_id desc
     limit 1
@@ -61,8 +62,6 @@ export function batchesAmong(children: Statement): Statement {
  * order too, and without statistics PostgreSQL may read the whole scope through it.
  */
 function isInBatch({ scopeHash, id }: BatchKey, from?: Statement): Statement {
-  // SQLite seeks by the second value of a row only if that is an expression, and not a column.
-  const isBelowEnd =
-    from === undefined ? sql`d.job_id <= ${id}` : sql`(d.job_id, d.parent_id) <= (${id}, ${from} || '')`;
+  const isBelowEnd = from === undefined ? sql`d.job_id <= ${id}` : sql`(d.job_id, d.parent_id) <= (${id}, ${from})`;
   return sql`d.scope_hash = ${scopeHash} and d.job_id >= ${id} and ${isBelowEnd}`;
 }

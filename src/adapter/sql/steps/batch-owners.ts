@@ -24,16 +24,25 @@ export function hasOwner(
   member: Parameters<DependenciesBy>[2],
   condition: Statement,
 ): Statement {
+  // One subquery for each state, because MySQL seeks only by equalities in a correlated query.
+  const [ofOpen, ofDone] = [sql`s.state = 'open'`, sql`s.state = 'done'`].map(
+    hasState => sql`(
+      select ${ofOwner(t, condition)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
+      where ${hasState} and s.batch_id = d.job_id limit 1
+    )`,
+  );
+
   return sql`(
     select 1 ${dependenciesBy(t, 'parent_id', member)}
-      and ${isBatch('d.job_id')} and (
-      select ${ofOwner(t, condition)} from ${t.step} s where s.state in ('open', 'done') and s.batch_id = d.job_id limit 1
-    )
+      and ${isBatch('d.job_id')} and coalesce(${ofOpen!}, ${ofDone!})
     limit 1
   ) is not null`;
 }
 
 /** Selects a row if any job has a batch. */
 export function anyBatch(t: Tables): Statement {
-  return sql`select batch_id from ${t.step} where batch_id is not null order by state, batch_id limit 1`;
+  return sql`
+    select batch_id from ${t.step} ${t.syntax.useIndex('durable_job_step_batch')}
+    where state in ('open', 'done') and batch_id is not null order by state, batch_id limit 1
+  `;
 }

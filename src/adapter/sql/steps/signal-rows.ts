@@ -1,9 +1,9 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { SqlDialect } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { hasStepKey, isStepOf, type StepKey } from './step-row.ts';
+import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './step-row.ts';
 
 /** Reads a job, its `StepUsage`, and its step with this name. `step_value` only tells whether there is a value. */
 export function readRecipient(t: Tables, { byteLength }: SqlDialect, job: RowKey, name: string): Statement {
@@ -29,20 +29,22 @@ export function readRecipient(t: Tables, { byteLength }: SqlDialect, job: RowKey
 }
 
 /** Stores a signal that the job doesn't wait for yet. A duplicate key would abort the caller's transaction. */
-export function insertSignal(t: Tables, step: StepKey, value: string, now: Micros): Statement {
-  return sql`
-    insert into ${t.step} (scope_hash, job_id, job_created_at, name, kind, state, value, total, created_at, updated_at)
-    values (${step.scopeHash}, ${step.jobId}, ${step.jobCreatedAt}, ${step.name}, 'signal', 'sent', ${value}, 0, ${now}, ${now})
-    on conflict do nothing
-    returning name
-  `;
+export function insertSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+  return t.syntax.insertNew({
+    table: t.step,
+    columns: [...stepKeyColumns, 'kind', 'state', 'value', 'total', 'created_at', 'updated_at'],
+    rows: [[step.scopeHash, step.jobId, step.jobCreatedAt, step.name, 'signal', 'sent', value, 0, now, now]],
+    returning: ['name'],
+  });
 }
 
 /** Stores a signal in the job's open wait. The wait's timeout competes for the same row. */
-export function deliverSignal(t: Tables, step: StepKey, value: string, now: Micros): Statement {
-  return sql`
-    update ${t.step} as s set state = 'sent', value = ${value}, updated_at = ${now}
-    where ${hasStepKey(step)} and (s.state = 'open') is true
-    returning name
-  `;
+export function deliverSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+  return t.syntax.update({
+    table: t.step,
+    alias: 's',
+    key: stepKeyColumns,
+    set: sql`state = 'sent', value = ${value}, updated_at = ${now}`,
+    where: sql`${hasStepKey(step)} and (s.state = 'open') is true`,
+  });
 }

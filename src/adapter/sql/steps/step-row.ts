@@ -13,6 +13,8 @@ export interface StepKey {
   readonly name: string;
 }
 
+export const stepKeyColumns = ['scope_hash', 'job_id', 'job_created_at', 'name'];
+
 /** The condition that the step `s` has this key. */
 export function hasStepKey({ scopeHash, jobId, jobCreatedAt, name }: StepKey): Statement {
   return sql`s.scope_hash = ${scopeHash} and s.job_id = ${jobId} and s.job_created_at = ${jobCreatedAt} and s.name = ${name}`;

@@ -1,19 +1,26 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasStepKey, type StepKey } from './step-row.ts';
 
 /**
  * Makes a job due if this step of it is open, and returns it. A running job keeps the time when it suspends. A finished
  * job is updated too, for the lock: a retry must not find the step open while the caller's transaction changes it.
+ *
+ * @param stepLock ends the query for the step
  */
-export function wakeJob(t: Tables, step: StepKey, now: Micros): Statement {
-  return sql`
-    update ${t.job}
-    set next_run_at = case when next_run_at > ${now} and finished_at is null then ${now} else next_run_at end,
-        revision = revision + 1
-    where scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
-      and (select s.state from ${t.step} s where ${hasStepKey(step)}) = 'open'
-    returning state, queue, name, version
-  `;
+export function wakeJob(t: Tables, step: StepKey, now: Micros, stepLock: Statement): Command {
+  return t.syntax.update({
+    table: t.job,
+    key: ['scope_hash', 'id'],
+    set: sql`
+      next_run_at = case when next_run_at > ${now} and finished_at is null then ${now} else next_run_at end,
+      revision = revision + 1
+    `,
+    where: sql`
+      scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
+      and (select s.state from ${t.step} s where ${hasStepKey(step)} ${stepLock}) = 'open'
+    `,
+    returning: sql`state, queue, name, version`,
+  });
 }

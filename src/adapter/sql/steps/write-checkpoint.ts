@@ -16,7 +16,7 @@ export interface CheckpointWrite {
 }
 
 /**
- * Inserts or updates a step, if the attempt owns the job. Returns the job's cancel request if it did.
+ * See `StepStatements.writeCheckpoint`.
  *
  * Without `rowLock`, the job could be recovered between this statement and its commit, and the next attempt would run
  * the step again. Only a checkpoint without other writes may find itself already stored: it is repeated when the

@@ -15,7 +15,7 @@ import {
 } from '../../sql/database-errors.ts';
 import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
 import type { RowKey } from '../../sql/job-row.ts';
-import type { Statement } from '../../sql/statement.ts';
+import type { Run, Statement } from '../../sql/statement.ts';
 import { WaitingOwners } from '../steps/waiting-owners.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
@@ -134,13 +134,11 @@ export class Merges {
     const { session, dialect, clock, hints, emitResolved } = this.#deps;
     const { tables } = session;
     const deletedMembers: RowKey[] = [];
-    const merges = await withIdleTimeout(session, dialect, async run => {
-      // The open transaction of a test (`drain({ em })`) would keep the key locks and the timeout until it ends.
-      if (!session.isTransaction) {
-        await run(dialect.merge.lockKeys(tables, hashes, waitMs));
-      }
-      return mergeKeys({ run, tables, dialect, deletedMembers }, hashes, () => clock.now());
-    });
+    const merge = (run: Run) => mergeKeys({ run, tables, dialect, deletedMembers }, hashes, () => clock.now());
+    // The open transaction of a test (`drain({ em })`) would keep the key locks and the timeout until it ends.
+    const merges = await withIdleTimeout(session, dialect, run =>
+      session.isTransaction ? merge(run) : dialect.merge.exclusively(run, { tables, hashes, waitMs }, merge),
+    );
 
     emitResolved?.(merges.flatMap(resolvedBy));
     const lanes = dueLanesOf(

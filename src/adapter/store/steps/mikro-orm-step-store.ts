@@ -8,7 +8,6 @@ import { hashedKey } from '../../sql/job-row.ts';
 import { readSteps } from '../../sql/steps/read-steps.ts';
 import { toStoredStep } from '../../sql/steps/step-row.ts';
 import { armJob, renewBudget } from '../../sql/steps/update-running-job.ts';
-import { writeCheckpoint } from '../../sql/steps/write-checkpoint.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { MikroOrmBatchStore } from './mikro-orm-batch-store.ts';
 import { sendSignal } from './send-signal.ts';
@@ -31,7 +30,7 @@ export class MikroOrmStepStore implements StepStore {
   async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
     const { session, dialect, creationClock } = this.#deps;
     const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
-    const [row] = await session.write(writeCheckpoint(session.tables, write, dialect.rowLock));
+    const [row] = await session.write(dialect.steps.writeCheckpoint(session.tables, write));
 
     return row !== undefined && (row.cancel_requested_at === null || 'cancel_requested');
   }

@@ -1,7 +1,7 @@
 import { SchemaMissingError } from '../../../core/basics/errors.ts';
 import { isPermissionDenied } from '../../sql/database-errors.ts';
 import type { Row } from '../../sql/session.ts';
-import type { Statement } from '../../sql/statement.ts';
+import type { Command } from '../../sql/statement.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 
 /**
@@ -11,14 +11,14 @@ import type { TransitionDeps } from '../store-deps.ts';
  */
 export async function readIfMigrated(
   { session, dialect }: Pick<TransitionDeps, 'session' | 'dialect'>,
-  statement: Statement,
+  command: Command,
 ): Promise<Row[]> {
   const { read, tables, isTransaction } = session;
   if (isTransaction) {
-    return (await dialect.hasTable(read, tables.step, 'select')) ? read(statement) : [];
+    return (await dialect.hasTable(read, tables.step, 'select')) ? read(command) : [];
   }
 
-  return read(statement).catch((error: unknown) => {
+  return read(command).catch((error: unknown) => {
     if (error instanceof SchemaMissingError || isPermissionDenied(error)) {
       return [];
     }

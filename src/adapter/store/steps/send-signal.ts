@@ -87,7 +87,7 @@ async function trySignal(deps: StoreDeps, run: Run, key: JobKey, signal: Signal)
     return (await run(insertSignal(tables, stepKey, signal.value, now))).length > 0 ? { answer: 'sent' } : null;
   }
 
-  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now()))) as WokenJob[];
+  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), sql``))) as WokenJob[];
   const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal.value, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
 }

@@ -5,8 +5,7 @@ import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import type { JobRecord, Transition, TransitionContext } from '../../../core/transitions/transition.ts';
 import { rowKeyOf, type RowKey } from '../../sql/job-row.ts';
-import { sql } from '../../sql/statement.ts';
-import { probeBatches, probeBatchesAfter, savePosition, type ProbedBatch } from '../../sql/steps/awaited-batches.ts';
+import { batchesAfter, batchesWithIds, type ProbedBatch } from '../../sql/steps/awaited-batches.ts';
 import { batchesAmong } from '../../sql/steps/batch-members.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 import { applyTransitions, writtenRows } from '../transitions/apply-transitions.ts';
@@ -52,10 +51,10 @@ export class WaitingOwners {
 
   /** Makes up for wake-ups that were lost: after a crash, a lock timeout, or in a process of an older version. */
   async sweep(): Promise<void> {
-    const { session, clock } = this.#deps;
+    const { session, dialect, clock } = this.#deps;
 
     for (let after = ''; ; await nextTurn()) {
-      const probe = probeBatchesAfter(session.tables, after, pageSize, clock.now());
+      const probe = dialect.steps.probe(session.tables, batchesAfter(session.tables, after, pageSize, clock.now()));
       const page = (await readIfMigrated(this.#deps, probe)) as ProbedBatch[];
       await this.#wakeCompleted(page);
       if (page.length < pageSize) {
@@ -67,12 +66,11 @@ export class WaitingOwners {
 
   /** Doesn't reject after a commit, because the members have ended whether or not their owners wake. */
   async #tryWake(batchIds: readonly string[]): Promise<void> {
-    const { session, clock, logger } = this.#deps;
+    const { session, dialect, clock, logger } = this.#deps;
     try {
       for (const some of slicesOf(batchIds, pageSize)) {
-        await this.#wakeCompleted(
-          (await session.read(probeBatches(session.tables, some, clock.now()))) as ProbedBatch[],
-        );
+        const probe = dialect.steps.probe(session.tables, batchesWithIds(session.tables, some, clock.now()));
+        await this.#wakeCompleted((await session.read(probe)) as ProbedBatch[]);
       }
     } catch (error) {
       if (session.isTransaction) {
@@ -104,11 +102,10 @@ export class WaitingOwners {
 
   async #savePositions(batches: readonly ProbedBatch[]): Promise<void> {
     const { session, dialect } = this.#deps;
-    const skipLocked = dialect.hasOneWriter ? sql`` : sql`for update skip locked`;
 
     for (const { batch_id: batchId, total, position, pending } of batches) {
       if (pending !== null && pending !== position && total > smallBatch) {
-        await session.write(savePosition(session.tables, batchId, pending, skipLocked));
+        await session.write(dialect.steps.savePosition(session.tables, batchId, pending));
       }
     }
   }

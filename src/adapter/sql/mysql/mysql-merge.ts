@@ -1,0 +1,49 @@
+import { awaitingOfKeys, isAwaitingKey, mergedColumns } from '../dedupe/jobs-of-keys.ts';
+import type { MergeStatements } from '../dedupe/merge-statements.ts';
+import { isParent } from '../dependencies/is-parent.ts';
+import { runnerOf, sql } from '../statement.ts';
+import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { deleteByKey } from './mysql-syntax.ts';
+import { rowVersion } from './patch-jobs.ts';
+import { lockWithin } from './time-limit.ts';
+
+/**
+ * The locks of a key's awaiting jobs take the place of an advisory lock: of two merges, the one that reads later finds
+ * every job that the other holds. Each locks its jobs in one statement, in the order of the primary key.
+ */
+export const mysqlMerge: MergeStatements = {
+  // A write can wait too, for the unique key of a job that an application has staged. Its timeout counts whole seconds.
+  exclusively: async (run, { waitMs }, work) => {
+    await run(sql`set @durable_job_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1`);
+    try {
+      return await work(
+        runnerOf(each => (/for update\s*$/.test(each.sql) ? lockWithin(run, waitMs, each) : run(each))),
+      );
+    } finally {
+      await run(sql`set innodb_lock_wait_timeout = @durable_job_lock_wait`);
+    }
+  },
+
+  lockAwaiting: (t, hashes) => async run => {
+    const found = await run(sql`select j.scope_hash, j.id ${awaitingOfKeys(t, hashes)}`);
+    const lock = sql`
+      select ${mergedColumns}, ${rowVersion} from ${t.job} j ${byPrimaryKey}
+      where ${isOneOfJobs(jobKeysOf(found))} and ${isAwaitingKey} for update
+    `;
+
+    return found.length === 0 ? found : run(lock);
+  },
+
+  deleteUnchanged: (t, jobs) => async run => {
+    const seen = jobs.map(({ scope_hash, revision, id }) => [scope_hash, revision, id]);
+    const rows = await run(sql`
+      select j.scope_hash, j.id, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+      from ${t.job} j ${byPrimaryKey} where ${hasKey(['j.scope_hash', 'j.revision', 'j.id'], seen)} for update
+    `);
+    if (rows.length > 0) {
+      await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(rows))));
+    }
+
+    return rows;
+  },
+};

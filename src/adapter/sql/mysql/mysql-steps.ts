@@ -1,0 +1,77 @@
+import { hashedKey } from '../job-row.ts';
+import { sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { isOpenBatch } from '../steps/awaited-batches.ts';
+import { pendingMember } from '../steps/batch-members.ts';
+import { hasStepKey, stepKeyColumns } from '../steps/step-row.ts';
+import type { StepStatements } from '../steps/step-statements.ts';
+import type { CheckpointWrite } from '../steps/write-checkpoint.ts';
+import { joined, names } from '../syntax.ts';
+import type { Tables } from '../tables.ts';
+import { byPrimaryKey, hasKey } from './by-key.ts';
+
+export const mysqlSteps: StepStatements = {
+  writeCheckpoint: (t, write) => run => writeCheckpoint(run, t, write),
+
+  // A correlated subquery would read and sort all members, so each batch gets its own query.
+  probe: (t, batches) => async run => {
+    const rows = await run(batches);
+    const probes = rows.flatMap((row, index) => (row.scope === null ? [] : probeOf(t, row, index)));
+    const found = probes.length === 0 ? [] : await run(joined(probes, ' union all '));
+    const pending = new Map(found.map(row => [Number(row.batch), row.parent_id]));
+
+    return rows.map((row, index) => ({ ...row, pending: pending.get(index) ?? null }));
+  },
+
+  savePosition: (t, batchId, memberId) => async run => {
+    const rows = await run(sql`
+      select ${names(stepKeyColumns)} from ${t.step} force index (durable_job_step_batch)
+      where ${isOpenBatch(batchId)} for update skip locked
+    `);
+    const keys = rows.map(row => stepKeyColumns.map(column => row[column] as Value));
+
+    return run(sql`update ${t.step} ${byPrimaryKey} set value = ${memberId} where ${hasKey(stepKeyColumns, keys)}`);
+  },
+};
+
+/** It reads only with locks, because a transactional step may have an old snapshot. */
+async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Promise<Row[]> {
+  const { attempt, step, from, isInTransaction, now } = write;
+  const { name, kind, state, value, deadline, total, batchId } = step;
+  const [scopeHash, jobId] = hashedKey(attempt);
+  const [job] = await run(sql`
+    select created_at, cancel_requested_at from ${t.job} ${byPrimaryKey}
+    where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token} for update
+  `);
+  if (job === undefined || (isInTransaction && job.cancel_requested_at !== null)) {
+    return [];
+  }
+
+  const jobCreatedAt = Number(job.created_at);
+  const insert = t.syntax.insertNew({
+    table: t.step,
+    columns: [...stepKeyColumns, 'kind', 'state', 'value', 'deadline', 'total', 'batch_id', 'created_at', 'updated_at'],
+    rows: [[scopeHash, jobId, jobCreatedAt, name, kind, state, value, deadline, total, batchId, now, now]],
+    returning: ['name'],
+  });
+  const isRepeated = sql`or (s.kind = ${kind} and s.state = ${state} and coalesce(s.value, '') = ${value ?? ''})`;
+  const update = t.syntax.update({
+    table: t.step,
+    alias: 's',
+    key: stepKeyColumns,
+    set: sql`
+      state = ${state}, value = ${value}, deadline = ${deadline}, total = ${total}, batch_id = ${batchId}, updated_at = ${now}
+    `,
+    where: sql`
+      ${hasStepKey({ scopeHash, jobId, jobCreatedAt, name })} and (s.state = ${from} ${isInTransaction ? sql`` : isRepeated})
+    `,
+  });
+
+  return (await run(insert)).length > 0 || (await run(update)).length > 0 ? [job] : [];
+}
+
+function probeOf(t: Tables, { scope_hash, batch_id, position }: Row, index: number): Statement {
+  const batch = { scopeHash: sql`${scope_hash as string}`, id: sql`${batch_id as string}` };
+  const from = position === null ? undefined : sql`${position as string}`;
+
+  return sql`select ${index} as batch, (${pendingMember(t, batch, from)}) as parent_id`;
+}
