@@ -79,7 +79,7 @@ export function spawnNode(
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
 function nodeFlags(): string[] {
-  const hooks = ['die-with-parent.mjs', 'cache-stripped-types.mjs'];
+  const hooks = ['die-with-parent.mjs', 'cache-modules.mjs'];
   if (process.env.MIKRO_ORM_MAJOR === '6') hooks.push('mikro-orm-6-hooks.mjs');
 
   return [

@@ -1,3 +1,5 @@
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
+
 /** Shorter than the test timeout, whose error would not name the awaited condition. */
 export const patienceMs = 50_000;
 
@@ -12,12 +14,26 @@ export function patience(what: () => string, ms = patienceMs): () => void {
   };
 }
 
-/** Resolves when the condition holds, polling on every event loop turn. */
+/** Resolves when the condition holds, polling on every event loop turn. A long wait lets the loop sleep between turns. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   const goOn = patience(() => String(condition));
+  const began = performance.now();
 
   while (!(await condition())) {
     goOn();
-    await new Promise(resolve => setImmediate(resolve));
+    await nextTurn(Math.min((performance.now() - began) / 20, 10));
   }
+}
+
+/** An unreferenced immediate runs in the next turn, but doesn't cause one. Its timer is gone by then, so `timers()` never counts it. */
+function nextTurn(longestSleepMs: number): Promise<void> {
+  return new Promise(resolve => {
+    if (longestSleepMs < 1) return void setImmediate(resolve);
+
+    const timer = setTimeout(() => immediate.ref(), longestSleepMs);
+    const immediate = setImmediate(() => {
+      clearTimeout(timer);
+      resolve();
+    }).unref();
+  });
 }
