@@ -1,7 +1,8 @@
 // Everything that has to hold before a change is merged. CI runs the same list, `npm test` first.
 //   npm run check [-- --except <step>]…    every step; ends with `N passed, M failed`, counting each test and each other step
 //   npm run check -- <step> [<its arguments>…]
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -27,6 +28,9 @@ const steps = {
   examples: [...node, 'scripts/check-example.mjs'],
 };
 
+/** Each of these keeps one core busy and runs no tests, so two run at a time. The slowest come first. */
+const staticSteps = ['typecheck-v6', 'lint', 'typecheck', 'format', 'files'];
+
 const args = process.argv.slice(2);
 const only = args[0]?.startsWith('-') ? undefined : args.shift();
 const except = args.filter((argument, index, all) => all[index - 1] === '--except');
@@ -37,8 +41,13 @@ if (unknown !== undefined) exitWithChoices('A step', Object.keys(steps), unknown
 const counts =
   process.env.TEST_COUNTS ?? path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-counts-')), 'counts');
 
-if (only !== undefined) runStep(only, args);
-else for (const step of Object.keys(steps).filter(step => !except.includes(step))) runStep(step);
+if (only !== undefined) {
+  runStep(only, args);
+} else {
+  const waiting = staticSteps.filter(step => !except.includes(step)).values();
+  await Promise.all([runStaticSteps(waiting), runStaticSteps(waiting)]);
+  for (const step of Object.keys(steps).filter(step => ![...staticSteps, ...except].includes(step))) runStep(step);
+}
 
 const [passed, failed] = total();
 if (!process.env.TEST_COUNTS) fs.rmSync(path.dirname(counts), { recursive: true });
@@ -59,6 +68,24 @@ function runStep(step, stepArgs = []) {
 
   if (status !== 0 && after[1] === before[1]) add(0, 1);
   if (status === 0 && after[0] === before[0]) add(1, 0);
+}
+
+/** Prints the output of each step when it ends, so that two steps don't mix their lines. */
+async function runStaticSteps(waiting) {
+  for (const step of waiting) {
+    const [command, ...commandArgs] = steps[step];
+    const child = spawn(command, commandArgs, { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
+    const output = [];
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => output.push(chunk));
+    const [status] = await once(child, 'close').catch(error => {
+      output.push(Buffer.from(error.message));
+      return [1];
+    });
+
+    console.log(`\n== ${step}\n${Buffer.concat(output)}`.trimEnd());
+    if (status === 0) add(1, 0);
+    else add(0, 1);
+  }
 }
 
 function add(passed, failed) {

@@ -1,5 +1,5 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|browser|matrix] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|browser|matrix] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
@@ -12,6 +12,10 @@ const suites = {
   v6: async args => {
     await import('./install-mikro-orm-6.mjs');
     await runProgram(jest, ['-c', 'jest.v6.config.mjs', ...args]);
+  },
+  'v6-all': args => {
+    process.env.TEST_V6_ALL = '1';
+    return suites.v6(args);
   },
   browser: args => {
     const command = ['--disable-warning=ExperimentalWarning', '--test', ...args, 'test/browser/*.test.mjs'];

@@ -24,10 +24,24 @@ const rest = [
   'test/steps/store-contract.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
+  'test/migrations/shipped.test.ts',
+  'test/migrations/upgrade.test.ts',
+  'test/relay/faults.test.ts',
+  'test/relay/stop.test.ts',
+  'test/testing/rolled-back.test.ts',
   'test/core/schedule-clock-changes.test.ts',
   'test/recurring/declared.test.ts',
   'test/invalid-arguments.test.ts',
+  'test/docs/samples.test.ts',
+  'test/control/overview.test.ts',
+  'test/control/wait.test.ts',
+  'test/adapter/continuations/continuations.test.ts',
   'test/conformance/sqlite-file.test.ts',
+  'test/conformance/random-sequences.test.ts',
+  'test/executor/crash-isolation.test.ts',
+  'test/executor/hung-handlers.test.ts',
+  'test/executor/lease-keeper.test.ts',
+  'test/executor/problems.test.ts',
   'test/executor/signals.test.ts',
   'test/executor/stop-budgets.test.ts',
   'test/unit-of-work/crash.test.ts',
@@ -56,7 +70,7 @@ const onOneDatabase = [
   'test/conformance/mikro-orm.test.ts',
 ];
 
-/** What can differ between the majors of MikroORM. */
+/** What runs on MikroORM at all: `npm test -- --suite v6-all`. */
 const ofMikroOrm = [
   'test/adapter/',
   'test/cli/configuration.test.ts',
@@ -80,6 +94,34 @@ const ofMikroOrm = [
   'test/unit-of-work/',
 ];
 
+/**
+ * Where the majors differ: connections, transactions, the binding of values, entities and migrations. `npm test -- --suite v6` runs
+ * these. A file that reads `mikroOrmMajor` belongs here.
+ */
+const ofMajor = [
+  'test/adapter/*.test.ts',
+  'test/adapter/staging/',
+  'test/adapter/store/{deadlocks,limited-claims,partial-writes,refused-updates,sqlite-file}.test.ts',
+  'test/adapter/store/{statements,step-deletion,stored-rows,texts}.test.ts',
+  'test/adapter/tables/',
+  'test/cli/{configuration,doctor,read-commands}.test.ts',
+  'test/conformance/mikro-orm.test.ts',
+  'test/control/{bulk,reads,text-search}.test.ts',
+  'test/dedupe/{rules,transactions}.test.ts',
+  'test/entities/',
+  'test/executor/{aborted-transactions,hung-handlers,starting,transactional}.test.ts',
+  'test/hostile/payloads.test.ts',
+  'test/limits/{concurrency,stored-keys}.test.ts',
+  'test/migrations/!(live-upgrade).test.ts',
+  'test/outages/{connection-budget,crashed-server,executor,full-disk,one-connection}.test.ts',
+  'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
+  'test/recurring/in-transaction.test.ts',
+  'test/relay/{outbox-store,sending}.test.ts',
+  'test/steps/{control-in-transaction,replay,store-contract,transactions}.test.ts',
+  'test/testing/{drain,rolled-back}.test.ts',
+  'test/unit-of-work/!(crash).test.ts',
+];
+
 const everything = {
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
@@ -97,6 +139,7 @@ const suites = {
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
   },
+  ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf) },
   ofMikroOrm: {
     ...everything,
     testMatch: ofMikroOrm.map(matcherOf),

@@ -1,6 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { runMatrix } from './harness/run-matrix.ts';
 
-test('one cell of each row of the fault matrix, spread over all columns, keeps the invariants', async () => {
-  expect(await runMatrix(['--sample'])).toMatch(/^\d\d+ passed, 0 failed/m);
+/** These cells cost as much as the rest of the sample. `npm test -- --suite matrix --sample` includes them. */
+const costliest = [
+  'consumer of RabbitMQ.*: (one item kills the process|database read-only for many leases|database silent during a stop)',
+  'relay to webhooks.*: broker applies flow control',
+];
+
+test('a sample of the fault matrix, spread over its rows and columns, keeps the invariants', async () => {
+  expect(await runMatrix(['--sample', `^(?!${costliest.join('|')})`])).toMatch(/^\d\d+ passed, 0 failed/m);
 }, 1_800_000);

@@ -1,10 +1,11 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Jobs } from '../../src/jobs.ts';
-import { openTransaction, untilBlocked } from '../adapter/store/contention.ts';
+import { openTransaction } from '../adapter/store/contention.ts';
 import { rescheduled, setColumns, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
+import { until } from '../support/until.ts';
 import { addAwaitedBatches, BatchQueue } from './batch-queue.ts';
 
 forEachDriver(driver => {
@@ -91,6 +92,15 @@ forEachDriver(driver => {
 
   if (driver !== 'postgresql') return;
 
+  async function untilBlockedOr(call: Promise<unknown>): Promise<void> {
+    const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
+    let hasEnded = false;
+    const end = () => (hasEnded = true);
+    call.then(end, end);
+
+    await until(async () => hasEnded || (await on.orm.em.fork().execute(waiting)).length > 0);
+  }
+
   test("two last members that end without seeing each other don't both miss the wake-up", async () => {
     await queue.waitingFor(['a', 'b']);
     const transactions = [await cancelUncommitted('a'), await cancelUncommitted('b')];
@@ -101,17 +111,28 @@ forEachDriver(driver => {
   });
 
   test('a running job that is ending while it becomes a member is not reported as pending', async () => {
-    await queue.submit(['member']);
-    const member = await queue.start('member');
-    const ending = await openTransaction(on);
-    await ending.store.settle([succeeded(member)]);
-    await queue.arm(await queue.ownerOf(['member']));
+    // After its lock timeout, the check rightly reports the member. A round that stalls for so long proves nothing, and is repeated.
+    const lockTimeoutMs = 2000;
+    let [round, isPending] = [0, true];
 
-    const isPending = queue.hasPendingMember();
-    await Promise.race([isPending, untilBlocked(on.orm)]);
-    await ending.commit();
+    await until(async () => {
+      const [id, owner] = [`member-${++round}`, `owner-${round}`];
+      await queue.submit([id]);
+      const member = await queue.start(id);
+      const ending = await openTransaction(on);
+      await ending.store.settle([succeeded(member)]);
+      await queue.arm(await queue.ownerOf([id], owner));
 
-    expect(await isPending).toBe(false);
+      const began = performance.now();
+      const answer = queue.hasPendingMember(owner);
+      await untilBlockedOr(answer);
+      await ending.commit();
+      isPending = await answer;
+
+      return performance.now() - began < lockTimeoutMs;
+    });
+
+    expect(isPending).toBe(false);
   });
 
   test('an owner that stays locked is left to the sweep, and delays no other', async () => {

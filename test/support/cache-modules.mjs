@@ -16,7 +16,9 @@ registerHooks({
     if (!parentURL?.startsWith('file:') || ![...conditions].includes('import')) return nextResolve(specifier, context);
 
     // A path names the same module for every importer, and a package does so for all importers in one folder.
-    const key = specifier.startsWith('.') ? new URL(specifier, parentURL).href : `${path.dirname(parentURL)} ${specifier}`;
+    const key = specifier.startsWith('.')
+      ? new URL(specifier, parentURL).href
+      : `${path.dirname(parentURL)} ${specifier}`;
     if (!resolutions.has(key)) resolutions.set(key, nextResolve(specifier, context));
     const { url, format } = resolutions.get(key);
 

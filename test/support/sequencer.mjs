@@ -4,11 +4,13 @@ const Sequencer = sequencer.default ?? sequencer;
 
 /** Short files that run for minutes. Without timings of an earlier run, Jest sorts by file size and would start them last. */
 const slow = /\/test\/(conformance|matrix|plans)\//;
+/** Slow too, but on real timeouts, so they start after the files that saturate the CPU. */
+const waiting = /\/test\/processes\/(leases|once|poison|relays)\./;
+
+const rankOf = ({ path }) => (slow.test(path) ? 0 : waiting.test(path) ? 1 : 2);
 
 export default class extends Sequencer {
   sort(tests) {
-    const sorted = super.sort(tests);
-
-    return [...sorted.filter(({ path }) => slow.test(path)), ...sorted.filter(({ path }) => !slow.test(path))];
+    return super.sort(tests).toSorted((a, b) => rankOf(a) - rankOf(b));
   }
 }
