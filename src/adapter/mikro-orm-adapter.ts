@@ -43,6 +43,7 @@ import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts
 import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits/submitter.ts';
 import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
+import { guardTransactions } from './transactions/guard-transactions.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
@@ -85,6 +86,9 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     const dialect = sqlDialectOf(em);
     assertSameOrmCopy(em);
     warnIfOrmOutdated(em, dialect, logger);
+    if (dialect.mayEndTransaction !== undefined) {
+      guardTransactions(em, dialect.mayEndTransaction);
+    }
     const session = new OwnSession(
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
       random,

@@ -20,7 +20,14 @@ export type Script = (run: Run) => Promise<Row[]>;
 export type Command = Statement | Script;
 
 /** Executes one command. */
-export type Run = (command: Command) => Promise<Row[]>;
+export interface Run {
+  (command: Command): Promise<Row[]>;
+  /**
+   * Set in a transaction whose plain reads see an old snapshot, although its writes see the latest rows. A `select` that
+   * ends with this clause sees them too. It locks its rows until the commit, and the gaps of missing keys.
+   */
+  readonly currentRead?: Raw | undefined;
+}
 
 /** A `Run` for an open transaction, whose single statements `send` executes. */
 export function runnerOf(send: (statement: Statement) => Promise<Row[]>): Run {

@@ -1,9 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
-import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { writeMessages } from '../store/outbox/write-messages.ts';
-import { serialize } from '../transactions/serialize.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { queueCall } from './queue-call.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { CallerDeps } from './caller-transaction.ts';
 
@@ -12,11 +10,12 @@ import type { CallerDeps } from './caller-transaction.ts';
  * (`jobs.relay()`), which publish it, are notified after the outermost commit.
  */
 export async function addMessage(
-  { em: own, parts, commits }: CallerDeps,
+  callers: CallerDeps,
   given: EntityManager,
   message: Message,
   options?: OutboxOptions,
 ): Promise<void> {
+  const { em: own, parts, commits } = callers;
   const frozen = freezeMessage(message, options);
   const em = stagingTransaction(given, own, {
     operation: 'outbox.add()',
@@ -24,10 +23,7 @@ export async function addMessage(
     otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
 
-  // Queue the work synchronously, so that commit() waits for an add() that wasn't awaited.
-  const transaction = em.getTransactionContext<DriverTransaction>()!;
-  return serialize(transaction, async () => {
-    await freeLostConnections(own, transaction);
+  return queueCall(callers, em, async () => {
     const createdAt = parts.creationClock.next();
     const session = parts.session.inTransaction(em);
     await writeMessages({ ...session, dialect: parts.dialect }, [{ ...frozen, createdAt }], parts.creationClock.now());

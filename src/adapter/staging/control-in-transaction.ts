@@ -6,10 +6,8 @@ import type { ControlStores, WithStores } from '../../control/with-stores.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { callInTransaction } from './call-in-transaction.ts';
 import { storeInTransaction, transactionParts, type CallerDeps } from './caller-transaction.ts';
-import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
-import { serialize } from '../transactions/serialize.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { queueCall } from './queue-call.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
 type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events'>>;
@@ -33,11 +31,7 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
       emit: (event: Parameters<EventStream['emit']>[0]) => commits.afterCommit(em, () => events.emit(event)),
     };
 
-    const transaction = em.getTransactionContext<DriverTransaction>()!;
-    return serialize(transaction, async () => {
-      await freeLostConnections(own, transaction);
-      return work({ jobs, recurring, events: eventsAfterCommit });
-    });
+    return queueCall(callers, em, () => work({ jobs, recurring, events: eventsAfterCommit }));
   };
   const withStores: WithTransactionStores = (operation, work) => {
     return callInTransaction(callers, given, () => inTransaction(operation, work));

@@ -3,11 +3,9 @@ import { emitStaged } from '../../core/events/emit-job-events.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { CallerDeps } from './caller-transaction.ts';
-import { freeLostConnections } from '../connection/free-lost-connections.ts';
-import { serialize } from '../transactions/serialize.ts';
+import { queueCall } from './queue-call.ts';
 import { insertOrGet } from '../store/submits/insert-or-get.ts';
 import { postCommitWorkOf } from '../store/post-commit-work.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 
 /**
@@ -15,18 +13,16 @@ import { stagingTransaction } from '../transactions/staging-transaction.ts';
  * Executors are notified after the outermost commit.
  */
 export async function stage(
-  { em: own, parts, commits, events }: CallerDeps,
+  callers: CallerDeps,
   given: EntityManager,
   submissions: readonly Submission[],
 ): Promise<StageResult[]> {
+  const { em: own, parts, commits, events } = callers;
   const { dialect, creationClock, session } = parts;
   const em = stagingTransaction(given, own);
   const { tables, write } = session.inTransaction(em);
 
-  // Queue the work synchronously, so that commit() waits for a stage() that wasn't awaited.
-  const transaction = em.getTransactionContext<DriverTransaction>()!;
-  return serialize(transaction, async () => {
-    await freeLostConnections(own, transaction);
+  return queueCall(callers, em, async () => {
     const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {

@@ -78,13 +78,14 @@ export class AmbientTransactionError extends JobsError {
 /**
  * The transaction has already ended, so the write would have been auto-committed. Either another failure rolled it
  * back, for example in the same `Promise.all()`, or SQLite aborted it (as it may on a full disk) and your code caught
- * the error and continued. With MikroORM 6, only the commit fails in the second case.
+ * the error and continued. With MikroORM 6, only the commit fails in the second case. On MySQL and MariaDB, every
+ * statement and the commit throw it after a caught deadlock, or after a call of this library failed in the database.
  */
 export class TransactionEndedError extends JobsError {
   readonly code = 'TRANSACTION_ENDED';
 
-  constructor(why: string) {
-    super(`This transaction has ended. ${why}`);
+  constructor(why: string, options?: ErrorOptions) {
+    super(`This transaction has ended. ${why}`, options);
   }
 }
 

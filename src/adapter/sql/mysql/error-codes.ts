@@ -28,3 +28,11 @@ export function equivalentSqlState(error: unknown): string | undefined {
   // Of the other errors, only bad data and violated constraints are certain to have written nothing.
   return equivalents[errno] ?? (/^2[23]/.test(sqlState) ? sqlState : 'XX000');
 }
+
+/**
+ * Whether InnoDB may have rolled back the whole transaction: after a write conflict, a lock wait timeout (with
+ * `innodb_rollback_on_timeout`), a full lock table or a deadlock.
+ */
+export function mayEndTransaction(error: unknown): boolean {
+  return [1020, 1205, 1206, 1213].includes((error as { readonly errno: number } | null)?.errno ?? 0);
+}

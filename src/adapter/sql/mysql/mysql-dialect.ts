@@ -15,6 +15,7 @@ import { mysqlSteps } from './mysql-steps.ts';
 import { mysqlSyntax } from './mysql-syntax.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
+import { mayEndTransaction } from './error-codes.ts';
 import { readJobs, writeJobs } from './patch-jobs.ts';
 import { mysqlSearch } from './search/mysql-search.ts';
 import { settleSuccesses } from './settle-successes.ts';
@@ -31,6 +32,7 @@ export const mysqlDialect: SqlDialect = {
   preparedStatements: 'none',
   timeouts: { statement: null, idle: null },
   rowLock: new Raw('for update'),
+  mayEndTransaction,
   byteLength: text => sql`octet_length(${text})`,
 
   // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.

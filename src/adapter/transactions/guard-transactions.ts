@@ -1,0 +1,155 @@
+import { DriverException, IsolationLevel, type EntityManager } from '@mikro-orm/core';
+import { isUniqueViolation } from '../sql/database-errors.ts';
+import { rootOf, type DriverTransaction } from './open-transaction.ts';
+import { TransactionGuard, type Send } from './transaction-guard.ts';
+
+type MayEndTransaction = (error: unknown) => boolean;
+
+interface OrmConnection {
+  begin(options?: { readonly ctx?: Transaction; readonly isolationLevel?: string }): Promise<Transaction>;
+}
+
+interface Transaction extends DriverTransaction {
+  /** MikroORM 7 */
+  getExecutor?(): { provideConnection<T>(use: (connection: KyselyConnection) => Promise<T>): Promise<T> };
+  /** MikroORM 6 */
+  readonly client?: { acquireConnection(): Promise<CallbackConnection> };
+}
+
+interface KyselyConnection {
+  executeQuery(query: { readonly sql: string; readonly parameters: unknown[] }, options?: unknown): Promise<unknown>;
+}
+
+/** A connection of `mysql2` or `mariadb`, as knex calls it. A stream has no callback. */
+interface CallbackConnection {
+  query(query: string | { readonly sql: string }, values?: unknown, callback?: Callback): unknown;
+}
+
+type Callback = (error: unknown, ...results: unknown[]) => void;
+
+/** A pooled connection, and the transaction that it has or had last. */
+interface Tap {
+  readonly send: Send;
+  latest?: { readonly transaction: DriverTransaction; readonly guard: TransactionGuard };
+}
+
+/** By transaction or savepoint. */
+const guards = new WeakMap<DriverTransaction, TransactionGuard>();
+const taps = new WeakMap<object, Tap>();
+const guardedOrms = new WeakSet<OrmConnection>();
+
+/**
+ * Gives each transaction of the ORM a `TransactionGuard` when it begins, because the application may swallow a deadlock
+ * before its first call of the library. It intercepts the pooled connection, so it sees Kysely's and knex's queries too.
+ */
+export function guardTransactions(em: EntityManager, mayEndTransaction: MayEndTransaction): void {
+  const connection = em.getConnection('write') as unknown as OrmConnection;
+  if (guardedOrms.has(connection)) {
+    return;
+  }
+
+  guardedOrms.add(connection);
+  const begin = connection.begin.bind(connection);
+  connection.begin = async options => {
+    const outer = options?.ctx && guardOf(options.ctx);
+    // knex sends `savepoint` in the background, and would report the refusal as an unhandled rejection.
+    outer?.assertNotAborted();
+    const transaction = await begin(options);
+    if (!options?.ctx) {
+      await addGuard(transaction, mayEndTransaction, options?.isolationLevel !== IsolationLevel.READ_COMMITTED);
+    } else if (outer) {
+      guards.set(transaction, outer);
+    }
+
+    return transaction;
+  };
+}
+
+export function guardOf(transaction: DriverTransaction): TransactionGuard | undefined {
+  return guards.get(transaction) ?? guards.get(rootOf(transaction));
+}
+
+/**
+ * Runs a call such as `jobs.stage()`, and aborts the transaction if the call fails with one of its statements.
+ * Otherwise a caller who catches a lock timeout could commit half of the call, or a business row without its job.
+ */
+export async function guardCall<T>(
+  transaction: DriverTransaction,
+  mayEndTransaction: MayEndTransaction,
+  call: () => Promise<T>,
+): Promise<T> {
+  if (guardOf(transaction) === undefined) {
+    await (await addGuard(rootOf(transaction), mayEndTransaction, true)).verify();
+  }
+
+  const guard = guardOf(transaction)!;
+  const errorBefore = guard.lastError;
+  try {
+    return await call();
+  } catch (error) {
+    // The call may report another error than the statement's, for example if it can't undo its inserts.
+    if (error instanceof DriverException || (guard.lastError !== errorBefore && !isUniqueViolation(guard.lastError))) {
+      guard.abort(error);
+    }
+    throw error;
+  }
+}
+
+async function addGuard(
+  transaction: Transaction,
+  mayEndTransaction: MayEndTransaction,
+  hasSnapshot: boolean,
+): Promise<TransactionGuard> {
+  const tap = await (transaction.getExecutor
+    ? transaction.getExecutor().provideConnection(async connection => tapOf(connection, tapKysely))
+    : transaction.client!.acquireConnection().then(connection => tapOf(connection, tapCallbacks)));
+  const guard = new TransactionGuard(tap.send, mayEndTransaction, hasSnapshot);
+  tap.latest = { transaction, guard };
+  guards.set(transaction, guard);
+
+  return guard;
+}
+
+function tapOf<C extends object>(connection: C, create: (connection: C) => Tap): Tap {
+  return taps.get(connection) ?? taps.set(connection, create(connection)).get(connection)!;
+}
+
+function tapKysely(connection: KyselyConnection): Tap {
+  const executeQuery = connection.executeQuery.bind(connection);
+  const tap: Tap = { send: sql => executeQuery({ sql, parameters: [] }) };
+
+  connection.executeQuery = (query, options) => {
+    return activeGuard(tap)?.run(query.sql, () => executeQuery(query, options)) ?? executeQuery(query, options);
+  };
+  return tap;
+}
+
+function tapCallbacks(connection: CallbackConnection): Tap {
+  const original = connection.query.bind(connection);
+  const execute = (query: Parameters<typeof original>[0], values?: unknown) =>
+    new Promise<unknown[]>((resolve, reject) => {
+      original(query, values, (error, ...results) => (error ? reject(error as Error) : resolve(results)));
+    });
+  const tap: Tap = { send: sql => execute(sql, []) };
+
+  connection.query = (...args) => {
+    const [query, values, callback] = args;
+    const guard = activeGuard(tap);
+    if (guard === undefined || callback === undefined) {
+      return original(...args);
+    }
+
+    return void guard
+      .run(typeof query === 'string' ? query : query.sql, () => execute(query, values))
+      .then(results => callback(null, ...results), callback);
+  };
+  return tap;
+}
+
+function activeGuard({ latest }: Tap): TransactionGuard | undefined {
+  const { transaction } = latest ?? {};
+
+  return transaction?.isCommitted || transaction?.isRolledBack || transaction?.isCompleted?.()
+    ? undefined
+    : latest?.guard;
+}
