@@ -26,10 +26,10 @@ const indexColumns: Readonly<Record<string, string | null>> = {
   durable_job_key_set: null,
 
   durable_job_recurring: 'recurring_id, scope_hash, created_at desc',
-  durable_job_recurring_active: 'recurring_id, scope_hash, finished_at',
+  durable_job_recurring_active: null,
   durable_recurring_job_due: 'paused, next_fire_at',
   durable_job_unique: 'unique_hash',
-  durable_job_dedupe: 'finished_at, unique_hash, dedupe_hash',
+  durable_job_dedupe: 'finished_at, unique_hash, dedupe_hash, recurring_id, scope_hash',
 
   durable_job_finished: 'state, finished_at',
   durable_job_listing: 'created_at',

@@ -15,6 +15,8 @@ export interface Syntax {
   limit(count: number): Statement;
   /** Follows a table and its alias, for a database that must be told which index to use. */
   useIndex(name: string): Raw;
+  /** An `and` condition that the others imply. It only completes the prefix of the index that `useIndex` names. */
+  indexPrefix(condition: string): Raw;
   /** An equality with a column of an enclosing query, in the form that makes the database seek in the column's index. */
   seek(column: string, value: Raw | Statement): Statement;
   /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
@@ -136,6 +138,7 @@ export const standardSyntax: Syntax = {
   concat: (...texts) => joined(texts, ' || '),
   limit: opaqueLimit,
   useIndex: () => new Raw(''),
+  indexPrefix: () => new Raw(''),
   // With `=`, PostgreSQL would drop the column from the order, and could use any index.
   seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
   inIndexOrder: columns => new Raw(`order by ${columns}`),

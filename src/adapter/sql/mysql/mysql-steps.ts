@@ -5,7 +5,7 @@ import { pendingMember } from '../steps/batch-members.ts';
 import { hasStepKey, stepKeyColumns } from '../steps/step-row.ts';
 import type { StepStatements } from '../steps/step-statements.ts';
 import type { CheckpointWrite } from '../steps/write-checkpoint.ts';
-import { joined, names } from '../syntax.ts';
+import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
 
@@ -16,7 +16,7 @@ export const mysqlSteps: StepStatements = {
   probe: (t, batches) => async run => {
     const rows = await run(batches);
     const probes = rows.flatMap((row, index) => (row.scope === null ? [] : probeOf(t, row, index)));
-    const found = probes.length === 0 ? [] : await run(joined(probes, ' union all '));
+    const found = probes.length === 0 ? [] : await run(unionAll(probes));
     const pending = new Map(found.map(row => [Number(row.batch), row.parent_id]));
 
     return rows.map((row, index) => ({ ...row, pending: pending.get(index) ?? null }));

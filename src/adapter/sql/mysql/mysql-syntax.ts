@@ -16,6 +16,7 @@ export const mysqlSyntax: Syntax = {
   concat: (...texts) => sql`concat(${joined(texts, ', ')})`,
   limit: count => sql`${count}`,
   useIndex,
+  indexPrefix: condition => new Raw(`and ${condition}`),
   seek: (column, value) => sql`${new Raw(column)} = ${value}`,
   // A correlated query would sort all its rows, although the index is in order.
   inIndexOrder: () => new Raw(''),

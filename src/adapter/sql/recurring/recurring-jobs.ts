@@ -110,7 +110,7 @@ export function listRecurring(t: Tables, hash: string): Statement {
 export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): Statement {
   return sql`
     select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
-    where (scope_hash, id) > (${hash}, ${id})
+    where ${t.syntax.compare(key, '>', [hash, id])}
     order by scope_hash, id
     limit ${limit}
   `;
@@ -146,8 +146,9 @@ export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutB
   const where = sql`
     cron = ${cron} and time_zone = ${timeZone} and next_fire_at > ${after} and not paused and created_at <= ${now}
   `;
+  const chosen = sql`select scope_hash, id from ${t.recurring} where ${where}`;
 
-  return t.syntax.update({ table: t.recurring, key, set: sql`next_fire_at = ${next}`, where });
+  return t.syntax.update({ table: t.recurring, key, set: sql`next_fire_at = ${next}`, chosen, where });
 }
 
 export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros): Command {
@@ -206,10 +207,12 @@ export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   `;
 }
 
+/** Uses `durable_job_recurring_active`. Without partial indexes, sharing one saves every job three index writes. */
 function activeJobs(t: Tables, hash: Statement, id: Statement): Statement {
   return sql`
-    from ${t.job} j ${t.syntax.useIndex('durable_job_recurring_active')}
+    from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
     where j.scope_hash = ${hash} and j.recurring_id = ${id} and j.finished_at is null
+      ${t.syntax.indexPrefix('j.unique_hash is null and j.dedupe_hash is null')}
   `;
 }
 

@@ -27,7 +27,7 @@ export function countMembers(t: Tables, batch: BatchKey): Statement {
     from (
       select ${stateOfParent(t, 'cancelled')} as state
       from ${t.dependency} d ${t.syntax.useIndex('primary')}
-      where ${isInBatch(batch)}
+      where ${isInBatch(t, batch)}
       order by d.job_id
     ) members
     group by state
@@ -44,7 +44,7 @@ export function pendingMember(t: Tables, batch: BatchKey, from?: Statement): Sta
   return sql`
     select d.parent_id
     from ${t.dependency} d ${t.syntax.useIndex('primary')}
-    where ${isInBatch(batch, from)} and ${stateOfParent(t, 'cancelled')} not in (${list(endedMemberStates)})
+    where ${isInBatch(t, batch, from)} and ${stateOfParent(t, 'cancelled')} not in (${list(endedMemberStates)})
     order by d.job_id desc, d.parent_id desc
     limit 1
   `;
@@ -61,7 +61,7 @@ export function batchesAmong(children: Statement): Statement {
  * A range of the primary key, to be read in its order. With an equality, the table's other index would provide the
  * order too, and without statistics PostgreSQL may read the whole scope through it.
  */
-function isInBatch({ scopeHash, id }: BatchKey, from?: Statement): Statement {
-  const isBelowEnd = from === undefined ? sql`d.job_id <= ${id}` : sql`(d.job_id, d.parent_id) <= (${id}, ${from})`;
+function isInBatch(t: Tables, { scopeHash, id }: BatchKey, from?: Statement): Statement {
+  const isBelowEnd = from === undefined ? sql`d.job_id <= ${id}` : t.syntax.compare(['d.job_id', 'd.parent_id'], '<=', [id, from]);
   return sql`d.scope_hash = ${scopeHash} and d.job_id >= ${id} and ${isBelowEnd}`;
 }

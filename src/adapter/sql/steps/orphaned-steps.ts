@@ -15,14 +15,16 @@ export interface StepOwner extends Row {
  * this page and whether it `is_deleted`.
  */
 export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): Statement {
+  const isAfter = t.syntax.compare(['scope_hash', 'job_id', 'job_created_at'], '>', [after.scope_hash, after.id, after.created_at]);
+
   return sql`
     select p.scope_hash, p.job_id as id, p.job_created_at as created_at, count(*) as steps,
            (
              (select j.created_at from ${t.job} j where j.scope_hash = p.scope_hash and j.id = p.job_id) = p.job_created_at
            ) is not true as is_deleted
     from (
-      select scope_hash, job_id, job_created_at from ${t.step}
-      where (scope_hash, job_id, job_created_at) > (${after.scope_hash}, ${after.id}, ${after.created_at})
+      select scope_hash, job_id, job_created_at from ${t.step} ${t.syntax.useIndex('primary')}
+      where ${isAfter}
       order by scope_hash, job_id, job_created_at
       limit ${t.syntax.limit(limit)}
     ) p

@@ -1,22 +1,21 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { RowKey } from '../job-row.ts';
-import { list, sql, type Command, type Statement } from '../statement.ts';
+import { list, Raw, sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { isStepOf, stepKeyColumns } from './step-row.ts';
 
-export function readStepNames(t: Tables, job: RowKey): Statement {
-  return sql`select s.name from ${t.step} s where ${isStepOf(t, job)}`;
+/** @param currentRead see `Run.currentRead` */
+export function readStepKeys(t: Tables, job: RowKey, currentRead = new Raw('')): Statement {
+  return sql`select s.job_created_at, s.name from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
 }
 
 /** Deletes the named steps, except batches. */
-export function forgetSteps(t: Tables, job: RowKey, names: readonly string[]): Command {
+export function forgetSteps(t: Tables, job: RowKey, createdAt: Micros, names: readonly string[]): Command {
   return t.syntax.delete({
     table: t.step,
     key: stepKeyColumns,
-    chosen: sql`
-      select s.scope_hash, s.job_id, s.job_created_at, s.name from ${t.step} s
-      where ${isStepOf(t, job)} and s.name in (${list(names)}) and s.kind <> 'batch'
-    `,
+    chosen: t.syntax.rows(names.map(name => [...job, createdAt, name])),
+    where: sql`kind <> 'batch'`,
   });
 }
 

@@ -5,26 +5,40 @@ import { sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './step-row.ts';
 
-/** Reads a job, its `StepUsage`, and its step with this name. `step_value` only tells whether there is a value. */
-export function readRecipient(t: Tables, { byteLength }: SqlDialect, job: RowKey, name: string): Statement {
+/** Reads what `readRecipientJob`, `readStepUsage` and `readSignalStep` read, in one statement. */
+export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name: string): Statement {
   const [scopeHash, id] = job;
+
+  return sql`
+    select j.name, j.state, j.created_at, step.*, used.*
+    from ${t.job} j
+    cross join (${readStepUsage(t, dialect, isStepOf(t, job))}) used
+    left join (${readSignalStep(t, isStepOf(t, job), name)}) step on 1 = 1
+    where j.scope_hash = ${scopeHash} and j.id = ${id}
+  `;
+}
+
+export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey): Statement {
+  return sql`select name, state, created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+}
+
+/** Reads a job's `StepUsage`. */
+export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: Statement): Statement {
   const bytes = byteLength(sql`s.value`);
 
   return sql`
-    select j.name, j.state, j.created_at, step.kind as step_kind, step.state as step_state, step.value as step_value,
-           used.unread, used.unread_bytes, used.bytes
-    from ${t.job} j
-    cross join (
-      select count(case when s.state = 'sent' then 1 end) as unread,
-             coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
-             coalesce(sum(${bytes}), 0) as bytes
-      from ${t.step} s where ${isStepOf(t, job)}
-    ) used
-    left join (
-      select s.kind, s.state, case when s.value is not null then '' end as value
-      from ${t.step} s where ${isStepOf(t, job)} and s.name = ${name}
-    ) step on 1 = 1
-    where j.scope_hash = ${scopeHash} and j.id = ${id}
+    select count(case when s.state = 'sent' then 1 end) as unread,
+           coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
+           coalesce(sum(${bytes}), 0) as bytes
+    from ${t.step} s where ${isOfJob}
+  `;
+}
+
+/** Reads a job's step with this name. `step_value` only tells whether there is a value. */
+export function readSignalStep(t: Tables, isOfJob: Statement, name: string): Statement {
+  return sql`
+    select s.kind as step_kind, s.state as step_state, case when s.value is not null then '' end as step_value
+    from ${t.step} s where ${isOfJob} and s.name = ${name}
   `;
 }
 

@@ -21,11 +21,10 @@ export function hasStepKey({ scopeHash, jobId, jobCreatedAt, name }: StepKey): S
 }
 
 /** The condition that the step `s` belongs to this job, and not to a deleted one with the same key. */
-export function isStepOf(t: Tables, [scopeHash, id]: RowKey): Statement {
-  return sql`
-    s.scope_hash = ${scopeHash} and s.job_id = ${id}
-    and s.job_created_at = (select created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id})
-  `;
+export function isStepOf(t: Tables, [scopeHash, id]: RowKey, createdAt?: Micros): Statement {
+  const stored = sql`(select created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id})`;
+
+  return sql`s.scope_hash = ${scopeHash} and s.job_id = ${id} and s.job_created_at = ${createdAt ?? stored}`;
 }
 
 export function toStoredStep(row: Row): StoredStep {

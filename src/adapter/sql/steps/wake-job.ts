@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { sql, type Command, type Statement } from '../statement.ts';
+import { Raw, sql, type Command } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { hasStepKey, type StepKey } from './step-row.ts';
 
@@ -7,9 +7,9 @@ import { hasStepKey, type StepKey } from './step-row.ts';
  * Makes a job due if this step of it is open, and returns it. A running job keeps the time when it suspends. A finished
  * job is updated too, for the lock: a retry must not find the step open while the caller's transaction changes it.
  *
- * @param stepLock ends the query for the step
+ * @param currentRead see `Run.currentRead`
  */
-export function wakeJob(t: Tables, step: StepKey, now: Micros, stepLock: Statement): Command {
+export function wakeJob(t: Tables, step: StepKey, now: Micros, currentRead = new Raw('')): Command {
   return t.syntax.update({
     table: t.job,
     key: ['scope_hash', 'id'],
@@ -19,7 +19,7 @@ export function wakeJob(t: Tables, step: StepKey, now: Micros, stepLock: Stateme
     `,
     where: sql`
       scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
-      and (select s.state from ${t.step} s where ${hasStepKey(step)} ${stepLock}) = 'open'
+      and (select s.state from ${t.step} s where ${hasStepKey(step)} ${currentRead}) = 'open'
     `,
     returning: sql`state, queue, name, version`,
   });

@@ -3,7 +3,7 @@ import type { Redo } from '../../../core/contracts/step-store.ts';
 import { isRedone } from '../../../core/job/steps/step.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import type { Run } from '../../sql/session.ts';
-import { forgetSteps, readStepNames, reopenBatches } from '../../sql/steps/redo-steps.ts';
+import { forgetSteps, readStepKeys, reopenBatches } from '../../sql/steps/redo-steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 /** Implements `Redo`. Call it in the transaction that has requeued the job. */
@@ -18,12 +18,11 @@ export async function redoSteps(
   }
 
   const job = hashedKey(key);
-  const names = (await run(readStepNames(tables, job)))
-    .map(row => row.name as string)
-    .filter(name => isRedone(name, redo));
+  const steps = await run(readStepKeys(tables, job, run.currentRead));
+  const names = steps.map(row => row.name as string).filter(name => isRedone(name, redo));
 
   if (names.length > 0) {
-    await run(forgetSteps(tables, job, names));
+    await run(forgetSteps(tables, job, Number(steps[0]!.job_created_at), names));
     await run(reopenBatches(tables, job, names, creationClock.next()));
   }
 }

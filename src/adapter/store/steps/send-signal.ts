@@ -2,26 +2,18 @@ import type { JobKey } from '../../../core/basics/job-key.ts';
 import { UpdateRefusedError } from '../../../core/contracts/control-errors.ts';
 import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { Signal } from '../../../core/contracts/step-store.ts';
-import type { JobState } from '../../../core/job/states.ts';
-import type { SignalAnswer, StepKind, StepState } from '../../../core/job/steps/step.ts';
+import type { SignalAnswer } from '../../../core/job/steps/step.ts';
 import { lanesToPollFor } from '../../../core/stores/due-lanes.ts';
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import { exceededLimit, signalRefusal, type SignalLimit, type StepUsage } from '../../../core/job/steps/step-rules.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import type { Row, Run } from '../../sql/session.ts';
 import { sql } from '../../sql/statement.ts';
-import { deliverSignal, insertSignal, readRecipient } from '../../sql/steps/signal-rows.ts';
+import { deliverSignal, insertSignal } from '../../sql/steps/signal-rows.ts';
 import { wakeJob } from '../../sql/steps/wake-job.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
-
-interface Recipient extends Row {
-  readonly name: string;
-  readonly state: JobState;
-  readonly step_kind: StepKind | null;
-  readonly step_state: StepState;
-  readonly step_value: string | null;
-}
+import { RecipientReader, type Recipient, type RecipientPart } from './recipient-reader.ts';
 
 type WokenJob = Row & Pick<DueLane, 'queue' | 'name' | 'version'>;
 
@@ -30,8 +22,21 @@ interface Outcome {
   readonly woken?: readonly WokenJob[];
 }
 
-/** A step goes from missing to open to closed, so only a resurrection can make a signal lose more than two races. */
+/**
+ * A step goes from missing to open to closed, so only a resurrection can make a signal lose more than two races. With
+ * an old snapshot, each of the three parts may take one more try.
+ */
 const maxTries = 5;
+
+/** What each refusal is based on. */
+const basisOf: Readonly<Record<Exclude<Outcome['answer'], 'sent'>, RecipientPart>> = {
+  not_found: 'job',
+  finished: 'job',
+  already_sent: 'step',
+  timed_out: 'step',
+  too_many: 'usage',
+  too_large: 'usage',
+};
 
 /** Implements `StepStore.signal`. */
 export async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise<Outcome['answer']> {
@@ -42,8 +47,9 @@ export async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): 
       await run(sql`delete from ${session.tables.step} where 1 = 0`);
     }
 
+    const reader = new RecipientReader(run, session.tables, dialect);
     for (let tries = 0; tries < maxTries; tries++) {
-      const outcome = await trySignal(deps, run, key, signal);
+      const outcome = await trySignal(deps, run, reader, key, signal);
       if (outcome !== null) {
         return outcome;
       }
@@ -65,12 +71,12 @@ export async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): 
  * and the two transactions could deadlock over a row of the application. Like a checkpoint, it locks the job before the
  * step.
  *
- * @returns null if the step has changed since it was read
+ * @returns null if the step has changed since it was read, or may have
  */
-async function trySignal(deps: StoreDeps, run: Run, key: JobKey, signal: Signal): Promise<Outcome | null> {
+async function trySignal(deps: StoreDeps, run: Run, reader: RecipientReader, key: JobKey, signal: Signal): Promise<Outcome | null> {
   const { tables } = deps.session;
   const [scopeHash, jobId] = hashedKey(key);
-  const [job] = (await run(readRecipient(tables, deps.dialect, [scopeHash, jobId], signal.name))) as Recipient[];
+  const job = await reader.read([scopeHash, jobId], signal.name);
   const step = job?.step_kind
     ? { name: signal.name, kind: job.step_kind, state: job.step_state, value: job.step_value }
     : undefined;
@@ -78,16 +84,23 @@ async function trySignal(deps: StoreDeps, run: Run, key: JobKey, signal: Signal)
   const refusal =
     signalRefusal(job, step, signal.definition) ?? exceededLimit(usageOf(job!), signal.value, step !== undefined);
   if (refusal !== null) {
-    return { answer: refusal };
+    return reader.doubt(basisOf[refusal]) ? null : { answer: refusal };
   }
 
   const stepKey = { scopeHash, jobId, jobCreatedAt: Number(job!.created_at), name: signal.name };
   const now = deps.creationClock.next();
   if (step === undefined) {
-    return (await run(insertSignal(tables, stepKey, signal.value, now))).length > 0 ? { answer: 'sent' } : null;
+    if ((await run(insertSignal(tables, stepKey, signal.value, now))).length > 0) {
+      return { answer: 'sent' };
+    }
+    reader.doubt('step');
+    return null;
+  }
+  if (reader.doubt('job', 'step')) {
+    return null;
   }
 
-  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), sql``))) as WokenJob[];
+  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead))) as WokenJob[];
   const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal.value, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
 }
