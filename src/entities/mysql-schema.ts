@@ -43,9 +43,9 @@ const indexColumns: Readonly<Record<string, string | null>> = {
   durable_idempotency_claim_claims: 'claim_expires_at',
 
   durable_inbox_message_finished: 'state, finished_at',
-  durable_outbox_message_due: 'finished_at, ordering_key, next_send_at',
+  durable_outbox_message_due: 'state, ordering_key, next_send_at',
   durable_outbox_message_key: 'finished_at, ordering_key, created_at',
-  durable_outbox_message_review: null,
+  durable_outbox_message_review: 'state, created_at',
   durable_outbox_message_unsent: 'state, next_send_at',
   durable_outbox_message_finished: 'state, finished_at',
 };

@@ -1,5 +1,6 @@
 import type { OwnSession } from '../adapter/connection/own-session.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
+import type { SendingDialect } from '../adapter/store/outbox/write-messages.ts';
 import type { AcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
@@ -11,7 +12,7 @@ import type { UnitOfWorkOptions } from './options.ts';
 
 /** The dependencies of `jobs.unitOfWork`, provided by `Jobs`. */
 export interface UnitOfWorkDependencies<Em> {
-  readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'newestOfKeys'>;
+  readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions'> & SendingDialect;
   readonly session: OwnSession;
   readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long `execute()`, `consume()` and `prune()` wait for a pooled connection (the `connectionTimeout` option). */

@@ -1,6 +1,10 @@
-import type { SqlDialect } from '../adapter/sql/dialect.ts';
 import type { Session } from '../adapter/sql/session.ts';
-import { assertSameMessage, writeMessages, type PendingMessage } from '../adapter/store/outbox/write-messages.ts';
+import {
+  assertSameMessage,
+  writeMessages,
+  type PendingMessage,
+  type SendingDialect,
+} from '../adapter/store/outbox/write-messages.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
@@ -8,7 +12,7 @@ import type { UnitOfWorkDependencies } from './dependencies.ts';
 /** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
 export class PendingMessages {
   readonly #clock: CreationClock;
-  readonly #dialect: Pick<SqlDialect, 'newestOfKeys'>;
+  readonly #dialect: SendingDialect;
   readonly #traced: UnitOfWorkDependencies<unknown>['traced'];
   #messages = new Map<string, PendingMessage>();
 

@@ -12,6 +12,7 @@ import { startJob } from './claims/start-jobs.ts';
 import { advanceRecurring } from './advance-recurring.ts';
 import { mysqlMerge } from './mysql-merge.ts';
 import { mysqlSteps } from './mysql-steps.ts';
+import { mysqlMessages } from './mysql-messages.ts';
 import { mysqlSyntax } from './mysql-syntax.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
@@ -88,8 +89,5 @@ export const mysqlDialect: SqlDialect = {
     (await write(run => deleteFinishedJobs(run, tables, prunable))) as JobStateRow[],
   deleteOrphanedSteps: ({ atomically, tables }, jobs) => atomically(run => deleteSteps(run, tables, jobs)),
 
-  recentReceipts: sqliteDialect.recentReceipts,
-  newestOfKeys: sqliteDialect.newestOfKeys,
-  claimMessages: sqliteDialect.claimMessages,
-  settleMessages: sqliteDialect.settleMessages,
+  ...mysqlMessages,
 };

@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { FrozenMessage } from '../../../core/messages/message.ts';
-import { Raw, sql, values, type Statement, type Value } from '../statement.ts';
+import type { Command, Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 export interface NewMessage extends FrozenMessage {
@@ -13,16 +13,16 @@ export interface NewMessage extends FrozenMessage {
  * Inserts messages as `pending` and returns the inserted ids. A duplicate id is skipped, because an error would abort
  * the transaction on PostgreSQL.
  */
-export function insertOutboxMessages({ outbox }: Tables, messages: readonly NewMessage[]): Statement {
+export function insertOutboxMessages({ outbox, syntax }: Tables, messages: readonly NewMessage[]): Command {
   // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
   const columns = messages.some(({ key }) => key !== null) ? [...always, ofKeys] : always;
 
-  return sql`
-    insert into ${outbox} (${new Raw(columns.map(([column]) => column).join(', '))})
-    ${values(messages.map(message => columns.map(([, valueOf]) => valueOf(message))))}
-    on conflict do nothing
-    returning id
-  `;
+  return syntax.insertNew({
+    table: outbox,
+    columns: columns.map(([column]) => column),
+    rows: messages.map(message => columns.map(([, valueOf]) => valueOf(message))),
+    returning: ['id'],
+  });
 }
 
 type Column = readonly [name: string, valueOf: (message: NewMessage) => Value];

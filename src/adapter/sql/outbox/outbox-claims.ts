@@ -34,6 +34,25 @@ export interface MessageOutcomeRow {
   readonly unsent: number;
 }
 
+export const outcomeColumns = [
+  'id',
+  'new_state',
+  'new_next_send_at',
+  'new_stop_code',
+  'new_error',
+  'new_receipt',
+  'new_finished_at',
+  'failures',
+  'unsent',
+] as const satisfies ReadonlyArray<keyof MessageOutcomeRow>;
+
+/** The `set` list that records the `MessageOutcomeRow` `o` in its message. */
+export const outcomeAssignments = new Raw(`
+  state = o.new_state, lock_token = null, lease_until = null, next_send_at = coalesce(o.new_next_send_at, next_send_at),
+  stop_code = o.new_stop_code, last_error = coalesce(o.new_error, last_error), receipt = o.new_receipt,
+  finished_at = o.new_finished_at, failure_count = failure_count + o.failures, send_count = send_count - o.unsent
+`);
+
 /** The `last_error` of a message that is claimed again after the lease of the relay that was sending it expired. */
 export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
 

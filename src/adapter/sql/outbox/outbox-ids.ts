@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { sql, type Statement } from '../statement.ts';
+import { list, sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The ids of the due outbox messages that have no ordering key, earliest `next_send_at` first. */
@@ -25,12 +25,8 @@ export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: nu
  * Deletes messages that `finishedMessageIds` selected. `finished_at` is checked again, because replaying a dead letter
  * may have made a message pending since then.
  */
-export function deleteMessagesById({ outbox }: Tables, ids: readonly string[], before: Micros): Statement {
-  const list: Statement = { sql: ids.map(() => '?').join(', '), params: [...ids] };
+export function deleteMessagesById({ outbox, syntax }: Tables, ids: readonly string[], before: Micros): Command {
+  const chosen = sql`select id from ${outbox} where id in (${list(ids)})`;
 
-  // MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
-  return sql`
-    with chosen as (select id from ${outbox} where id in (${list}))
-    delete from ${outbox} where id in (select id from chosen) and finished_at < ${before} returning id
-  `;
+  return syntax.delete({ table: outbox, key: ['id'], chosen, where: sql`finished_at < ${before}` });
 }

@@ -2,7 +2,7 @@ import { microsOf, type Micros } from '../../../core/basics/time.ts';
 import type { OutboxFilter } from '../../../core/contracts/messages/outbox-queries.ts';
 import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { outboxStates, type OutboxState } from '../../../core/messages/outbox-states.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
 
@@ -25,7 +25,9 @@ export function listMessages(
   after: MessagePosition | null,
   limit: number,
 ): Statement {
-  const position = after === null ? sql`` : sql`and (created_at, id) < (${after.at}, ${after.id})`;
+  // Not every database derives an index range from a row comparison.
+  const position =
+    after === null ? sql`` : sql`and created_at <= ${after.at} and (created_at, id) < (${after.at}, ${after.id})`;
 
   return sql`
     select ${listed} from ${outbox}
@@ -118,35 +120,21 @@ interface OperatorChange {
  * Makes stopped messages due now. They keep their id, their document and `created_at`, by which the messages of one
  * ordering key are sent in order.
  */
-export function resendMessages(
-  { outbox }: Tables,
-  filter: OutboxFilter,
-  { actor, limit, now }: OperatorChange,
-): Statement {
-  return sql`
-    update ${outbox}
-    set state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}
-    where ${isChosen(outbox, isStopped, filter, limit)}
-    returning id
-  `;
+export function resendMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
+  const set = sql`state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}`;
+
+  return updateMatching(t, set, isStopped, filter, limit);
 }
 
 /** Discards messages permanently, which unblocks later messages with the same ordering key. */
-export function discardMessages(
-  { outbox }: Tables,
-  filter: OutboxFilter,
-  { actor, limit, now }: OperatorChange,
-): Statement {
-  return sql`
-    update ${outbox}
-    set state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}
-    where ${isChosen(outbox, isWaiting, filter, limit)}
-    returning id
-  `;
+export function discardMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
+  const set = sql`state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}`;
+
+  return updateMatching(t, set, isWaiting, filter, limit);
 }
 
-/** Starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`. */
-export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit: number): Statement {
+/** Each message is checked again, because replaying a dead letter may have made it pending since it was chosen. */
+export function deleteFinishedMessages({ outbox, syntax }: Tables, before: Micros, limit: number): Command {
   const finished = (state: string) => sql`
     select id from (
       select id from ${outbox}
@@ -156,22 +144,24 @@ export function deleteFinishedMessages({ outbox }: Tables, before: Micros, limit
     ) ${new Raw(state)}
   `;
 
-  return sql`
-    with old as (${finished('sent')} union all ${finished('review')})
-    delete from ${outbox} where id in (select id from old limit ${limit}) returning id
-  `;
+  return syntax.delete({
+    table: outbox,
+    key: ['id'],
+    chosen: sql`${finished('sent')} union all ${finished('review')} limit ${limit}`,
+    where: sql`(finished_at < ${before}) is true`,
+  });
 }
 
 /**
- * The `where` condition that picks up to `limit` matching messages for an update. After waiting for a row lock,
- * PostgreSQL evaluates only the outer conditions again, so they repeat the filter. `is true` keeps the plan on the
- * primary key.
+ * Updates up to `limit` matching messages. After waiting for a row lock, the database evaluates only the outer
+ * conditions again, so they repeat the filter. `is true` keeps the plan on the primary key.
  */
-function isChosen(outbox: Raw, isOpen: Raw, filter: OutboxFilter, limit: number): Statement {
+function updateMatching(t: Tables, set: Statement, isOpen: Raw, filter: OutboxFilter, limit: number): Command {
   const isMatch = sql`${isOpen} ${matching(filter)}`;
   const found = filter.ids === undefined ? isMatch : sql`(${isMatch}) is true ${oneOf(sql`id`, filter.ids)}`;
+  const chosen = sql`select id from ${t.outbox} where ${found} limit ${limit}`;
 
-  return sql`id in (select id from ${outbox} where ${found} limit ${limit}) and (${isMatch}) is true`;
+  return t.syntax.update({ table: t.outbox, key: ['id'], set, chosen, where: sql`(${isMatch}) is true` });
 }
 
 function matching(filter: OutboxFilter): Statement {

@@ -14,8 +14,7 @@ import type {
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { isRowRejected } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { firstOfKeys } from '../../sql/outbox/first-of-keys.ts';
-import { deleteMessagesById, dueMessageIds, finishedMessageIds } from '../../sql/outbox/outbox-ids.ts';
+import { deleteMessagesById, finishedMessageIds } from '../../sql/outbox/outbox-ids.ts';
 import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/outbox/outbox-lists.ts';
 import type { MessageClaim, MessageOutcomeRow } from '../../sql/outbox/outbox-claims.ts';
 import type { SchemaCheck } from '../../sql/schema-check.ts';
@@ -144,7 +143,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     }
 
     const { tables, read } = this.#session;
-    const due = await read(dueMessageIds(tables, mark.now, limit + skipped.size));
+    const due = await read(this.#dialect.dueMessageIds(tables, mark.now, limit + skipped.size));
     return this.#claimById(without(due, skipped).slice(0, limit), claim);
   }
 
@@ -181,7 +180,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     let hasBegunAnew = this.#lastKey === '';
 
     for (;;) {
-      const keys = await read(firstOfKeys(tables, this.#lastKey, limit, mark.now));
+      const keys = await read(this.#dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
       const due = keys.filter(({ isDue }) => Boolean(isDue));
       const isLast = keys.length < limit;
       this.#lastKey = isLast ? '' : (keys.at(-1)!.key as string);

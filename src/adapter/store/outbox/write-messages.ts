@@ -10,6 +10,7 @@ import { insertOutboxMessages, type NewMessage } from '../../sql/outbox/insert-o
 import { readOutboxMessages } from '../../sql/outbox/read-outbox-messages.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
+import type { Raw } from '../../sql/statement.ts';
 
 /** A message with its creation time, which orders it among the messages with the same ordering key (`key`). */
 export interface PendingMessage extends FrozenMessage {
@@ -17,8 +18,9 @@ export interface PendingMessage extends FrozenMessage {
 }
 
 type StoredMessage = Pick<FrozenMessage, 'id' | 'name' | 'version' | 'destination' | 'documentSha256'>;
+export type SendingDialect = Pick<SqlDialect, 'newestOfKeys' | 'locksDuplicates' | 'rowLock'>;
 type Sending = Pick<Session, 'tables' | 'write' | 'isTransaction'> & {
-  readonly dialect: Pick<SqlDialect, 'newestOfKeys'>;
+  readonly dialect: SendingDialect;
 };
 
 const batchSize = 100;
@@ -82,26 +84,32 @@ async function orderAfterStored(
   });
 }
 
-async function write({ tables, write }: Sending, messages: readonly NewMessage[]): Promise<void> {
-  let missing = messages;
+/**
+ * Where an insert locks the message that it repeats, the relay would wait for the caller's commit, so most duplicates
+ * are found by a read beforehand. The others may be newer than the caller's snapshot, and only a locking read sees them.
+ */
+async function write(session: Sending, messages: readonly NewMessage[]): Promise<void> {
+  const { tables, write, dialect } = session;
+  let missing = dialect.locksDuplicates ? await withoutStored(session, messages) : messages;
 
-  for (let tries = 0; tries < maxTries; tries++) {
+  for (let tries = 0; missing.length > 0; tries++) {
+    if (tries === maxTries) {
+      throw new MessageRefusedError(missing[0]!.id, 'outbox');
+    }
+
     const written = new Set((await write(insertOutboxMessages(tables, missing))).map(({ id }) => id));
-    missing = missing.filter(({ id }) => !written.has(id));
-    if (missing.length === 0) {
-      return;
-    }
-
-    const ids = missing.map(({ id }) => id);
-    const rows = (await write(readOutboxMessages(tables, ids))) as unknown as StoredMessage[];
-    const stored = new Map(rows.map(row => [row.id, row]));
-    missing.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
+    const skipped = missing.filter(({ id }) => !written.has(id));
     // A message that conflicted but no longer exists was pruned in between, so insert it again.
-    missing = missing.filter(({ id }) => !stored.has(id));
-    if (missing.length === 0) {
-      return;
-    }
+    missing = await withoutStored(session, skipped, dialect.locksDuplicates && dialect.rowLock);
   }
+}
 
-  throw new MessageRefusedError(missing[0]!.id, 'outbox');
+/** @throws MessageContractError if an id is stored with a different message */
+async function withoutStored({ tables, write }: Sending, messages: readonly NewMessage[], lock?: Raw) {
+  const ids = messages.map(({ id }) => id);
+  const rows = ids.length === 0 ? [] : await write(readOutboxMessages(tables, ids, lock));
+  const stored = new Map((rows as unknown as StoredMessage[]).map(row => [row.id, row]));
+  messages.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
+
+  return messages.filter(({ id }) => !stored.has(id));
 }

@@ -1,4 +1,4 @@
-import type { MessageOutcomeRow } from '../../outbox/outbox-claims.ts';
+import { outcomeAssignments, type MessageOutcomeRow } from '../../outbox/outbox-claims.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 
@@ -10,11 +10,7 @@ import type { Tables } from '../../tables.ts';
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
   return prepared(sql`
     update ${t.outbox} m
-    set state = o.new_state, lock_token = null, lease_until = null,
-        next_send_at = coalesce(o.new_next_send_at, m.next_send_at),
-        stop_code = o.new_stop_code, last_error = coalesce(o.new_error, m.last_error), receipt = o.new_receipt,
-        finished_at = o.new_finished_at,
-        failure_count = m.failure_count + o.failures, send_count = m.send_count - o.unsent
+    set ${outcomeAssignments}
     from (
       select *, ${token}::text as held_token, 'sending' as held_state
       from json_to_recordset(${JSON.stringify(rows)}::json) as x(

@@ -1,0 +1,128 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { MessageStatements } from '../outbox/message-statements.ts';
+import {
+  abandonedError,
+  claimedColumns,
+  outcomeAssignments,
+  outcomeColumns,
+  type MessageClaim,
+  type MessageOutcomeRow,
+} from '../outbox/outbox-claims.ts';
+import { list, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { joined } from '../syntax.ts';
+import type { Tables } from '../tables.ts';
+import { byPrimaryKey } from './by-key.ts';
+import { jsonRecords } from './json-table.ts';
+
+/** Each outcome may have 8 KiB of text, which escaping can make seven times as long. */
+const outcomesPerStatement = 250;
+/** Reading this many index entries takes about as long as a round trip. */
+const keyPageSize = 250;
+
+export const mysqlMessages: MessageStatements = {
+  locksDuplicates: true,
+  recentReceipts: ({ inbox }) => sql`
+    select * from ${inbox} force index (durable_inbox_message_finished)
+    where state in ('processing', 'failed') and finished_at is null limit 20000
+  `,
+  newestOfKeys: ({ write, tables }, keys) => write(newestOfKeys(tables, keys)),
+  firstOfKeys: (tables, after, limit, now) => run => firstOfKeys(run, tables, after, limit, now),
+  dueMessageIds: (tables, now, limit) => dueMessageIds(tables, { from: 0, now, limit }, sql``),
+  claimMessages: ({ write, tables }, claim) => write(run => claimMessages(run, tables, claim)),
+  settleMessages: ({ write, tables }, token, rows) => write(run => settleMessages(run, tables, token, rows)),
+};
+
+function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
+  const newestOf = (key: string) => sql`(
+    select ordering_key as "key", created_at as "createdAt" from ${outbox} force index (durable_outbox_message_key)
+    where finished_at is null and ordering_key = ${key} and created_at >= 0
+    order by finished_at desc, ordering_key desc, created_at desc limit 1
+  )`;
+
+  return joined(keys.map(newestOf), ' union all ');
+}
+
+/**
+ * Reads the index in pages, each of which starts after the last key of the page before. A loose index scan would be
+ * shorter, but the optimizer may read a key's whole backlog instead.
+ */
+async function firstOfKeys(run: Run, { outbox }: Tables, after: string, limit: number, now: Micros): Promise<Row[]> {
+  const firsts: Row[] = [];
+  while (firsts.length < limit) {
+    const page = await run(sql`
+      select m.ordering_key as "key", m.id, m.state <> 'review' and m.next_send_at <= ${now} as "isDue"
+      from (
+        select id, row_number() over (partition by ordering_key order by created_at, id) as ordinal from (
+          select id, ordering_key, created_at from ${outbox} force index (durable_outbox_message_key)
+          where finished_at is null and ordering_key > ${(firsts.at(-1)?.key as string | undefined) ?? after}
+          order by finished_at, ordering_key, created_at limit ${Math.min(limit, keyPageSize)}
+        ) as page
+      ) as ranked straight_join ${outbox} m ${byPrimaryKey} on m.id = ranked.id
+      where ranked.ordinal = 1 order by m.ordering_key
+    `);
+    if (page.length === 0) break;
+    firsts.push(...page);
+  }
+
+  return firsts.slice(0, limit);
+}
+
+function dueMessageIds(t: Tables, due: { from: Micros; now: Micros; limit: number }, lock: Statement): Statement {
+  const inState = (state: string) => sql`(
+    select id, next_send_at from ${t.outbox} force index (durable_outbox_message_due)
+    where state = ${state} and ordering_key is null and next_send_at between ${due.from} and ${due.now}
+    order by state, ordering_key, next_send_at limit ${due.limit} ${lock}
+  )`;
+
+  return sql`${inState('pending')} union all ${inState('sending')} order by next_send_at limit ${due.limit}`;
+}
+
+/** A message that is still `sending` was abandoned by its relay, which counts as a failure. */
+async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<Row[]> {
+  const { token, leaseUntil, spread, now } = claim;
+  const messages = sql`${t.outbox} ${byPrimaryKey}`;
+  const lock = sql`for update skip locked`;
+  const locked = await run(
+    claim.of === 'unordered'
+      ? dueMessageIds(t, claim, lock)
+      : sql`
+          select id from ${messages}
+          where id in (${list(claim.ids)}) and state in ('pending', 'sending') and next_send_at <= ${now} ${lock}
+        `,
+  );
+  if (locked.length === 0) {
+    return locked;
+  }
+
+  const isLocked = sql`id in (${list(locked.map(({ id }) => id as string))})`;
+  await run(sql`
+    update ${messages}
+    set last_error = if(state = 'sending', ${abandonedError}, last_error),
+      failure_count = failure_count + (state = 'sending'), state = 'sending', lock_token = ${token},
+      lease_until = ${leaseUntil}, next_send_at = ${leaseUntil} + cast(rand() * ${spread} as signed),
+      lease_epoch = lease_epoch + 1, send_count = send_count + 1
+    where ${isLocked}
+  `);
+
+  return run(sql`select ${claimedColumns} from ${messages} where ${isLocked}`);
+}
+
+async function settleMessages(run: Run, t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]> {
+  const lock = sql`
+    select id from ${t.outbox} ${byPrimaryKey}
+    where id in (${list(rows.map(({ id }) => id))}) and lock_token = ${token} and state = 'sending' for update
+  `;
+  const held = rows.length === 0 ? [] : await run(lock);
+  const heldIds = new Set(held.map(({ id }) => id));
+  const outcomes = rows.filter(({ id }) => heldIds.has(id));
+
+  while (outcomes.length > 0) {
+    await run(sql`
+      update ${jsonRecords(outcomes.splice(0, outcomesPerStatement), outcomeColumns)} as o
+      straight_join ${t.outbox} m ${byPrimaryKey} on m.id = o.id
+      set ${outcomeAssignments}
+    `);
+  }
+
+  return held;
+}
