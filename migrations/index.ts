@@ -8,6 +8,7 @@ import { Migration20261130000005_durable_audit } from './migration-0006-durable-
 import { Migration20261130000006_durable_results_dedupe } from './migration-0007-durable-results-dedupe.ts';
 import { Migration20261130000007_durable_limits } from './migration-0008-durable-limits.ts';
 import { Migration20261130000008_durable_steps } from './migration-0009-durable-steps.ts';
+import { Migration20261130000009_durable_mysql } from './migration-0010-durable-mysql.ts';
 
 export { lockJobTables } from './lock-job-tables.ts';
 export {
@@ -20,6 +21,7 @@ export {
   Migration20261130000006_durable_results_dedupe,
   Migration20261130000007_durable_limits,
   Migration20261130000008_durable_steps,
+  Migration20261130000009_durable_mysql,
 };
 
 /**
@@ -39,4 +41,5 @@ export const jobMigrations: MigrationObject[] = [
   { name: 'Migration20261130000006_durable_results_dedupe', class: Migration20261130000006_durable_results_dedupe },
   { name: 'Migration20261130000007_durable_limits', class: Migration20261130000007_durable_limits },
   { name: 'Migration20261130000008_durable_steps', class: Migration20261130000008_durable_steps },
+  { name: 'Migration20261130000009_durable_mysql', class: Migration20261130000009_durable_mysql },
 ];

@@ -3,7 +3,7 @@ import { UnsupportedDriverError } from '../src/core/basics/errors.ts';
 import { lockTablesFor } from './lock-job-tables.ts';
 import { waitForWriteLock } from './wait-for-write-lock.ts';
 
-export type Dialect = 'postgresql' | 'sqlite';
+export type Dialect = 'postgresql' | 'mysql' | 'sqlite';
 
 /** A migration with separate statements for each database. `schema` is set if the application's tables are in one. */
 export abstract class JobMigration extends Migration {
@@ -23,9 +23,11 @@ export abstract class JobMigration extends Migration {
     }
   }
 
-  protected addFor(statements: Record<Dialect, (schema?: string) => string[]>): void {
+  /** Adds nothing for a database that has no statements. */
+  protected addFor(statements: Partial<Record<Dialect, (schema?: string) => string[]>>): void {
     const dialect = this.#dialect();
-    const own = statements[dialect](this.#schema());
+    const own = statements[dialect]?.(this.#schema());
+    if (own === undefined) return;
 
     for (const sql of dialect === 'postgresql' ? this.#besideLiveTraffic(own) : own) this.addSql(sql);
   }
@@ -49,6 +51,7 @@ export abstract class JobMigration extends Migration {
   #dialect(): Dialect {
     const platform = this.driver.getPlatform();
     if (platform.getDefaultSchemaName() === 'public') return 'postgresql';
+    if (platform.getDefaultCharset() === 'utf8mb4') return 'mysql';
     if (platform.getSchemaHelper()?.supportsSchemaConstraints() === false) return 'sqlite';
 
     throw new UnsupportedDriverError(this.driver.constructor.name);

@@ -6,6 +6,7 @@ const alteredTables = ['durable_job', 'durable_job_attempt', 'durable_outbox_mes
 /**
  * Returns a PostgreSQL statement that locks the library's tables for an upgrade beside a running application. Make it the first
  * statement of a generated migration that alters them: `this.addSql(lockJobTables())`. The shipped migrations do this themselves.
+ * Other databases reject the statement.
  *
  * Each lock attempt blocks other sessions for at most 0.8 s. After a failed one, it waits without blocking until the
  * conflicting transactions have ended. It fails with SQLSTATE 55P03 after 10 minutes, or as soon as it would have to wait while

@@ -8,6 +8,8 @@ import { createMysqlIndex, type Index } from './create-index.ts';
 export const mysqlCollation =
   'character set utf8mb4 /*!80017 collate utf8mb4_0900_bin */ /*M! collate utf8mb4_nopad_bin */';
 
+export const mysqlCollations: readonly string[] = ['utf8mb4_0900_bin', 'utf8mb4_nopad_bin'];
+
 /**
  * The columns of each index on MySQL, which has no partial indexes: the columns of the condition come first instead.
  * Null if another index serves the purpose.
@@ -63,8 +65,10 @@ export function useMysqlSchema(meta: EntityMetadata): void {
     return columns === null ? [] : createMysqlIndex(index as unknown as Index, columns);
   });
 
-  // MikroORM can't read the collation from a column's type.
   for (const property of Object.values(meta.properties)) {
+    // MikroORM would make the numbers in a primary key unsigned, and then a negative difference is an error.
+    property.unsigned = false;
+    // MikroORM can't read the collation from a column's type.
     property.ignoreSchemaChanges = ['type', 'collation' as 'type'];
   }
 }

@@ -62,7 +62,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.StaleAttemptError(key, 2), 'STALE_ATTEMPT', /Attempt 2 of job "order-1" in scope "acme" no longer owns/],
   [new coreErrors.EntitiesNotRegisteredError(['DurableJob']), 'ENTITIES_NOT_REGISTERED', /DurableJob: add `\.\.\.jobEntities` .* to `entities`/],
   [new coreErrors.SchemaMissingError({ cause }), 'SCHEMA_MISSING', /npx mikro-orm migration:create.*migration:up/],
-  [new coreErrors.UnsupportedDriverError('MySqlDriver'), 'UNSUPPORTED_DRIVER', /SQLite and PostgreSQL .* not MySqlDriver/],
+  [new coreErrors.UnsupportedDriverError('MsSqlDriver'), 'UNSUPPORTED_DRIVER', /PostgreSQL, MySQL, MariaDB and SQLite .* not MsSqlDriver/],
   [new coreErrors.ExecutorStalledError({ cause }), 'EXECUTOR_STALLED', /runUntilIdle\(\)` stopped.* for a minute/],
   [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) timed out waiting for a connection.*`stage\(\)`.* can be retried/],
   [new coreErrors.InsertRefusedError(key), 'INSERT_REFUSED', /"order-1" in scope "acme"\. .* a trigger or rule/],

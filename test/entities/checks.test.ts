@@ -208,12 +208,14 @@ forEachDriver(driver => {
   beforeAll(async () => void (orm = await createOrm(driver, jobEntities)));
   afterAll(() => dropOrm(orm));
 
-  test.each(refused.filter(([, check]) => isGiven(driver, check)))('%s', async (_, check, row) => {
-    const refusal = insert(orm, check.replace(/_[a-z]+_check$/, ''), row);
+  for (const [title, check, row] of refused.filter(([, name]) => isGiven(driver, name))) {
+    test(title, async () => {
+      const refusal = insert(orm, check.replace(/_[a-z]+_check$/, ''), row);
 
-    await expect(refusal).rejects.toThrow(CheckConstraintViolationException);
-    await expect(refusal).rejects.toThrow(new RegExp(`\\b${check}\\b`));
-  });
+      await expect(refusal).rejects.toThrow(CheckConstraintViolationException);
+      await expect(refusal).rejects.toThrow(new RegExp(`\\b${check}\\b`));
+    });
+  }
 
   test.each(accepted)('%s is accepted (%#)', async (_, table, row) => {
     await orm.em.execute(`delete from ${table}`);
@@ -227,7 +229,7 @@ forEachDriver(driver => {
     await orm.em.execute('delete from durable_job');
     await insert(orm, 'durable_job', aJob({ id: 'first', unique_hash: hash }));
     const second = aJob({ id: 'second', unique_hash: hash });
-    await expect(insert(orm, 'durable_job', second)).rejects.toThrow(/unique/i);
+    await expect(insert(orm, 'durable_job', second)).rejects.toThrow(/unique|duplicate entry/i);
 
     await orm.em.execute(`update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null`);
 
@@ -242,8 +244,8 @@ forEachDriver(driver => {
 
     await insert(orm, 'durable_job', aJob({ scope_hash: hash }));
     await insert(orm, 'durable_job_attempt', anAttempt({ ordinal: 2 }));
-    await expect(insert(orm, 'durable_job', aJob())).rejects.toThrow(/unique/i);
-    await expect(insert(orm, 'durable_job_attempt', anAttempt())).rejects.toThrow(/unique/i);
+    await expect(insert(orm, 'durable_job', aJob())).rejects.toThrow(/unique|duplicate entry/i);
+    await expect(insert(orm, 'durable_job_attempt', anAttempt())).rejects.toThrow(/unique|duplicate entry/i);
   });
 
   test('a job waits once for each of its parents', async () => {
@@ -252,7 +254,7 @@ forEachDriver(driver => {
     await insert(orm, 'durable_job_dependency', aDependency({ parent_id: 'parent-2' }));
     await insert(orm, 'durable_job_dependency', aDependency({ job_id: 'job-2' }));
     await insert(orm, 'durable_job_dependency', aDependency({ scope_hash: hash }));
-    await expect(insert(orm, 'durable_job_dependency', aDependency())).rejects.toThrow(/unique/i);
+    await expect(insert(orm, 'durable_job_dependency', aDependency())).rejects.toThrow(/unique|duplicate entry/i);
   });
 
   test('a queue has one row, a recurring job one in its scope', async () => {
@@ -263,8 +265,8 @@ forEachDriver(driver => {
 
     await insert(orm, 'durable_job_queue', aQueue({ name: 'Default' }));
     await insert(orm, 'durable_recurring_job', aRecurringJob({ scope_hash: hash }));
-    await expect(insert(orm, 'durable_job_queue', aQueue())).rejects.toThrow(/unique/i);
-    await expect(insert(orm, 'durable_recurring_job', aRecurringJob())).rejects.toThrow(/unique/i);
+    await expect(insert(orm, 'durable_job_queue', aQueue())).rejects.toThrow(/unique|duplicate entry/i);
+    await expect(insert(orm, 'durable_recurring_job', aRecurringJob())).rejects.toThrow(/unique|duplicate entry/i);
   });
 
   test('ids that differ in case are different ids', async () => {
@@ -277,9 +279,9 @@ forEachDriver(driver => {
   });
 });
 
-/** PostgreSQL has no CHECKs on jobs and attempts, as they would take a third of the time spent per job. */
+/** PostgreSQL has no CHECKs on jobs and attempts, as they would take a third of the time spent per job. MySQL has none. */
 function isGiven(driver: Driver, check: string): boolean {
-  return driver === 'sqlite' || !/^durable_job_(?!queue_cap)/.test(check);
+  return driver === 'sqlite' || (driver === 'postgresql' && !/^durable_job_(?!queue_cap)/.test(check));
 }
 
 function inState(state: (typeof jobStates)[number]): Row {

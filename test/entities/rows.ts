@@ -141,7 +141,7 @@ export function aCompletedClaim(row: Row = {}): Row {
 }
 
 export async function insert(orm: TestOrm, table: string, row: Row): Promise<void> {
-  const columns = Object.keys(row);
+  const columns = Object.keys(row).map(column => orm.em.getPlatform().quoteIdentifier(column));
 
   await orm.em
     .fork()

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { EntityCaseNamingStrategy, MongoNamingStrategy, UnderscoreNamingStrategy } from '@mikro-orm/core';
 import { jobEntities } from '../../src/entities/index.ts';
-import { createOrm, drivers, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { createOrm, drivers, dropOrm, forEachDriver, isMysql, type Driver, type TestOrm } from '../support/orm.ts';
 import { schemaDiff } from './schema-diff.ts';
 import { ShoutingNamingStrategy } from './shouting-naming-strategy.ts';
 
@@ -51,7 +51,7 @@ forEachDriver(driver => {
     orm = await createOrm(driver, jobEntities);
 
     for (const [table, columns] of Object.entries(tables)) {
-      expect(await columnsOf(orm, table)).toEqual(columns.split(' '));
+      expect(await columnsOf(orm, driver, table)).toEqual(columns.split(' '));
     }
     expect(await orm.schema.getCreateSchemaSQL()).not.toMatch(/references|foreign key \(/i);
   });
@@ -66,7 +66,7 @@ forEachDriver(driver => {
     orm = await createOrm(driver, jobEntities, { namingStrategy: strategy });
 
     for (const [table, columns] of Object.entries(tables)) {
-      expect(await columnsOf(orm, table)).toEqual(columns.split(' '));
+      expect(await columnsOf(orm, driver, table)).toEqual(columns.split(' '));
     }
     expect(await schemaDiff(orm)).toBe('');
   });
@@ -100,14 +100,13 @@ if (drivers.includes('postgresql')) {
   );
 }
 
-async function columnsOf(orm: TestOrm, table: string): Promise<string[]> {
-  const { columns } = (await orm.em.execute(
-    orm.config.get('driver')!.name.includes('Postgre')
-      ? `select string_agg(column_name, ' ' order by ordinal_position) as columns from information_schema.columns where table_name = '${table}'`
-      : `select group_concat(name, ' ') as columns from pragma_table_info('${table}')`,
-    [],
-    'get',
-  )) as unknown as { columns: string };
+async function columnsOf(orm: TestOrm, driver: Driver, table: string): Promise<string[]> {
+  const columns: Array<{ name: string }> = await orm.em.execute(
+    driver === 'sqlite'
+      ? `select name from pragma_table_info('${table}') order by cid`
+      : `select column_name as name from information_schema.columns where table_name = '${table}'
+         ${isMysql(driver) ? 'and table_schema = database()' : ''} order by ordinal_position`,
+  );
 
-  return columns.split(' ');
+  return columns.map(({ name }) => name);
 }

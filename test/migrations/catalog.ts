@@ -2,7 +2,7 @@ import type { Driver, TestOrm } from '../support/orm.ts';
 
 /** The database's own catalog entries for the library's tables. */
 export async function catalogOf(orm: TestOrm, driver: Driver): Promise<unknown> {
-  const statements = driver === 'sqlite' ? onSqlite : onPostgresql;
+  const statements = { sqlite: onSqlite, postgresql: onPostgresql, mysql: onMysql, mariadb: onMysql }[driver];
 
   return Promise.all(statements.map(sql => orm.em.fork().execute(sql)));
 }
@@ -13,6 +13,15 @@ const onPostgresql = [
   `select conrelid::regclass::text as on_table, conname, pg_get_constraintdef(oid) as definition
    from pg_constraint where conrelid::regclass::text like '%durable%' and contype <> 'n' order by 1, 2`,
   `select schemaname, tablename, indexname, indexdef from pg_indexes where tablename like 'durable%' order by 1, 2, 3`,
+];
+
+const isLibraryTable = `table_schema = database() and table_name like 'durable%'`;
+const onMysql = [
+  `select table_name, engine, row_format from information_schema.tables where ${isLibraryTable} order by 1`,
+  `select table_name, column_name, column_type, collation_name, is_nullable, column_default, extra
+   from information_schema.columns where ${isLibraryTable} order by table_name, ordinal_position`,
+  `select table_name, index_name, seq_in_index, column_name, non_unique, collation, sub_part
+   from information_schema.statistics where ${isLibraryTable} order by 1, 2, 3`,
 ];
 
 // the text of a table is formatted by its author: only the CHECKs' names are taken from it

@@ -19,6 +19,7 @@ import {
   drivers,
   dropOrm,
   forEachDriver,
+  isMysql,
   mikroOrmMajor,
   openOrm,
   type Driver,
@@ -114,6 +115,9 @@ forEachDriver(driver => {
     expect(await schemaDiff(orm)).toBe('');
   });
 
+  // On MySQL, one migration creates all tables and skips those that exist: see test/mysql/migration.test.ts.
+  if (isMysql(driver)) return;
+
   test('reverting the steps deletes the member lists of batches, and no other dependency', async () => {
     orm = await hostWithList(driver);
     await orm.migrator.up();
@@ -187,7 +191,8 @@ async function tables(orm: TestOrm, driver: Driver): Promise<unknown[]> {
   const rows: { place: string }[] = await orm.em.execute(
     driver === 'sqlite'
       ? `select name as place from sqlite_master where type = 'table' and name like 'durable%'`
-      : `select table_schema as place from information_schema.tables where table_name like 'durable%'`,
+      : `select table_schema as place from information_schema.tables where table_name like 'durable%'
+         ${isMysql(driver) ? 'and table_schema = database()' : ''}`,
   );
 
   return rows.map(({ place }) => place);

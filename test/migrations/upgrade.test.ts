@@ -3,7 +3,7 @@ import { jobMigrations } from '../../migrations/index.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { aJob, anAttempt, anExecutor, anInboxMessage, anOutboxMessage, insert, type Row } from '../entities/rows.ts';
 import { needsMigration, schemaDiff } from '../entities/schema-diff.ts';
-import { createOrm, dbNameOf, dropOrm, forEachDriver, type Driver, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, forEachDriver, isMysql, type Driver, type TestOrm } from '../support/orm.ts';
 import { catalogOf } from './catalog.ts';
 import { createMigration, run } from './create-migration.ts';
 import { hostOn, hostWithList, removeFolder, temporaryFolder } from './host.ts';
@@ -26,6 +26,9 @@ afterEach(async () => {
 });
 
 forEachDriver(driver => {
+  // No earlier release ran on MySQL.
+  if (isMysql(driver)) return;
+
   test.each(releases())('a database created by %s keeps its rows and gets the later migrations', async (_, release) => {
     const before = await inUse(driver, release);
     const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });

@@ -7,7 +7,7 @@ import { activeStates, defineJob, Jobs, type JobSnapshot, type RunningJob } from
 import { needsMigration, schemaDiff } from '../entities/schema-diff.ts';
 import { hostWithList } from '../migrations/host.ts';
 import { run } from '../migrations/create-migration.ts';
-import { dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { read } from './read.ts';
 import { releases } from './releases.ts';
@@ -22,6 +22,9 @@ describe.each(releases)('a database of %s', release => {
   const { scope } = valueOf(answers.find(line => line.startsWith('Job '))!) as { scope: string };
 
   forEachDriver(driver => {
+    // No recorded release ran on MySQL.
+    if (isMysql(driver)) return;
+
     let orm: TestOrm;
     let jobs: Jobs;
     let ran: string[];

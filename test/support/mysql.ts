@@ -1,4 +1,5 @@
 import type { Connection } from 'mysql2/promise';
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -62,6 +63,14 @@ export async function withMysqlConnection<T>(
   } finally {
     await connection.end();
   }
+}
+
+/** Creates a user with these grants, such as `select on shop.*`. `options` are for MikroORM. */
+export async function createUser(flavor: MysqlFlavor, grants: readonly string[]) {
+  const user = `user_${randomUUID().slice(0, 8)}`;
+  await onMysqlServer(flavor, [`create user ${user}`, ...grants.map(grant => `grant ${grant} to ${user}`)].join(';'));
+
+  return { options: { user }, drop: () => onMysqlServer(flavor, `drop user ${user}`) };
 }
 
 /** Ends the database's connections first, because an open transaction would block the drop. */

@@ -61,6 +61,11 @@ export class SchemaCheck {
       throw new SchemaMissingError({ missing });
     }
 
+    const defects = [...rows.values()].flatMap(({ defect }) => (typeof defect === 'string' ? [defect] : []));
+    if (defects.length > 0) {
+      throw new SchemaMissingError({ defects });
+    }
+
     const deniedOn = ({ name }: TableDefinition) => listOf(rows.get(name)!.denied);
     const grants = definitions.flatMap(table => grantsFor(table, workers, deniedOn(table)));
     if (grants.length > 0) {

@@ -1,4 +1,5 @@
 import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
+import { databaseOf } from '../../entities/database-of.ts';
 import { metadataOf } from './registered.ts';
 
 /** What SQL platforms add to the `Platform` of @mikro-orm/core. */
@@ -18,7 +19,8 @@ export function tableName(em: EntityManager, entity: abstract new () => object, 
   const meta = metadataOf(em, entity);
   const platform = em.getPlatform();
 
-  return (platform as SqlPlatform).supportsSchemas?.()
+  // On MySQL, MikroORM can't create schemas, but its queries use them as database names.
+  return (platform as SqlPlatform).supportsSchemas?.() || databaseOf(platform) === 'mysql'
     ? (em.getDriver() as unknown as Driver).getTableName(meta, { schema })
     : platform.quoteIdentifier(meta.tableName);
 }

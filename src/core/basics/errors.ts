@@ -216,16 +216,19 @@ export class EntitiesNotRegisteredError extends JobsError {
 export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 
-  /** @param options for the message: the `missing` tables and columns, or the missing `grants` */
-  constructor(options: ErrorOptions & Partial<Record<'missing' | 'grants', readonly string[]>> = {}) {
-    const { missing, grants } = options;
+  /** @param options for the message: the `missing` tables and columns, the missing `grants`, or the tables' `defects` */
+  constructor(options: ErrorOptions & Partial<Record<'missing' | 'grants' | 'defects', readonly string[]>> = {}) {
+    const { missing, grants, defects } = options;
     super(
-      grants === undefined
-        ? `The tables of mikro-orm-jobs are missing or outdated${missing ? ` (not found: ${missing.join(', ')})` : ''}. ` +
+      defects !== undefined
+        ? `The tables of mikro-orm-jobs have unsupported settings: ${defects.join('; ')}. ` +
+            '`npx mikro-orm-jobs doctor` prints the statements that fix them.'
+        : grants !== undefined
+          ? `The database role lacks privileges on the tables of mikro-orm-jobs. Grant it ${grants.join('; ')}.`
+          : `The tables of mikro-orm-jobs are missing or outdated${missing ? ` (not found: ${missing.join(', ')})` : ''}. ` +
             'Create them with `npx mikro-orm migration:create` and ' +
             '`npx mikro-orm migration:up`, or run the shipped `jobMigrations`: see docs/tables.md in the package. If ' +
-            '`migration:create` finds no changes, `entitiesTs` in the configuration lacks `...jobEntities`.'
-        : `The database role lacks privileges on the tables of mikro-orm-jobs. Grant it ${grants.join('; ')}.`,
+            '`migration:create` finds no changes, `entitiesTs` in the configuration lacks `...jobEntities`.',
       options,
     );
   }
@@ -237,7 +240,7 @@ export class UnsupportedDriverError extends JobsError {
   readonly driver: string;
 
   constructor(driver: string) {
-    super(`mikro-orm-jobs supports MikroORM's SQLite and PostgreSQL drivers, not ${driver}.`);
+    super(`mikro-orm-jobs supports MikroORM's PostgreSQL, MySQL, MariaDB and SQLite drivers, not ${driver}.`);
     this.driver = driver;
   }
 }

@@ -66,20 +66,20 @@ forEachDriver(driver => {
 
   test('Jobs rejects an unsupported driver', async () => {
     const orm = await createOrm(driver, [orderSchema, ...jobEntities]);
-    class MySqlPlatform extends Platform {}
-    class MySqlDriver {}
+    class MsSqlPlatform extends Platform {}
+    class MsSqlDriver {}
     const em = {
       getContext: () => orm.em,
       getMetadata: () => orm.em.getMetadata(),
-      getPlatform: () => new MySqlPlatform(),
-      getDriver: () => new MySqlDriver(),
+      getPlatform: () => new MsSqlPlatform(),
+      getDriver: () => new MsSqlDriver(),
     } as unknown as EntityManager;
 
     expect(() => new Jobs({ orm: { em } })).toThrow(
       expect.objectContaining({
         code: 'UNSUPPORTED_DRIVER',
-        driver: 'MySqlDriver',
-        message: expect.stringMatching(/SQLite and PostgreSQL.*not MySqlDriver/),
+        driver: 'MsSqlDriver',
+        message: expect.stringMatching(/PostgreSQL, MySQL, MariaDB and SQLite.*not MsSqlDriver/),
       }),
     );
     await dropOrm(orm);

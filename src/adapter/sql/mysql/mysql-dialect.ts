@@ -1,6 +1,4 @@
 import { IsolationLevel } from '@mikro-orm/core';
-import { SchemaMissingError } from '../../../core/basics/errors.ts';
-import { isPermissionDenied } from '../database-errors.ts';
 import type { JobKeyRow, JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
 import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
 import { sqliteDialect } from '../sqlite/sqlite-dialect.ts';
@@ -13,9 +11,9 @@ import { advanceRecurring } from './advance-recurring.ts';
 import { mysqlMerge } from './mysql-merge.ts';
 import { mysqlSteps } from './mysql-steps.ts';
 import { mysqlMessages } from './mysql-messages.ts';
-import { mysqlSyntax } from './mysql-syntax.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
+import { accessTo, describeTables } from './describe-tables.ts';
 import { mayEndTransaction } from './error-codes.ts';
 import { readJobs, writeJobs } from './patch-jobs.ts';
 import { mysqlSearch } from './search/mysql-search.ts';
@@ -39,22 +37,8 @@ export const mysqlDialect: SqlDialect = {
   // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
   setup: () => Promise.resolve({ needsTransaction: true, hasWaitingCommit: false, hasWaitingRead: false }),
   locate: (_, tables) => Promise.resolve(tables),
-  describeTables: tables => sql`
-    select sought.column1 as name, null as denied, (
-      select group_concat(c.column_name) from information_schema.columns c
-      where c.table_schema = database() and c.table_name = sought.column1 collate utf8mb4_bin
-    ) as \`columns\`
-    from (${mysqlSyntax.rows(tables.map(({ name }) => [name]))}) as sought
-  `,
-  hasTable: async (run, table) => {
-    try {
-      await run(sql`select 1 from ${table} where 1 = 0`);
-      return true;
-    } catch (error) {
-      if (error instanceof SchemaMissingError || isPermissionDenied(error)) return false;
-      throw error;
-    }
-  },
+  describeTables: tables => run => describeTables(run, tables),
+  hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
   transaction: (run, work) => work(run),
 
   insertJobs: async (run, tables, rows) => (await run(insertNewJobs(tables, rows))) as JobKeyRow[],
