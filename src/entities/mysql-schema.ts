@@ -22,10 +22,10 @@ const indexColumns: Readonly<Record<string, string | null>> = {
 
   durable_job_key_claim: 'state, queue, name, version, priority, limit_key, next_run_at, created_at',
   durable_job_key_running: null,
-  durable_job_key_order: 'limit_key, state, created_at',
+  durable_job_key_order: 'state, limit_key, created_at',
   durable_job_attempt_key: 'limit_key, started_at',
-  durable_job_attempt_keyed: null,
-  durable_job_key_set: null,
+  durable_job_attempt_keyed: 'started_at, limit_key',
+  durable_job_key_set: 'paused, max_running, max_starts',
 
   durable_job_recurring: 'recurring_id, scope_hash, created_at desc',
   durable_job_recurring_active: null,

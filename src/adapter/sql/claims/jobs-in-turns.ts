@@ -10,7 +10,7 @@ import {
   ofFirstJob,
   opaqueTime,
 } from './key-room.ts';
-import type { KeyClaim, KeyStatements } from './key-statements.ts';
+import type { KeyClaim, KeyFragments } from './key-statements.ts';
 import { isStartable, queueMayStart } from './may-start.ts';
 import { andSuspicionAtMost } from './suspicion-at-most.ts';
 
@@ -23,7 +23,7 @@ const types = { ...laneTypes, limit_key: 'varchar', turn: 'integer', has_queue_l
  *
  * @param isLocked whether this transaction holds the lock of the key `l`
  */
-export function jobsInTurns(t: Tables, dialect: KeyStatements, claim: KeyClaim, isLocked: Statement): Statement {
+export function jobsInTurns(t: Tables, dialect: KeyFragments, claim: KeyClaim, isLocked: Statement): Statement {
   const { keys, now, depth, maxSuspicion } = claim;
   const { rowId } = dialect;
   const rows = keys.map(({ key, lane }, turn) => {

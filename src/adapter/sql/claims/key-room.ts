@@ -4,7 +4,7 @@ import type { LaneKey } from '../dialect.ts';
 import { hasState } from '../has-state.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import type { KeyStatements } from './key-statements.ts';
+import type { KeyFragments } from './key-statements.ts';
 
 // The SQL form of `effectiveLimit` and `keyCapacity`. The fragments read a row `l` of `effectiveLimits`.
 
@@ -70,7 +70,7 @@ export function effectiveLimits(t: Tables, keys: Statement): Statement {
  * How many jobs of the key `l` may start now; 0 or less if none. Exact only in a statement that began after the key was
  * locked: an earlier snapshot misses the starts of the lock's previous holder.
  */
-export function keyRoom(t: Tables, { least }: KeyStatements, now: Micros): Statement {
+export function keyRoom(t: Tables, { least }: KeyFragments, now: Micros): Statement {
   return sql`case when l.is_paused then 0 else ${least}(${freePlaces(t)}, ${freeStarts(t, now)}) end`;
 }
 

@@ -1,18 +1,69 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
+import type { StartQuestion } from '../../../core/contracts/queries/limit-queries.ts';
 import type { Limit } from '../../../core/job/limit.ts';
-import type { Lane } from './lane.ts';
+import type { Lane, LaneKey, LanePosition } from './lane.ts';
 import type { ColumnType } from '../job-columns.ts';
-import type { Row, Session } from '../session.ts';
-import type { Raw, Statement, Value } from '../statement.ts';
+import type { Row, Run, Session } from '../session.ts';
+import type { Command, Raw, Statement, Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
-/** The parts of a claim with limits per key whose SQL differs between databases. */
+/** The statements for limits per key whose SQL differs between databases. */
 export interface KeyStatements {
+  /** Returns the rows that `scanKeys` in `scan-keys.ts` describes. */
+  readonly scanKeys: (tables: Tables, scan: KeyScan) => Command;
+  /** Reads up to `jobs` due jobs of each lane. Returns the rows that `sweptKeys` describes. */
+  readonly sweepLanes: (tables: Tables, lanes: readonly SweptLane[], jobs: number, now: Micros) => Statement;
+  /**
+   * Keeps other transactions from starting jobs of these keys. It skips keys that are locked.
+   *
+   * @returns the keys to pass to `claimJobs`
+   */
+  lockKeys(run: Run, tables: Tables, keys: readonly ProposedKey[]): Promise<readonly ProposedKey[]>;
+  /** Starts jobs of the keys that `lockKeys` has locked in this transaction, and writes their attempts. */
+  claimJobs(session: Session, claim: KeyClaim): Promise<Row[]>;
+  /**
+   * Optional fast path: a batch that does the work of `lockKeys` and `claimJobs`.
+   *
+   * @param limitedQueue the queue of all lanes, if it has a concurrency limit
+   */
+  readonly claimInBatch?: (tables: Tables, claim: KeyClaim, limitedQueue: string | null) => Statement[];
+
+  /** The `created_at` of the newest unfinished or interrupted job of each `limit_key`. It may be null or missing. */
+  readonly newestOfLimitKeys: (tables: Tables, keys: readonly string[]) => Statement;
+  /** One row for each key: `running`, and `settings`, `first_job` and `last_attempt` as arrays or their JSON. */
+  readonly keyStates: (tables: Tables, keys: readonly string[], startedUntil: Micros) => Command;
+  /** The `started_at` for each `question` and `limit_key`. It is null or missing if there is no such start. */
+  readonly nthNewestStarts: (tables: Tables, questions: readonly StartQuestion[]) => Statement;
+  /** Returns the rows that `dueKeys` in `find-keys.ts` describes. */
+  readonly dueKeys: (tables: Tables, lanes: readonly LaneKey[], now: Micros, limit: number) => Command;
+  /** The `count`, up to `upTo`, of the earlier due jobs with the lane and key of a queued job. */
+  readonly countBeforeInKey: (tables: Tables, scopeHash: string, id: string, now: Micros, upTo: number) => Command;
+  /** Deletes the unlocked rows of a page of keys that have neither settings nor an unfinished or interrupted job. */
+  readonly deleteUnusedKeys: (tables: Tables, after: string, last: string) => Command;
+  readonly predicates: KeyPredicates;
+}
+
+/** Conditions of the queries that list keys, in the form that lets the database use its indexes. */
+export interface KeyPredicates {
+  /** Whether a key is paused or overridden. */
+  readonly isConfigured: Raw;
+  /** Whether the job `j` is running. */
+  readonly isRunning: Raw;
+  /** Whether an attempt is in the index `durable_job_attempt_keyed`. */
+  readonly isIndexedStart: Raw;
+}
+
+/** The parts of the statements that PostgreSQL and SQLite share whose SQL differs between them. */
+export interface KeyFragments {
   /** The column with a row's physical id. */
   readonly rowId: Raw;
   /** The function that returns its smallest argument. */
   readonly least: Raw;
+  /** The function that makes a JSON array of its arguments. */
+  readonly jsonArray: Raw;
+  /** The end of a `select` that locks the keys `k`, and skips those that are locked. */
+  readonly keyLock: Raw;
   /** A subquery over a batch of rows. Undefined values are null. */
   readonly rows: <Column extends string>(
     rows: ReadonlyArray<Record<Column, Value | undefined>>,
@@ -20,16 +71,26 @@ export interface KeyStatements {
   ) => Statement;
   /** A join with the first jobs `j` of an index range, whose bounds may refer to the rows before it. */
   readonly joinJobs: (tables: Tables, range: JobRange) => Statement;
-  /** The statements after which no other transaction starts jobs of the claim's keys. They skip keys that are locked. */
-  readonly lockKeys: (tables: Tables, keys: readonly ProposedKey[]) => Statement[];
-  /** Starts jobs of the keys that `lockKeys` has locked in this transaction, and writes their attempts. */
-  claimJobs(session: Session, claim: KeyClaim): Promise<Row[]>;
-  /**
-   * Optional fast path: a batch that does all of the above.
-   *
-   * @param limitedQueue the queue of all lanes, if it has a concurrency limit
-   */
-  readonly claimInBatch?: (tables: Tables, claim: KeyClaim, limitedQueue: string | null) => Statement[];
+}
+
+export interface KeyScan {
+  readonly lanes: ReadonlyArray<{
+    readonly lane: KeyedLane;
+    /** The key after which the skip scan begins; null for the first. */
+    readonly after: string | null;
+    /** Further keys to read. */
+    readonly keys: readonly string[];
+  }>;
+  /** The steps of the skip scan in each lane. */
+  readonly steps: number;
+  /** How many due jobs to read at each end of a lane; at most `maxEndJobs`. */
+  readonly endJobs: number;
+  readonly now: Micros;
+}
+
+export interface SweptLane {
+  readonly lane: KeyedLane;
+  readonly from: LanePosition | undefined;
 }
 
 export type Types<Column extends string> = Readonly<Record<Column, ColumnType | 'boolean'>>;

@@ -14,22 +14,7 @@ import {
   ofFirstJob,
   opaqueTime,
 } from './key-room.ts';
-import type { KeyedLane, KeyStatements } from './key-statements.ts';
-
-export interface KeyScan {
-  readonly lanes: ReadonlyArray<{
-    readonly lane: KeyedLane;
-    /** The key after which the skip scan begins; null for the first. */
-    readonly after: string | null;
-    /** Further keys to read. */
-    readonly keys: readonly string[];
-  }>;
-  /** The steps of the skip scan in each lane. */
-  readonly steps: number;
-  /** How many due jobs to read at each end of a lane; at most `maxEndJobs`. */
-  readonly endJobs: number;
-  readonly now: Micros;
-}
+import type { KeyedLane, KeyFragments, KeyScan, SweptLane } from './key-statements.ts';
 
 export const maxEndJobs = 100;
 export const maxSweptJobs = 20_000;
@@ -62,7 +47,7 @@ const packedKey = sql`substr(l.packed, 19)`;
  * - `wrapped`: the skip scan has passed the lane's last key.
  * - `unfinished`: the skip scan ran out of steps, so the lane may have other keys.
  */
-export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Statement {
+export function scanKeys(t: Tables, dialect: KeyFragments, scan: KeyScan): Statement {
   const now = opaqueTime(scan.now);
   const lanes = scan.lanes.map(({ lane, after }, index) => ({ ...positionRow(lane, index, lane.first), after }));
   const given = scan.lanes.flatMap(({ keys }, lane) => keys.map(key => ({ lane, limit_key: key })));
@@ -134,29 +119,33 @@ export function scanKeys(t: Tables, dialect: KeyStatements, scan: KeyScan): Stat
   `;
 }
 
-/**
- * Reads up to `jobs` due jobs of each lane in the order of `durable_job_claim`, from a position. Returns a row for each
- * lane and limit key, also for null: `n` jobs, of which the first was due at `due_at`. The row with the last job that
- * could be read has its position in `next_run_at` and `created_at`.
- */
+/** Reads up to `jobs` due jobs of each lane in the order of `durable_job_claim`, from a position. */
 export function sweepLanes(
   t: Tables,
-  dialect: KeyStatements,
-  lanes: ReadonlyArray<{ readonly lane: KeyedLane; readonly from: LanePosition | undefined }>,
+  dialect: KeyFragments,
+  lanes: readonly SweptLane[],
   jobs: number,
   now: Micros,
 ): Statement {
   const rows = lanes.map(({ lane, from }, index) => positionRow(lane, index, from));
   const where = isDueFromPosition(opaqueTime(now));
+  const swept = dialect.joinJobs(t, { where, orderBy: byDueTime, limit: jobs, atMost: maxSweptJobs });
 
+  return sweptKeys(sql`${dialect.rows(rows, positionTypes)} l ${swept}`, new Raw('l.lane'));
+}
+
+/**
+ * Returns a row for each lane and limit key of the jobs `j`, also for null: `n` jobs, of which the first was due at
+ * `due_at`. The row with a lane's last job has its position in `next_run_at` and `created_at`.
+ */
+export function sweptKeys(jobs: Statement, lane: Raw): Statement {
   return sql`
     select lane, limit_key, count(*) as n, min(next_run_at) as due_at,
       max(case when is_last then next_run_at end) as next_run_at, max(case when is_last then created_at end) as created_at
     from (
-      select l.lane, j.limit_key, j.next_run_at, j.created_at,
-        row_number() over (partition by l.lane order by j.next_run_at desc, j.created_at desc) = 1 as is_last
-      from ${dialect.rows(rows, positionTypes)} l
-      ${dialect.joinJobs(t, { where, orderBy: byDueTime, limit: jobs, atMost: maxSweptJobs })}
+      select ${lane}, j.limit_key, j.next_run_at, j.created_at,
+        row_number() over (partition by ${lane} order by j.next_run_at desc, j.created_at desc) = 1 as is_last
+      from ${jobs}
     ) swept
     group by lane, limit_key
   `;

@@ -1,9 +1,9 @@
 import type { Start } from '../dialect.ts';
 import { hasState } from '../has-state.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { effectiveLimits, keyRoom, laneRow, laneTypes, ofFirstJob } from './key-room.ts';
-import type { KeyStatements } from './key-statements.ts';
+import type { KeyFragments } from './key-statements.ts';
 
 /**
  * What keeps a queued job from starting without locks: its queue's concurrency limit, or its limit key. A job with a key
@@ -23,15 +23,18 @@ export function limitsOfJob(t: Tables, { scopeHash, id, executorId }: Omit<Start
 
 /** Locks a key's row, and waits for it if necessary. An upsert, because the row may be missing or pruned meanwhile. */
 export function lockKey(t: Tables, key: string): Statement {
-  return sql`
-    insert into ${t.limitKey} as o (limit_key, paused) values (${key}, ${false})
-    on conflict (limit_key) do update set paused = o.paused
-    returning limit_key
-  `;
+  return t.syntax.upsert({
+    table: t.limitKey,
+    key: ['limit_key'],
+    columns: ['limit_key', 'paused'],
+    rows: values([[key, false]]),
+    overwrite: [],
+    merge: stored => sql`paused = ${stored('paused')}`,
+  });
 }
 
 /** For the update that starts one job: whether its limit key allows that, and its `keep` (see `keepOfStarted`). */
-export function keyRuleOf(t: Tables, dialect: KeyStatements, start: Start): { mayStart: Statement; keep: Statement } {
+export function keyRuleOf(t: Tables, dialect: KeyFragments, start: Start): { mayStart: Statement; keep: Statement } {
   const { lockedKey, scopeHash, id, now } = start;
   if (lockedKey === undefined) {
     return { mayStart: sql`coalesce(limit_key, '') = ''`, keep: sql`keep` };

@@ -1,10 +1,10 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeySearch } from '../../../core/contracts/queries/limit-queries.ts';
+import type { KeyPredicates } from '../claims/key-statements.ts';
 import type { LaneKey } from '../dialect.ts';
 import { hasState } from '../has-state.ts';
 import { list, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { isConfigured } from './key-settings.ts';
 
 /** The most running jobs, starts or interrupted jobs that a statement reads. */
 const examined = 10_000;
@@ -12,12 +12,15 @@ const examined = 10_000;
 const maxStartedKeys = 1000;
 
 /** The keys of a search, which selects at least one set. They are sorted here, because `after` needs the collation. */
-export function findKeys(t: Tables, { after, keys, configured, minRunning, startedAfter }: KeySearch): Statement {
+export function findKeys(t: Tables, predicates: KeyPredicates, search: KeySearch): Statement {
+  const { after, keys, configured, minRunning, startedAfter } = search;
+  const { isConfigured, isRunning, isIndexedStart } = predicates;
   const sets = [
     keys.length > 0 && sql`select column1 as limit_key from (${t.syntax.rows(keys.map(key => [key]))}) as given`,
     configured !== undefined &&
       sql`
-        select limit_key from ${t.limitKey} where ${isConfigured} and limit_key > ${after}
+        select limit_key from ${t.limitKey} ${t.syntax.useIndex('durable_job_key_set')}
+        where ${isConfigured} and limit_key > ${after}
         order by limit_key limit ${t.syntax.limit(configured)}
       `,
     minRunning !== undefined &&
@@ -26,7 +29,8 @@ export function findKeys(t: Tables, { after, keys, configured, minRunning, start
           t,
           examined,
           sql`
-          select j.limit_key from ${t.job} j where ${hasState('j.state', 'running')} and j.limit_key > ${after}
+          select j.limit_key from ${t.job} j ${t.syntax.useIndex('durable_job_key_order')}
+          where ${isRunning} and j.limit_key > ${after}
           order by j.limit_key
         `,
         )} as running
@@ -38,7 +42,8 @@ export function findKeys(t: Tables, { after, keys, configured, minRunning, start
           t,
           examined,
           sql`
-          select limit_key from ${t.attempt} where length(limit_key) > 0 and started_at > ${startedAfter}
+          select limit_key from ${t.attempt} ${t.syntax.useIndex('durable_job_attempt_keyed')}
+          where ${isIndexedStart} and started_at > ${startedAfter}
           order by started_at desc
         `,
         )} as newest
@@ -104,7 +109,8 @@ export function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit
 export function interruptedKeys(t: Tables, names: readonly string[], limit: number): Statement {
   return sql`
     select distinct limit_key from (
-      select j.name, j.limit_key from ${t.job} j where j.state = 'interrupted' and j.finished_at is not null
+      select j.name, j.limit_key from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
+      where j.state = 'interrupted' and j.finished_at is not null
       order by j.finished_at desc limit ${t.syntax.limit(examined)}
     ) as interrupted
     where name in (${list(names)}) and limit_key <> ''

@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeyChange } from '../../../core/contracts/queries/limit-queries.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import type { KeyPredicates } from '../claims/key-statements.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The predicate of the index `durable_job_key_set`. */
@@ -8,18 +9,15 @@ export const isConfigured = new Raw('(paused or max_running is not null or max_s
 
 export function changeKey(t: Tables, key: string, change: KeyChange, actor: string | null, now: Micros): Statement {
   const { isPaused, concurrency, rate } = { isPaused: false, concurrency: null, rate: null, ...change };
-  const changed =
-    'isPaused' in change
-      ? sql`paused = excluded.paused`
-      : sql`max_running = excluded.max_running, max_starts = excluded.max_starts, period_ms = excluded.period_ms`;
+  const changed = 'isPaused' in change ? ['paused'] : ['max_running', 'max_starts', 'period_ms'];
 
-  return sql`
-    insert into ${t.limitKey} (limit_key, paused, max_running, max_starts, period_ms, changed_by, updated_at)
-    values (${key}, ${isPaused}, ${concurrency}, ${rate?.max ?? null}, ${rate?.perMs ?? null}, ${actor}, ${now})
-    on conflict (limit_key) do update
-    set ${changed}, changed_by = excluded.changed_by, updated_at = excluded.updated_at
-    returning limit_key
-  `;
+  return t.syntax.upsert({
+    table: t.limitKey,
+    key: ['limit_key'],
+    columns: ['limit_key', 'paused', 'max_running', 'max_starts', 'period_ms', 'changed_by', 'updated_at'],
+    rows: values([[key, isPaused, concurrency, rate?.max ?? null, rate?.perMs ?? null, actor, now]]),
+    overwrite: [...changed, 'changed_by', 'updated_at'],
+  });
 }
 
 /** The metadata of the executors that declare limits, most recently started first. */
@@ -32,8 +30,8 @@ export function limitMetadata(t: Tables, onlyActive: boolean): Statement {
   `;
 }
 
-export function longestOverriddenPeriod(t: Tables): Statement {
-  return sql`select max(period_ms) as period_ms from ${t.limitKey} where ${isConfigured}`;
+export function longestOverriddenPeriod(t: Tables, predicates: KeyPredicates): Statement {
+  return sql`select max(period_ms) as period_ms from ${t.limitKey} ${t.syntax.useIndex('durable_job_key_set')} where ${predicates.isConfigured}`;
 }
 
 export function pageOfKeys(t: Tables, after: string, limit: Statement): Statement {
@@ -46,7 +44,7 @@ export function pageOfKeys(t: Tables, after: string, limit: Statement): Statemen
  *
  * @param lock skips the rows that a claim has locked, and rechecks the settings of the others
  */
-export function deleteUnusedKeys(t: Tables, after: string, last: string, lock: Statement): Statement {
+export function deleteUnusedKeys(t: Tables, after: string, last: string, lock: Raw): Statement {
   const isInPage = sql`limit_key > ${after} and limit_key <= ${last}`;
 
   return sql`

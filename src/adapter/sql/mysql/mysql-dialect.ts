@@ -1,7 +1,6 @@
 import { IsolationLevel } from '@mikro-orm/core';
 import type { JobKeyRow, JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
 import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
-import { sqliteDialect } from '../sqlite/sqlite-dialect.ts';
 import { list, Raw, sql } from '../statement.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
 import { claimJobs } from './claims/claim-jobs.ts';
@@ -11,6 +10,7 @@ import { advanceRecurring } from './advance-recurring.ts';
 import { mysqlMerge } from './mysql-merge.ts';
 import { mysqlSteps } from './mysql-steps.ts';
 import { mysqlMessages } from './mysql-messages.ts';
+import { mysqlKeys } from './keys/mysql-keys.ts';
 import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
 import { accessTo, describeTables } from './describe-tables.ts';
@@ -58,7 +58,7 @@ export const mysqlDialect: SqlDialect = {
 
   search: mysqlSearch,
 
-  keys: sqliteDialect.keys,
+  keys: mysqlKeys,
 
   merge: mysqlMerge,
   advanceRecurring,

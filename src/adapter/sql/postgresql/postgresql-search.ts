@@ -24,7 +24,6 @@ const opaqueNoLimit = new Raw('limit (select null::bigint)');
 
 /** Pages are fetched `with ties` in index order, so that only the page's rows are sorted by primary key. */
 export const postgresqlSearch: SearchStatements = {
-  jsonArray: new Raw('json_build_array'),
   examined: 10_000,
   examinedPerStatement: 10_000,
   countedPerStatement: 100_000,

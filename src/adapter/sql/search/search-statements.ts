@@ -27,8 +27,6 @@ export interface SearchStatements extends TextFunctions, BatchLookups {
    * scattered across the table.
    */
   readonly maxSmallSetSize: number;
-  /** The function that makes a JSON array of its arguments, with which a scalar subquery returns several columns. */
-  readonly jsonArray: Raw;
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
   /**

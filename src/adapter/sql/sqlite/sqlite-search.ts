@@ -15,7 +15,6 @@ import { jobsOfSet } from '../search/small-sets.ts';
 
 /** `indexed by` forces the index. Otherwise SQLite sorts the whole table for one page: 6.7 s with a million jobs. */
 export const sqliteSearch: SearchStatements = {
-  jsonArray: new Raw('json_array'),
   examined: 2000,
   examinedPerStatement: 1000,
   countedPerStatement: 10_000,

@@ -18,10 +18,10 @@ import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { definedLimits } from '../../../core/stores/executor-metadata.ts';
 import { maxSkewMs } from '../../../core/stores/key-capacity.ts';
 import { defaultKeySettings, noteOfKeyChange } from '../../../core/stores/limit-keys.ts';
+import type { KeyStatements } from '../../sql/claims/key-statements.ts';
 import { hashedKey } from '../../sql/job-row.ts';
-import { dueKeys, findKeys, interruptedKeys } from '../../sql/limit-keys/find-keys.ts';
+import { findKeys, interruptedKeys } from '../../sql/limit-keys/find-keys.ts';
 import { changeKey, limitMetadata } from '../../sql/limit-keys/key-settings.ts';
-import { countBeforeInKey, keyStates, nthNewestStarts } from '../../sql/limit-keys/key-states.ts';
 import type { Row, Session } from '../../sql/session.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import { findLanes } from '../lanes/find-lanes.ts';
@@ -35,17 +35,19 @@ const lanesPerStatement = 20;
 export class MikroOrmLimitKeyStore implements LimitKeyStore {
   readonly #deps: StoreDeps;
   readonly #reads: Session;
+  readonly #sql: KeyStatements;
 
   constructor(deps: StoreDeps) {
     this.#deps = deps;
     this.#reads = deps.searching ?? deps.session;
+    this.#sql = deps.dialect.keys;
   }
 
   async change(key: string, change: KeyChange, actor: string | null): Promise<void> {
     const { session, clock, hints } = this.#deps;
-    const write = new AuditTrail(this.#deps).write({ actor: actor ?? undefined }, () => noteOfKeyChange(key, change));
+    const statement = changeKey(session.tables, key, change, actor, clock.now());
 
-    await write(changeKey(session.tables, key, change, actor, clock.now()));
+    await new AuditTrail(this.#deps).writeOne({ actor: actor ?? undefined }, noteOfKeyChange(key, change), statement);
     hints.send({ kind: 'due' });
   }
 
@@ -58,13 +60,15 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const { read, tables } = this.#reads;
     const isEmpty = search.keys.length === 0 && search.configured === undefined;
 
-    return isEmpty ? [] : (await read(findKeys(tables, search))).map(row => row.limit_key as string);
+    return isEmpty
+      ? []
+      : (await read(findKeys(tables, this.#sql.predicates, search))).map(row => row.limit_key as string);
   }
 
   async states(keys: readonly string[]): Promise<KeyState[]> {
     const { read, tables } = this.#reads;
-    const { clock, dialect } = this.#deps;
-    const rows = await read(keyStates(tables, keys, dialect.search.jsonArray, clock.now() + microsOfMs(maxSkewMs)));
+    const { clock } = this.#deps;
+    const rows = await read(this.#sql.keyStates(tables, keys, clock.now() + microsOfMs(maxSkewMs)));
     const byKey = new Map(rows.map(row => [row.limit_key, toKeyState(row)]));
     // SQLite is synchronous, and the caller may have more batches.
     await nextTurn();
@@ -74,7 +78,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
 
   async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {
     const { read, tables } = this.#reads;
-    const rows = questions.length === 0 ? [] : await read(nthNewestStarts(tables, questions));
+    const rows = questions.length === 0 ? [] : await read(this.#sql.nthNewestStarts(tables, questions));
     const answers = questions.map(() => new Map<string, Micros>());
     for (const row of rows.filter(({ started_at }) => started_at !== null)) {
       answers[Number(row.question)]!.set(row.limit_key as string, Number(row.started_at));
@@ -90,7 +94,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const found = new Map<string, DueKey>();
 
     for (const some of slicesOf(lanes, lanesPerStatement)) {
-      for (const row of await read(dueKeys(tables, some, this.#deps.clock.now(), limit))) {
+      for (const row of await read(this.#sql.dueKeys(tables, some, this.#deps.clock.now(), limit))) {
         const { queue, name, version } = some[Number(row.lane)]!;
         const key = isRealKey(row.limit_key) ? row.limit_key : null;
         const id = JSON.stringify([queue, name, version, key]);
@@ -104,7 +108,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
 
   async countBeforeInKey(job: JobKey, upTo: number): Promise<number> {
     const { read, tables } = this.#reads;
-    const [row] = await read(countBeforeInKey(tables, ...hashedKey(job), this.#deps.clock.now(), upTo));
+    const [row] = await read(this.#sql.countBeforeInKey(tables, ...hashedKey(job), this.#deps.clock.now(), upTo));
 
     return Number(row?.count ?? 0);
   }
@@ -135,5 +139,5 @@ function toSettings([paused, concurrency, max, perMs, changedBy, updatedAt]: Set
 }
 
 function parsed<Columns, T>(json: unknown, convert: (columns: Columns) => T): T | null {
-  return json === null ? null : convert(JSON.parse(json as string) as Columns);
+  return json === null ? null : convert((typeof json === 'string' ? JSON.parse(json) : json) as Columns);
 }

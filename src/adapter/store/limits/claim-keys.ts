@@ -80,10 +80,8 @@ function inTransaction(
       return [];
     }
 
-    for (const statement of dialect.keys.lockKeys(session.tables, keys)) {
-      await run(statement);
-    }
-    return dialect.keys.claimJobs(within, { ...dated(), limit: room });
+    const locked = await dialect.keys.lockKeys(run, session.tables, keys);
+    return locked.length === 0 ? [] : dialect.keys.claimJobs(within, { ...dated(), keys: locked, limit: room });
   });
 }
 

@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { KeyedLane } from '../../sql/claims/key-statements.ts';
-import { maxEndJobs, maxSweptJobs, scanKeys, sweepLanes, type KeyScan } from '../../sql/claims/scan-keys.ts';
+import type { KeyedLane, KeyScan } from '../../sql/claims/key-statements.ts';
+import { maxEndJobs, maxSweptJobs } from '../../sql/claims/scan-keys.ts';
 import type { Row } from '../../sql/session.ts';
 import { prepared } from '../../sql/statement.ts';
 import { cacheExpiry, isFresh, maxLanes } from '../claims/lane-cache.ts';
@@ -190,7 +190,7 @@ export class KeyFinder {
     const { session, dialect } = this.#deps;
     const jobs = Math.floor(maxSweptJobs / lanes.length);
     const positions = lanes.map(keys => ({ lane: keys.lane, from: keys.nextSweep(now) }));
-    const rows = byLane(lanes, await session.read(sweepLanes(session.tables, dialect.keys, positions, jobs, now)));
+    const rows = byLane(lanes, await session.read(dialect.keys.sweepLanes(session.tables, positions, jobs, now)));
 
     lanes.forEach((keys, index) => keys.swept(rows[index]!, jobs, now));
   }
@@ -206,7 +206,7 @@ export class KeyFinder {
     const steps = Math.max(minSteps, Math.min(wanted, Math.floor(maxSteps / lanes.length)));
     const endJobs = Math.min(Math.max(20, limit), maxEndJobs, Math.ceil(steps / 2));
     const [version, additions] = [this.#version, this.#additions];
-    const statement = scanKeys(session.tables, dialect.keys, { lanes: scans, steps, endJobs, now });
+    const statement = dialect.keys.scanKeys(session.tables, { lanes: scans, steps, endJobs, now });
 
     const rows = byLane(lanes, await session.read(prepared(statement)));
     const scan = { since: now, until: cacheExpiry(now, clock.now()), version, additions };

@@ -1,7 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import { byArrival } from '../../../core/stores/turns.ts';
-import type { KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
-import type { KeyScan } from '../../sql/claims/scan-keys.ts';
+import type { KeyedLane, KeyScan, ProposedKey } from '../../sql/claims/key-statements.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 import { numberOrNull } from '../../sql/job-row.ts';
 import type { Row } from '../../sql/session.ts';

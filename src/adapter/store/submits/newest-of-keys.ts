@@ -1,7 +1,6 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { newestOfLimitKeys } from '../../sql/jobs/newest-of-keys.ts';
 import type { Run } from '../../sql/session.ts';
 import { sql } from '../../sql/statement.ts';
 import type { Tables } from '../../sql/tables.ts';
@@ -20,7 +19,7 @@ export async function newestOfKeys(
 
   const newest = new Map<string, Micros>();
   for (const slice of slicesOf(keys, keysPerStatement)) {
-    for (const { limit_key: key, created_at: createdAt } of await run(newestOfLimitKeys(tables, slice))) {
+    for (const { limit_key: key, created_at: createdAt } of await run(dialect.keys.newestOfLimitKeys(tables, slice))) {
       if (createdAt !== null) newest.set(key as string, Number(createdAt));
     }
   }

@@ -16,7 +16,6 @@ import { due, dueTimes } from './due-jobs.ts';
 
 /** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */
 export const mysqlSearch: SearchStatements = {
-  jsonArray: new Raw('json_array'),
   examined: 10_000,
   examinedPerStatement: 10_000,
   countedPerStatement: 100_000,

@@ -1,6 +1,7 @@
 import { isRealKey } from '../../../../core/job/limit.ts';
 import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
-import type { KeyClaim, KeyStatements, ProposedKey } from '../../claims/key-statements.ts';
+import type { KeyClaim, KeyFragments, KeyStatements, ProposedKey } from '../../claims/key-statements.ts';
+import { standardKeyStatements } from '../../limit-keys/standard-key-statements.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { startDueJobs } from './claim-jobs.ts';
@@ -8,9 +9,11 @@ import { batchSettings, freeCapacityOf } from './claim-within-limit.ts';
 import { lockQueues } from './lock-queues.ts';
 import { startedJobs } from './started-jobs.ts';
 
-export const postgresqlKeys: KeyStatements = {
+export const keyFragments: KeyFragments = {
   rowId: new Raw('ctid'),
   least: new Raw('least'),
+  jsonArray: new Raw('json_build_array'),
+  keyLock: new Raw('for update of k skip locked'),
 
   // The range is always true. It makes the planner expect one row instead of 100, and so look each one up by index.
   rows: (rows, types) => {
@@ -32,8 +35,14 @@ export const postgresqlKeys: KeyStatements = {
       order by ${orderBy} limit (select ${limit}::bigint) ${new Raw(locks ? 'for update of j skip locked' : '')}
     ) j limit ${new Raw(String(atMost))}
   ) j`,
+};
 
-  lockKeys,
+export const postgresqlKeys: KeyStatements = {
+  ...standardKeyStatements(keyFragments),
+  lockKeys: async (run, t, keys) => {
+    for (const statement of lockKeys(t, keys)) await run(statement);
+    return keys;
+  },
   claimJobs: ({ write, tables }, claim) => write(claimJobs(tables, claim)),
   claimInBatch: (t, claim, queue) => [
     ...batchSettings,
@@ -56,7 +65,7 @@ function lockKeys(t: Tables, keys: readonly ProposedKey[]): Statement[] {
   const real = keys.filter(({ key }) => isRealKey(key));
   const missing = real.filter(({ hasRow }) => !hasRow);
   const names = (some: readonly ProposedKey[]) => {
-    return postgresqlKeys.rows(
+    return keyFragments.rows(
       [...new Set(some.map(({ key }) => key))].map(key => ({ limit_key: key })),
       { limit_key: 'varchar' },
     );
@@ -81,7 +90,7 @@ function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement): Statem
   const due = sql`select row_id from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`;
 
   return prepared(sql`
-    with ${jobsInTurns(t, postgresqlKeys, claim, isLocked)},
+    with ${jobsInTurns(t, keyFragments, claim, isLocked)},
     ${startedJobs(t, startDueJobs(t, claim, due, sql`, keep = ${keepOfStarted}`))}
   `);
 }

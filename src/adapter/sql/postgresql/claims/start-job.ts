@@ -4,13 +4,13 @@ import { Raw, sql, type Statement } from '../../statement.ts';
 import { hasState } from '../../has-state.ts';
 import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
 import { keyRuleOf } from '../../claims/start-by-key.ts';
-import { postgresqlKeys } from './postgresql-keys.ts';
+import { keyFragments } from './postgresql-keys.ts';
 import { startedJobs } from './started-jobs.ts';
 
 /** Starts one job by key. The update itself checks state, due time, attempts, queue and limit key, so only one caller wins. */
 export function startJob(t: Tables, start: Start): Statement {
   const { scopeHash, id, executorId, token, now, lockedQueue } = start;
-  const { mayStart, keep } = keyRuleOf(t, postgresqlKeys, start);
+  const { mayStart, keep } = keyRuleOf(t, keyFragments, start);
 
   const update = sql`
     update ${t.job} j

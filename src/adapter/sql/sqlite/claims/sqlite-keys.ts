@@ -1,13 +1,16 @@
 import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
-import type { KeyStatements } from '../../claims/key-statements.ts';
+import type { KeyFragments, KeyStatements } from '../../claims/key-statements.ts';
+import { standardKeyStatements } from '../../limit-keys/standard-key-statements.ts';
 import { opaqueLimit } from '../../syntax.ts';
 import { prepared, Raw, sql } from '../../statement.ts';
 import { startDueJobs } from './claim-jobs.ts';
 import { startWithAttempts } from './start-with-attempts.ts';
 
-export const sqliteKeys: KeyStatements = {
+export const keyFragments: KeyFragments = {
   rowId: new Raw('rowid'),
   least: new Raw('min'),
+  jsonArray: new Raw('json_array'),
+  keyLock: new Raw(''),
 
   // Unlike that of `jsonRows`, the text doesn't depend on the values, so it is prepared once.
   rows: (rows, types) => {
@@ -24,9 +27,16 @@ export const sqliteKeys: KeyStatements = {
   joinJobs: (t, { where, orderBy, limit }) => sql`cross join ${t.job} j on j.rowid in (
     select j.rowid from ${t.job} j where ${where} order by ${orderBy} limit ${opaqueLimit(limit)}
   )`,
+};
+
+export const sqliteKeys: KeyStatements = {
+  ...standardKeyStatements(keyFragments),
 
   // An update that matches no row takes the database's write lock, so keys need no rows of their own.
-  lockKeys: t => [prepared(sql`update ${t.job} set revision = revision where rowid = 0`)],
+  lockKeys: async (run, t, keys) => {
+    await run(prepared(sql`update ${t.job} set revision = revision where rowid = 0`));
+    return keys;
+  },
 
   claimJobs: (session, claim) => {
     const { tables } = session;
@@ -34,7 +44,7 @@ export const sqliteKeys: KeyStatements = {
 
     return startWithAttempts(
       session,
-      prepared(sql`with ${jobsInTurns(tables, sqliteKeys, claim, sql`true`)} ${update}`),
+      prepared(sql`with ${jobsInTurns(tables, keyFragments, claim, sql`true`)} ${update}`),
     );
   },
 };

@@ -5,12 +5,12 @@ import { Raw, sql, type Statement } from '../../statement.ts';
 import { hasState } from '../../has-state.ts';
 import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
 import { keyRuleOf } from '../../claims/start-by-key.ts';
-import { sqliteKeys } from './sqlite-keys.ts';
+import { keyFragments } from './sqlite-keys.ts';
 
 /** Starts one job by key. The update itself checks state, due time, attempts, queue and limit key, so only one caller wins. */
 export function startJob(t: Tables, start: Start): Statement {
   const { scopeHash, id, executorId, token, now, lockedQueue } = start;
-  const { mayStart, keep } = keyRuleOf(t, sqliteKeys, start);
+  const { mayStart, keep } = keyRuleOf(t, keyFragments, start);
 
   return sql`
     update ${t.job}

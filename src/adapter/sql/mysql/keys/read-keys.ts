@@ -1,0 +1,143 @@
+import type { Micros } from '../../../../core/basics/time.ts';
+import type { StartQuestion } from '../../../../core/contracts/queries/limit-queries.ts';
+import { effectiveLimit, isRealKey, type Limit } from '../../../../core/job/limit.ts';
+import { holdingStates } from '../../../../core/job/states.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../../core/stores/key-capacity.ts';
+import type { LaneKey } from '../../claims/lane.ts';
+import { numberOrNull } from '../../job-row.ts';
+import { list, Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
+import { joined } from '../../syntax.ts';
+import type { Tables } from '../../tables.ts';
+import { byPrimaryKey } from '../by-key.ts';
+import { jsonTable } from '../json-table.ts';
+import { unionOfRanges } from './ranges.ts';
+
+/** The job that holds an ordered key: its oldest that is unfinished or interrupted. */
+export type FirstJob = LaneKey & Row & { readonly next_run_at: Micros; readonly created_at: Micros };
+
+interface AskedKey {
+  readonly key: string;
+  readonly limit: Limit;
+  readonly lane?: LaneKey;
+}
+
+export interface KeyRoom extends KeyCapacity {
+  readonly row: Row;
+  /** With the operator's overrides. */
+  readonly limit: Limit;
+  /** Only of an ordered key. */
+  readonly first: FirstJob | null;
+}
+
+const noLimit: Limit = { concurrency: null, rate: null, ordered: false };
+const fields = ['scope', 'id', 'queue', 'name', 'version', 'priority', 'state', 'next_run_at', 'created_at'];
+const asFirstJob = new Raw(`cast(json_object(
+  'row_id', concat(j.scope_hash, j.id), ${fields.map(field => `'${field}', j.${field}`).join(', ')}
+) as char)`);
+
+/** A query for the first job of the key `k` in a state, which relies on the order of the index. */
+export function oldestIn(t: Tables, state: string, value: Raw): Statement {
+  return sql`(
+    select ${value} from ${t.job} j force index (durable_job_key_order) where j.state = ${state} and j.limit_key = k.limit_key limit 1
+  )`;
+}
+
+/** A row for each key, in order: its settings, `running`, `due_at` of its first job in the lane, and `firstJobOf`'s columns. */
+export function readKeys(t: Tables, keys: ReadonlyArray<Omit<AskedKey, 'limit'>>, withFirst: boolean): Statement {
+  const rows = keys.map(({ key, lane }, n) => [n, key, lane?.queue, lane?.name, lane?.version, lane?.priority ?? 0]);
+  const firsts = holdingStates.map(state => sql`, ${oldestIn(t, state, asFirstJob)} as first_${new Raw(state)}`);
+
+  return sql`
+    select o.limit_key is not null as has_row, o.paused, o.max_running, o.max_starts, o.period_ms, o.changed_by, o.updated_at, (
+      select count(*) from ${t.job} j force index (durable_job_key_order) where j.state = 'running' and j.limit_key = k.limit_key
+    ) as running, (
+      select j.next_run_at from ${t.job} j force index (durable_job_key_claim)
+      where j.state = 'queued' and j.queue = k.queue and j.name = k.name and j.version = k.version and j.priority = k.priority
+        and j.limit_key = k.limit_key
+      limit 1
+    ) as due_at ${joined(withFirst ? firsts : [], '')}
+    from ${jsonTable(['n', 'limit_key', 'queue', 'name', 'version', 'priority'], rows)} as k
+    left join ${t.limitKey} o ${byPrimaryKey} on o.limit_key = k.limit_key
+    order by k.n
+  `;
+}
+
+export function firstJobOf(row: Row): FirstJob | null {
+  const jobs = holdingStates.map(state => JSON.parse((row[`first_${state}`] ?? 'null') as string) as FirstJob | null);
+  const byAge = (a: FirstJob, b: FirstJob) => a.created_at - b.created_at || (a.row_id! < b.row_id! ? -1 : 1);
+
+  return jobs.filter(job => job !== null).sort(byAge)[0] ?? null;
+}
+
+/**
+ * How many jobs of each key may start. Exact only after the keys were locked, and at READ COMMITTED: an earlier snapshot
+ * misses the starts of the lock's previous holder.
+ */
+export async function readRooms(run: Run, t: Tables, keys: readonly AskedKey[], now: Micros): Promise<KeyRoom[]> {
+  const hasOrdered = keys.some(({ limit }) => limit.ordered);
+  const rows = keys.length === 0 ? [] : await run(readKeys(t, keys, hasOrdered));
+  const limited = keys.map(({ key, limit }, index) => {
+    return { key, limit: isRealKey(key) ? withOverrides(limit, rows[index]!) : noLimit };
+  });
+  const startsOf = await readStarts(run, t, limited, now);
+
+  return limited.map(({ key, limit }, index) => {
+    const row = rows[index]!;
+    const capacity = keyCapacity(limit, { running: Number(row.running), ...startsOf({ key, limit }) });
+
+    return {
+      ...capacity,
+      ...(row.paused ? { room: 0 } : {}),
+      row,
+      limit,
+      first: limit.ordered ? firstJobOf(row) : null,
+    };
+  });
+}
+
+function withOverrides(limit: Limit, row: Row): Limit {
+  const rate = row.max_starts === null ? null : { max: Number(row.max_starts), perMs: Number(row.period_ms) };
+  return effectiveLimit(limit, { isPaused: Boolean(row.paused), concurrency: numberOrNull(row.max_running), rate });
+}
+
+/** Counts the starts in each key's period. Only a key that has more than its rate allows needs a second statement. */
+async function readStarts(run: Run, t: Tables, keys: readonly AskedKey[], now: Micros) {
+  const rateIdOf = ({ rate }: Limit) => `${rate?.max}/${rate?.perMs}`;
+  const byRate = new Map<string, StartQuestion & { keys: string[] }>();
+  for (const { key, limit } of keys.filter(({ limit }) => limit.rate !== null)) {
+    const period = { after: rateWindowStart(limit.rate!, now), until: rateWindowEnd(limit.rate!, now) };
+    byRate.set(rateIdOf(limit), byRate.get(rateIdOf(limit)) ?? { keys: [], n: limit.rate!.max, ...period });
+    byRate.get(rateIdOf(limit))!.keys.push(key);
+  }
+
+  const counts = [...byRate].map(([id, question]) => {
+    return sql`select ${id} as rate, a.limit_key, count(*) as n, min(a.started_at) as started_at ${startsOf(t, question)} group by a.limit_key`;
+  });
+  const rows = counts.length === 0 ? [] : await run(unionOfRanges(counts));
+  const exceeded = rows.filter(row => Number(row.n) > byRate.get(row.rate as string)!.n);
+  const questions = exceeded.map(row => ({ ...byRate.get(row.rate as string)!, keys: [row.limit_key as string] }));
+  const nths = questions.length === 0 ? [] : await run(nthNewestStarts(t, questions));
+  const corrected = nths.map(({ question, started_at }): Row => ({ ...exceeded[Number(question)], started_at }));
+  const found = new Map([...rows, ...corrected].map(row => [`${row.rate as string} ${row.limit_key as string}`, row]));
+
+  return ({ key, limit }: AskedKey) => {
+    const row = found.get(`${rateIdOf(limit)} ${key}`);
+    return { starts: Number(row?.n ?? 0), oldestStartAt: numberOrNull(row?.started_at) };
+  };
+}
+
+export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement {
+  const nthOf = (question: StartQuestion, index: number) => (key: string) => sql`
+    select ${index} as question, a.limit_key, a.started_at, a.ended_at, a.scope_hash, a.job_id
+    ${startsOf(t, { ...question, keys: [key] })} order by a.started_at desc limit 1 offset ${question.n - 1}
+  `;
+
+  return unionOfRanges(questions.flatMap((question, index) => question.keys.map(nthOf(question, index))));
+}
+
+function startsOf(t: Tables, { keys, after, until }: StartQuestion): Statement {
+  return sql`
+    from ${t.attempt} a force index (durable_job_attempt_key)
+    where a.limit_key in (${list(keys)}) and a.started_at > ${after} and a.started_at <= ${until}
+  `;
+}
