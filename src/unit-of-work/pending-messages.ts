@@ -1,6 +1,7 @@
 import type { Session } from '../adapter/sql/session.ts';
 import {
   assertSameMessage,
+  assertStorable,
   writeMessages,
   type PendingMessage,
   type SendingDialect,
@@ -25,6 +26,7 @@ export class PendingMessages {
   /** @throws InvalidMessageError @throws MessageContractError */
   add(message: Message, options?: OutboxOptions): void {
     const frozen = freezeMessage(message, this.#traced === undefined ? options : this.#traced(options));
+    assertStorable(frozen, this.#dialect);
     const known = this.#messages.get(frozen.id);
 
     if (known === undefined) {

@@ -97,9 +97,14 @@ export class UnitTransactions<Em extends EntityManager> {
 
 const noLastWrite = async (): Promise<boolean> => false;
 
-/** Whether this is PostgreSQL's `in_failed_sql_transaction`, raised by every statement after a failed one. */
+/**
+ * Whether a statement was refused because an earlier one had failed: by PostgreSQL (`in_failed_sql_transaction`), or by
+ * the library, where the database would autocommit it.
+ */
 function isAbortedTransaction(error: unknown): boolean {
-  return (error as { code?: unknown } | null)?.code === '25P02';
+  const { code, cause } = (error ?? {}) as { readonly code?: unknown; readonly cause?: unknown };
+
+  return code === '25P02' || (code === 'TRANSACTION_ENDED' && cause !== undefined);
 }
 
 /** Returns a signal that is aborted as soon as any of these is. */

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
 import type { OutgoingMessage } from '../../src/index.ts';
-import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { ids, World } from './world.ts';
 
@@ -20,7 +20,13 @@ forEachDriver(driver => {
 
   /** Adds a trigger that refuses changes to the message `m-3`. @returns a function that drops it */
   async function refuse(change: 'update' | 'delete', condition = '1 = 1'): Promise<() => Promise<unknown>> {
-    const head = `create trigger refuse before ${change} on durable_outbox_message for each row when (old.id = 'm-3' and ${condition})`;
+    const trigger = `create trigger refuse before ${change} on durable_outbox_message for each row`;
+    const isRefused = `(old.id = 'm-3' and ${condition})`;
+    const head = `${trigger} when ${isRefused}`;
+    if (isMysql(driver)) {
+      await execute(`${trigger} if ${isRefused} then signal sqlstate '45000' set message_text = 'refused'; end if`);
+      return () => execute('drop trigger refuse');
+    }
     if (driver === 'sqlite') {
       await execute(`${head} begin select raise(abort, 'refused'); end`);
       return () => execute('drop trigger refuse');

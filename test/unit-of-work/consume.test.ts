@@ -5,7 +5,7 @@ import { InvalidMessageError, MessageContractError } from '../../src/core/messag
 import { InboxMessage } from '../../src/entities/index.ts';
 import { MessageLostError } from '../../src/unit-of-work/errors.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
-import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import {
   aMessage,
   createWorld,
@@ -174,23 +174,26 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(handled);
     });
 
-    test('whose receipt the database silently skips is rejected with its id', async () => {
-      const skip = {
-        postgresql: [
-          'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
-          'create trigger skip before insert on durable_inbox_message for each row execute function skip()',
-        ],
-        sqlite: ['create trigger skip before insert on durable_inbox_message begin select raise(ignore); end'],
-      };
+    // A MySQL trigger can't skip a row.
+    if (!isMysql(driver)) {
+      test('whose receipt the database silently skips is rejected with its id', async () => {
+        const skip = {
+          postgresql: [
+            'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
+            'create trigger skip before insert on durable_inbox_message for each row execute function skip()',
+          ],
+          sqlite: ['create trigger skip before insert on durable_inbox_message begin select raise(ignore); end'],
+        };
 
-      await inOwnWorld(async own => {
-        for (const statement of skip[driver as 'postgresql' | 'sqlite']) await own.orm.em.fork().execute(statement);
+        await inOwnWorld(async own => {
+          for (const statement of skip[driver]) await own.orm.em.fork().execute(statement);
 
-        const consumed = own.unitOfWork.consume(aMessage(), 'billing', uncalled);
+          const consumed = own.unitOfWork.consume(aMessage(), 'billing', uncalled);
 
-        await expect(consumed).rejects.toMatchObject({ code: 'MESSAGE_REFUSED', messageId: 'm-1' });
+          await expect(consumed).rejects.toMatchObject({ code: 'MESSAGE_REFUSED', messageId: 'm-1' });
+        });
       });
-    });
+    }
 
     test("is rejected with the fix and the database's error when the inbox table is missing", async () => {
       await inOwnWorld(async own => {
@@ -422,7 +425,7 @@ forEachDriver(driver => {
       expect(await receiptOf(world)).toMatchObject({ state: 'processing', failureCount: 0, lastError: null });
     });
 
-    if (driver === 'postgresql') {
+    if (driver !== 'sqlite') {
       test("that another delivery took over fences the first delivery, during and after the other's work", async () => {
         const [firstIsIn, secondIsIn, release] = [gate(), gate(), gate()];
         const first = consume(async unit => {

@@ -7,7 +7,7 @@ import {
   UnitRolledBackError,
 } from '../../src/unit-of-work/errors.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
-import { dbNameOf, dropOrm, forEachDriver } from '../support/orm.ts';
+import { dbNameOf, dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import {
   aMessage,
   createWorld,
@@ -434,7 +434,7 @@ forEachDriver(driver => {
       );
     });
 
-    if (driver === 'postgresql') {
+    if (driver !== 'sqlite') {
       test('overlap in time', async () => {
         const [first, second] = [gate(), gate()];
 
@@ -546,6 +546,17 @@ forEachDriver(driver => {
           ]);
           expect(levels).toEqual([{ transaction_isolation: 'read committed' }]);
         });
+      });
+    } else if (isMysql(driver)) {
+      test('is READ COMMITTED although the default of the server is REPEATABLE READ', async () => {
+        const seen = await world.unitOfWork.execute(async ({ em }) => {
+          const before = await em.count(Payment);
+          await world.orm.em.fork({ disableContextResolution: true }).insert(Payment, { id: '1', amount: 1 });
+
+          return [before, await em.count(Payment)];
+        });
+
+        expect(seen).toEqual([0, 1]);
       });
     } else {
       test('sets no isolation level on a database that has none', async () => {

@@ -5,7 +5,7 @@ import { Jobs } from '../../src/jobs.ts';
 import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
 import type { UnitOfWork } from '../../src/unit-of-work/unit-of-work.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
-import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import {
   aMessage,
   createWorld,
@@ -114,7 +114,7 @@ forEachDriver(driver => {
       expect(await receiptOf(world)).toMatchObject({ failureCount: 2 });
     });
 
-    if (driver === 'postgresql') {
+    if (driver !== 'sqlite') {
       test('makes a message wait for another suspect, while other messages run', async () => {
         await lapse('first');
         await lapse('second');
@@ -185,18 +185,18 @@ forEachDriver(driver => {
       await inbox.attempt(aMessage(), succeed);
       await execute('create unique index one_per_name on durable_inbox_message (name)');
       const skipped = await inbox.attempt(aMessage({ id: 'm-2' }), uncalled);
-      await execute('drop index one_per_name');
+      await execute(`drop index one_per_name ${isMysql(driver) ? 'on durable_inbox_message' : ''}`);
 
-      const [add, drop] = {
-        postgresql: [
-          "alter table durable_inbox_message add constraint refuse check (message_id <> 'm-2')",
-          'alter table durable_inbox_message drop constraint refuse',
-        ],
-        sqlite: [
-          "create trigger refuse before insert on durable_inbox_message begin select raise(abort, 'no'); end",
-          'drop trigger refuse',
-        ],
-      }[driver as 'postgresql' | 'sqlite'] as [string, string];
+      const [add, drop] =
+        driver === 'sqlite'
+          ? [
+              "create trigger refuse before insert on durable_inbox_message begin select raise(abort, 'no'); end",
+              'drop trigger refuse',
+            ]
+          : [
+              "alter table durable_inbox_message add constraint refuse check (message_id <> 'm-2')",
+              'alter table durable_inbox_message drop constraint refuse',
+            ];
       await execute(add);
       const refused = await inbox.attempt(aMessage({ id: 'm-2' }), uncalled);
       await execute(drop);

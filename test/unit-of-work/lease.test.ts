@@ -202,7 +202,7 @@ forEachDriver(driver => {
 
     test('is renewed until the completion is sent, and not afterwards', async () => {
       const timers: number[][] = [];
-      const own: World = await createWorld('postgresql', {
+      const own: World = await createWorld(driver, {
         onQuery: sql => {
           if (/set state = 'processed'/.test(sql)) timers.push(own.time.timers);
           return sql;
@@ -219,7 +219,7 @@ forEachDriver(driver => {
     });
 
     test('outlives a renewal that gets no connection until the transaction has ended', async () => {
-      const own = await createWorld('postgresql', { pool: { min: 0, max: 1 } });
+      const own = await createWorld(driver, { pool: { min: 0, max: 1 } });
 
       const consumed = await own.unitOfWork.consume(aMessage(), 'billing', async ({ em }) => {
         em.persist(new Payment('p'));

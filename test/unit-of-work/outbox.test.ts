@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import type { OutboxOptions } from '../../src/core/messages/message.ts';
-import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { aMessage, createWorld, gate, nothingStored, outboxOf, Payment, refresh, stored, type World } from './world.ts';
 
 forEachDriver(driver => {
@@ -108,7 +108,7 @@ forEachDriver(driver => {
         expect(world.queries.filter(query => query.includes('durable_outbox_message'))).toEqual([]);
       });
 
-      expect(world.queries.filter(query => query.includes('durable_outbox_message'))).toHaveLength(1);
+      expect(world.queries.filter(query => /^\s*insert into .durable_outbox_message/.test(query))).toHaveLength(1);
     });
 
     test('is ordered after those added before it, whatever the ids', async () => {
@@ -188,7 +188,7 @@ forEachDriver(driver => {
       },
     );
 
-    if (driver === 'postgresql') {
+    if (driver !== 'sqlite') {
       test('from two concurrent units waits for the first to commit and is one message', async () => {
         const [isWritten, release] = [gate(), gate()];
         const first = world.unitOfWork.execute(async ({ em, outbox }) => {
@@ -215,12 +215,11 @@ forEachDriver(driver => {
       });
 
       async function untilSomebodyWaits(): Promise<void> {
+        const waiting = isMysql(driver)
+          ? `select count(*) as n from information_schema.processlist where db = database() and info regexp '^[[:space:]]*insert'`
+          : `select count(*) as n from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
         for (let isWaiting = false; !isWaiting;) {
-          const [row] = await world.orm.em
-            .fork()
-            .execute<{ n: string }[]>(
-              `select count(*) as n from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`,
-            );
+          const [row] = await world.orm.em.fork().execute<{ n: string }[]>(waiting);
           isWaiting = Number(row!.n) > 0;
         }
       }
@@ -254,26 +253,29 @@ forEachDriver(driver => {
     await dropOrm(own.orm);
   });
 
-  test('a message that the database silently skips rolls everything back', async () => {
-    const skip = {
-      postgresql: [
-        'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
-        'create trigger skip before insert on durable_outbox_message for each row execute function skip()',
-      ],
-      sqlite: ['create trigger skip before insert on durable_outbox_message begin select raise(ignore); end'],
-    };
-    const own = await createWorld(driver);
-    for (const statement of skip[driver as 'postgresql' | 'sqlite']) await own.orm.em.fork().execute(statement);
+  // A MySQL trigger can't skip a row.
+  if (!isMysql(driver)) {
+    test('a message that the database silently skips rolls everything back', async () => {
+      const skip = {
+        postgresql: [
+          'create function skip() returns trigger language plpgsql as $$ begin return null; end $$',
+          'create trigger skip before insert on durable_outbox_message for each row execute function skip()',
+        ],
+        sqlite: ['create trigger skip before insert on durable_outbox_message begin select raise(ignore); end'],
+      };
+      const own = await createWorld(driver);
+      for (const statement of skip[driver]) await own.orm.em.fork().execute(statement);
 
-    const execute = own.unitOfWork.execute(async ({ em, outbox }) => {
-      em.persist(new Payment('1'));
-      outbox.add(aMessage());
+      const execute = own.unitOfWork.execute(async ({ em, outbox }) => {
+        em.persist(new Payment('1'));
+        outbox.add(aMessage());
+      });
+
+      await expect(execute).rejects.toMatchObject({ code: 'MESSAGE_REFUSED', messageId: 'm-1' });
+      expect(await stored(own)).toEqual(nothingStored);
+      await dropOrm(own.orm);
     });
-
-    await expect(execute).rejects.toMatchObject({ code: 'MESSAGE_REFUSED', messageId: 'm-1' });
-    expect(await stored(own)).toEqual(nothingStored);
-    await dropOrm(own.orm);
-  });
+  }
 
   test('metadata beyond its limits is rejected before any SQL', async () => {
     const execute = world.unitOfWork.execute(async ({ outbox }) => {

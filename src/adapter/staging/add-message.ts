@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
-import { writeMessages } from '../store/outbox/write-messages.ts';
+import { assertStorable, writeMessages } from '../store/outbox/write-messages.ts';
 import { queueCall } from './queue-call.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { CallerDeps } from './caller-transaction.ts';
@@ -17,6 +17,7 @@ export async function addMessage(
 ): Promise<void> {
   const { em: own, parts, commits } = callers;
   const frozen = freezeMessage(message, options);
+  assertStorable(frozen, parts.dialect);
   const em = stagingTransaction(given, own, {
     operation: 'outbox.add()',
     call: 'jobs.outbox.add(em, …)',

@@ -21,6 +21,8 @@ const keyPageSize = 250;
 
 export const mysqlMessages: MessageStatements = {
   locksDuplicates: true,
+  // Escaping can double it, and MariaDB closes the connection for a statement of 16 MiB.
+  maxDocumentBytes: 4 * 1024 * 1024,
   recentReceipts: ({ inbox }) => sql`
     select * from ${inbox} force index (durable_inbox_message_finished)
     where state in ('processing', 'failed') and finished_at is null limit 20000
@@ -94,7 +96,7 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
     return locked;
   }
 
-  const isLocked = sql`id in (${list(locked.map(({ id }) => id as string))})`;
+  const isLocked = hasId(locked);
   await run(sql`
     update ${messages}
     set last_error = if(state = 'sending', ${abandonedError}, last_error),
@@ -108,21 +110,25 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
 }
 
 async function settleMessages(run: Run, t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]> {
-  const lock = sql`
+  const held = await run(sql`
     select id from ${t.outbox} ${byPrimaryKey}
-    where id in (${list(rows.map(({ id }) => id))}) and lock_token = ${token} and state = 'sending' for update
-  `;
-  const held = rows.length === 0 ? [] : await run(lock);
+    where ${hasId(rows)} and lock_token = ${token} and state = 'sending' for update
+  `);
   const heldIds = new Set(held.map(({ id }) => id));
   const outcomes = rows.filter(({ id }) => heldIds.has(id));
 
-  while (outcomes.length > 0) {
+  // It writes even without outcomes, because that is how a relay tests whether the database accepts writes.
+  do {
     await run(sql`
       update ${jsonRecords(outcomes.splice(0, outcomesPerStatement), outcomeColumns)} as o
       straight_join ${t.outbox} m ${byPrimaryKey} on m.id = o.id
       set ${outcomeAssignments}
     `);
-  }
+  } while (outcomes.length > 0);
 
   return held;
+}
+
+function hasId(messages: ReadonlyArray<{ readonly id?: unknown }>): Statement {
+  return messages.length === 0 ? sql`1 = 0` : sql`id in (${list(messages.map(({ id }) => id as string))})`;
 }

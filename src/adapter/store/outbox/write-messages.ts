@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import {
+  InvalidMessageError,
   MessageContractError,
   MessageRefusedError,
   outboxDifferences,
@@ -18,7 +19,7 @@ export interface PendingMessage extends FrozenMessage {
 }
 
 type StoredMessage = Pick<FrozenMessage, 'id' | 'name' | 'version' | 'destination' | 'documentSha256'>;
-export type SendingDialect = Pick<SqlDialect, 'newestOfKeys' | 'locksDuplicates' | 'rowLock'>;
+export type SendingDialect = Pick<SqlDialect, 'newestOfKeys' | 'locksDuplicates' | 'maxDocumentBytes' | 'rowLock'>;
 type Sending = Pick<Session, 'tables' | 'write' | 'isTransaction'> & {
   readonly dialect: SendingDialect;
 };
@@ -36,8 +37,15 @@ export async function writeMessages(session: Sending, messages: readonly Pending
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
-  for (let start = 0; start < placed.length; start += batchSize) {
-    await write(session, placed.slice(start, start + batchSize));
+  for (const batch of batchesOf(placed, session.dialect)) {
+    await write(session, batch);
+  }
+}
+
+/** @throws InvalidMessageError if the message is too large for the database */
+export function assertStorable({ document }: FrozenMessage, { maxDocumentBytes: max }: SendingDialect): void {
+  if (max !== undefined && Buffer.byteLength(document) > max) {
+    throw new InvalidMessageError('content', `fit into ${max} bytes as JSON, with the id, name and version`);
   }
 }
 
@@ -82,6 +90,23 @@ async function orderAfterStored(
     // nothing would wake the outbox relay (`jobs.relay()`) when the message became due.
     return { ...message, createdAt, nextSendAt: Math.min(added, now) };
   });
+}
+
+function batchesOf(messages: readonly NewMessage[], { maxDocumentBytes: max }: SendingDialect): NewMessage[][] {
+  const batches: NewMessage[][] = [];
+  let bytes = 0;
+
+  for (const message of messages) {
+    const size = max === undefined ? 0 : Buffer.byteLength(message.document);
+    if (batches.length === 0 || batches.at(-1)!.length === batchSize || bytes + size > (max ?? 0)) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)!.push(message);
+    bytes += size;
+  }
+
+  return batches;
 }
 
 /**
