@@ -15,8 +15,7 @@ export const mysqlCollations: readonly string[] = ['utf8mb4_0900_bin', 'utf8mb4_
  * Null if another index serves the purpose.
  */
 const indexColumns: Readonly<Record<string, string | null>> = {
-  // A loose index scan needs ascending columns.
-  durable_job_claim: 'state, queue, name, version, priority, next_run_at, created_at',
+  durable_job_claim: 'state, queue, name, version, priority desc, next_run_at, created_at',
   durable_job_running: null,
   durable_job_awaiting: null,
 

@@ -8,6 +8,7 @@ import { MemoryJobs } from '../../src/memory/index.ts';
 import { ManualClock } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral } from '../processes/support/several.ts';
+import { executeStandardSql } from '../support/standard-sql.ts';
 
 const charge = defineJob<object>()({ name: 'card.charge', maxAttempts: 1 });
 const actor = 'ann';
@@ -217,11 +218,14 @@ forEachDriver(driver => {
     await jobs().cancel('first', { actor: 'ben' });
     clock.advance(60_000);
     const later = clock.now();
-    await orm.em.fork().execute(`
+    await executeStandardSql(
+      orm,
+      `
       insert into durable_job_audit (id, at, actor, action)
       with recursive n(i) as (select 1 union all select i + 1 from n where i < 11000)
       select 'f0000000-0000-7000-8000-0000000' || (10000 + i), ${later} + i, 'ann', 'cancel' from n
-    `);
+    `,
+    );
 
     let page = await jobs().admin.audit({ actors: ['ben'] });
     expect(page).toMatchObject({ entries: [], next: expect.any(String), searchedTo: expect.any(Date) });

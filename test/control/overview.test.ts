@@ -10,6 +10,7 @@ import { Log } from '../executor/support/log.ts';
 import { anExecutor, aSubmission, buildReport, sendMail, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
+import { executeStandardSql } from '../support/standard-sql.ts';
 
 const [minute, hour] = [60_000, 3_600_000];
 const hung = { code: 'handlers_hung', message: 'Two handlers ignore their <timeout>.' };
@@ -286,10 +287,13 @@ forEachDriver(driver => {
 
   test('health() scans only the recent receipts of a large inbox, and doctor scans all', async () => {
     await processingMessage();
-    await execute(`
+    await executeStandardSql(
+      on.orm,
+      `
       insert into durable_inbox_message (message_id, consumer, name, version, content_hash, state, failure_count, received_at, finished_at)
       with recursive n(i) as (select 1 union all select i + 1 from n where i < 40000)
-      select 'old-' || i, 'billing', 'paid', '1', '${'0'.repeat(64)}', 'processed', 0, i, i from n`);
+      select 'old-' || i, 'billing', 'paid', '1', '${'0'.repeat(64)}', 'processed', 0, i, i from n`,
+    );
     await failingMessage('failure_count = 3', 'recent');
     on.clock.advance(6 * minute);
 

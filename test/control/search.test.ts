@@ -10,6 +10,7 @@ import type { Jobs } from '../../src/jobs.ts';
 import { ManualClock } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral } from '../processes/support/several.ts';
+import { executeStandardSql } from '../support/standard-sql.ts';
 
 const charge = defineJob<object>()({ name: 'card.charge', queue: 'billing', maxAttempts: 1 });
 const receipt = defineJob<object>()({ name: 'receipt.send', queue: 'mail' });
@@ -293,7 +294,8 @@ forEachDriver(driver => {
   /** Inserted by SQL, newer than all others. */
   async function many(count: number): Promise<void> {
     await jobs().submit(charge.create({}, { id: 'many-0', queue: 'many' }));
-    await hosts[0]!.orm.em.fork().execute(
+    await executeStandardSql(
+      hosts[0]!.orm,
       `insert into durable_job (scope_hash, id, scope, name, version, payload, queue, priority, max_attempts, attempt_limit,
          next_run_at, state, attempt_count, failure_count, on_interrupt, progress, revision, created_at)
        with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count - 1})

@@ -3,6 +3,7 @@ import { firstIdAt } from '../../src/core/basics/timed-id.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { TestOrm } from '../support/orm.ts';
+import { executeStandardSql } from '../support/standard-sql.ts';
 
 /** SQL expressions by column; `i` is the number of the row. */
 type Columns = Readonly<Record<string, string | number>>;
@@ -123,8 +124,11 @@ export function addMessages(orm: TestOrm, prefix: string, count: number, columns
 }
 
 export function insert(orm: TestOrm, table: string, count: number, columns: Columns): Promise<unknown> {
-  return orm.em.fork().execute(
-    `insert into ${table} (${Object.keys(columns).join(', ')})
+  return executeStandardSql(
+    orm,
+    `insert into ${table} (${Object.keys(columns)
+      .map(name => `"${name}"`)
+      .join(', ')})
      with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count})
      select ${Object.values(columns).join(', ')} from n`,
   );

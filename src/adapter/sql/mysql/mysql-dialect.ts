@@ -18,6 +18,7 @@ import { mayEndTransaction } from './error-codes.ts';
 import { readJobs, writeJobs } from './patch-jobs.ts';
 import { mysqlSearch } from './search/mysql-search.ts';
 import { settleSuccesses } from './settle-successes.ts';
+import { withTimeLimit } from './time-limit.ts';
 
 /**
  * MySQL and MariaDB, in the SQL that both have. A write is one transaction of several statements: it locks its rows,
@@ -30,6 +31,7 @@ export const mysqlDialect: SqlDialect = {
   canCancelStatements: false,
   preparedStatements: 'none',
   timeouts: { statement: null, idle: null },
+  withTimeout: query => withTimeLimit(3000, query),
   rowLock: new Raw('for update'),
   mayEndTransaction,
   byteLength: text => sql`octet_length(${text})`,

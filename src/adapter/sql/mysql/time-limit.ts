@@ -1,11 +1,29 @@
 import { isCancelledStatement } from '../database-errors.ts';
-import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import type { Row, Run, Statement } from '../statement.ts';
 
-/** Limits the time of a statement that starts with `select`. Each server ignores the other's comment. */
-export function withTimeLimit(ms: number, select: Statement): Statement {
-  const hinted = select.sql.replace(/^\s*select\b/, `select /*+ max_execution_time(${ms}) */`);
+/** Limits the time of a query. */
+export function withTimeLimit(ms: number, query: Statement): Statement {
+  return withSetting(query, `max_execution_time(${ms})`, `max_statement_time = ${ms / 1000}`);
+}
 
-  return sql`/*M! set statement max_statement_time = ${new Raw(String(ms / 1000))} for */ ${{ ...select, sql: hinted }}`;
+/**
+ * Gives a query an optimizer hint on MySQL, or a variable on MariaDB; each server ignores the other's comment. The query
+ * can't be nested afterwards, and its main `select` must not be in parentheses.
+ */
+export function withSetting({ sql: text, params }: Statement, hint: string, variable: string): Statement {
+  let depth = 0;
+  let isHinted = false;
+  const hinted = text.replace(/`[^`]*`|[()]|\bselect\b( \/\*\+)?/g, (token, hasHints?: string) => {
+    depth += Number(token === '(') - Number(token === ')');
+    if (isHinted || depth > 0 || !token.startsWith('select')) return token;
+
+    isHinted = true;
+    return `select /*+ ${hint}${hasHints ? '' : ' */'}`;
+  });
+  const prefix = '/*M! set statement ';
+  const rest = hinted.startsWith(prefix) ? `, ${hinted.slice(prefix.length)}` : ` for */ ${hinted}`;
+
+  return { sql: prefix + variable + rest, params };
 }
 
 /**

@@ -1,12 +1,14 @@
 import { slicesOf } from '../../../../core/basics/slices.ts';
+import { beforeAllLanes } from '../../claims/lane.ts';
 import { snapshotColumns } from '../../job-columns.ts';
-import { afterCursor, orders } from '../../search/positions.ts';
+import { afterCursor, allLanes, orders } from '../../search/positions.ts';
 import type { DuePart, DueTimesPart, SearchTimes } from '../../search/search-statements.ts';
-import { sql, type Row, type Run, type Script, type Statement, type Value } from '../../statement.ts';
+import { Raw, sql, type Row, type Run, type Script, type Statement, type Value } from '../../statement.ts';
 import { unionAll, type Comparison } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
 import { hasKey } from '../by-key.ts';
-import { queuedLanes } from '../claims/lanes.ts';
+import { firstQueued, queuedLanes } from '../claims/lanes.ts';
+import { withDeepRecursion } from '../skip-scan.ts';
 
 /** The optimizer gives up on a condition with thousands of ranges, and scans the index. */
 const lanesPerQuery = 200;
@@ -30,9 +32,7 @@ export async function due(run: Run, t: Tables, part: DuePart): Promise<Statement
 export function dueTimes(t: Tables, part: DueTimesPart): Script {
   return async run => {
     const all = await lanesAfter(run, t, part, part.share);
-    // A lane whose first job is due at the cursor's time may have no job after the cursor.
-    const tied = all.filter(lane => Number(lane.first_due_at) === part.after?.at).length;
-    const lanes = all.slice(0, tied + part.most);
+    const lanes = all.sort((a, b) => Number(a.first_due_at) - Number(b.first_due_at)).slice(0, part.most);
     const share = Math.floor(Number(lanes[0]?.share));
     const times = lanes.map((): string[] => []);
 
@@ -51,14 +51,21 @@ export function dueTimes(t: Tables, part: DueTimesPart): Script {
   };
 }
 
-/** The requested lanes with jobs that are due at the cursor's time or later, earliest first. */
+/** The requested lanes with jobs at or after the cursor's times, and the due time of the first such job. */
 function lanesAfter(run: Run, t: Tables, part: Pick<DuePart, 'lanes' | 'after'>, share = sql`0`): Promise<Row[]> {
-  return run(sql`
-    with lane(lane_queue, lane_name, lane_version, lane_priority, first_due_at) as (
-      select queue, name, version, priority, next_run_at from (${queuedLanes(t, part.after?.at)}) as lanes
-    )
-    select lane.*, ${share} as share from lane where true ${part.lanes} order by first_due_at
-  `);
+  const follows = sql`
+    j.queue = l.queue and j.name = l.name and j.version = l.version and j.priority = l.priority
+    and ${isDue(t, '>=', part.after, 'j.')}
+  `;
+  const firstDueAt = firstQueued(t, 'lane.row_id', follows, new Raw('j.next_run_at'));
+
+  return run(
+    withDeepRecursion(sql`
+      with recursive ${queuedLanes(t, beforeAllLanes, allLanes)},
+      lane(lane_queue, lane_name, lane_version, lane_priority, row_id, ordinal) as (select * from lanes)
+      select lane.*, ${firstDueAt} as first_due_at, ${share} as share from lane where true ${part.lanes}
+    `),
+  ).then(lanes => lanes.filter(lane => lane.first_due_at !== null));
 }
 
 function jobsAfter(t: Tables, lanes: readonly Row[], after: SearchTimes | null): Statement {
@@ -67,10 +74,13 @@ function jobsAfter(t: Tables, lanes: readonly Row[], after: SearchTimes | null):
   return sql`
     from ${t.job} force index (durable_job_claim)
     where state = 'queued' and ${hasKey(['queue', 'name', 'version', 'priority'], keys)}
-      and ${isDue(t, '>=', after ?? { at: 0, createdAt: 0 })}
+      and ${isDue(t, '>=', after)}
   `;
 }
 
-function isDue(t: Tables, operator: Comparison, { at, createdAt }: SearchTimes): Statement {
-  return t.syntax.compare(['next_run_at', 'created_at'], operator, [at, createdAt]);
+function isDue(t: Tables, operator: Comparison, times: SearchTimes | null, alias = ''): Statement {
+  return t.syntax.compare([`${alias}next_run_at`, `${alias}created_at`], operator, [
+    times?.at ?? 0,
+    times?.createdAt ?? 0,
+  ]);
 }

@@ -12,6 +12,7 @@ import { unionAll } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
 import { byPrimaryKey } from '../by-key.ts';
 import { dependenciesBy } from '../dependencies.ts';
+import { firstInRange, rowIdOf } from '../skip-scan.ts';
 import { due, dueTimes } from './due-jobs.ts';
 
 /** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */
@@ -25,8 +26,16 @@ export const mysqlSearch: SearchStatements = {
   // Ids are compared bytewise and contain no character above `~`.
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
   scopeHashes: (t, after, limit) => sql`
-    select scope_hash as hash from ${t.job} ${byPrimaryKey} where scope_hash > ${after}
-    group by scope_hash order by scope_hash limit ${limit}
+    with recursive heads(row_id, ordinal) as (
+      select * from (
+        select ${rowIdOf('j')} as row_id, 1 as ordinal from ${t.job} j ${byPrimaryKey}
+        where scope_hash > ${after} order by scope_hash limit 1
+      ) as head
+      union all
+      select ${firstInRange(t, 'primary', 'heads.row_id', sql`j.scope_hash > l.scope_hash`)}, ordinal + 1
+      from heads where row_id is not null and ordinal < ${limit}
+    )
+    select left(row_id, 64) as hash from heads where row_id is not null order by ordinal
   `,
 
   // The job's `scope_hash` would be shadowed inside the subquery. `= 1` keeps that a lookup instead of a semi-join.
