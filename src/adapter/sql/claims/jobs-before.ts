@@ -30,14 +30,14 @@ export function countLanesBefore(
   now: Micros,
   limit: number,
 ): Statement {
-  const { cast, compare, selectForEach } = t.syntax;
+  const { syntax } = t;
   const rows = lanes.map(lane => {
     const end = lane.priority > position.priority ? { nextRunAt: now + 1, createdAt: 0 } : position;
-    return { ...laneRow(t, lane), end_run_at: cast(end.nextRunAt, 'bigint'), end_created_at: cast(end.createdAt, 'bigint') };
+    return { ...laneRow(t, lane), end_run_at: syntax.cast(end.nextRunAt, 'bigint'), end_created_at: syntax.cast(end.createdAt, 'bigint') };
   });
 
-  return selectForEach('lanes', rows, lane => {
-    const isBefore = compare(['j.next_run_at', 'j.created_at'], '<', [lane.end_run_at, lane.end_created_at]);
+  return syntax.selectForEach('lanes', rows, lane => {
+    const isBefore = syntax.compare(['j.next_run_at', 'j.created_at'], '<', [lane.end_run_at, lane.end_created_at]);
 
     return sql`
       ${laneColumns(lane)}, 0 as first_due_at, 0 as scheduled, (
