@@ -2,10 +2,16 @@ import { expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { Jobs, TransactionEndedError } from '../../src/index.ts';
 import { jobEntities } from '../../src/entities/index.ts';
-import { jobIds, orderIds, useHost } from '../adapter/staging/host.ts';
+import { jobIds, orderIds, sentDuring, useHost } from '../adapter/staging/host.ts';
 import { orderSchema } from '../adapter/staging/order.ts';
 import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { aJob, deadlock, forEachServer, forkOf, impatiently, insertOrder, keyOf, withRival } from './staging-world.ts';
+
+/** The parts of knex and Kysely that the tests use. */
+interface Builders {
+  (table: string): { insert(row: object): Promise<unknown> };
+  insertInto(table: string): { values(row: object): { execute(): Promise<unknown> } };
+}
 
 const caught = (call: Promise<unknown>) => call.catch((error: unknown) => error);
 const ended = { code: 'TRANSACTION_ENDED' };
@@ -59,7 +65,7 @@ forEachServer(server => {
 
   test("a deadlock in a query of the driver's own builder is noticed", async () => {
     const outcome = await transaction(async em => {
-      const builder = em.getTransactionContext<any>();
+      const builder = em.getTransactionContext() as unknown as Builders;
       const insert = async () =>
         mikroOrmMajor === 6
           ? builder('order_').insert({ id: 'theirs' })
@@ -91,7 +97,9 @@ forEachServer(server => {
     await fork.begin();
     const stage = () => host.jobs.stage(fork, batch);
 
-    expect(await deadlock(host, fork, stage, rival => host.jobs.stage(rival, batch[1]!))).toMatchObject({ errno: 1213 });
+    expect(await deadlock(host, fork, stage, rival => host.jobs.stage(rival, batch[1]!))).toMatchObject({
+      errno: 1213,
+    });
     await expect(fork.commit()).rejects.toThrow(TransactionEndedError);
     await fork.rollback();
     expect(await committed()).toEqual([]);
@@ -148,10 +156,21 @@ forEachServer(server => {
     await forkOf(host).transactional(async em => {
       await insertOrder(em, 'order');
       await expect(insertOrder(em, 'order')).rejects.toMatchObject({ errno: 1062 });
-      await expect(host.jobs.stage(em, aJob('orphan', { after: [keyOf('nobody')] }))).rejects.toMatchObject({ code: 'PARENT_NOT_FOUND' });
+      await expect(host.jobs.stage(em, aJob('orphan', { after: [keyOf('nobody')] }))).rejects.toMatchObject({
+        code: 'PARENT_NOT_FOUND',
+      });
       await host.jobs.stage(em, aJob('job'));
     });
 
     expect(await committed()).toEqual(['order', 'job']);
+  });
+
+  test('a job without an id costs one statement, whether it is staged or submitted', async () => {
+    await forkOf(host).transactional(async em => {
+      expect(await sentDuring(host, () => host.jobs.stage(em, aJob()))).toHaveLength(1);
+    });
+    await host.jobs.submit(aJob());
+
+    expect(await sentDuring(host, () => host.jobs.submit(aJob()))).toHaveLength(1);
   });
 });

@@ -1,18 +1,21 @@
 import { describe } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
+import { AsyncResource } from 'node:async_hooks';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
-import { defineJob, type JobKey, type Submission, type SubmissionOptions } from '../../src/index.ts';
-import type { Host } from '../adapter/staging/host.ts';
-import { drivers, isMysql } from '../support/orm.ts';
+import type { JobKey, Submission, SubmissionOptions } from '../../src/index.ts';
+import { sendMail } from '../support/builders.ts';
+import { drivers, isMysql, type TestOrm } from '../support/orm.ts';
 
-const mail = defineJob<string>()({ name: 'mail' });
-
-export function aJob(id?: string, options: SubmissionOptions = {}, payload = ''): Submission {
-  return mail.create(payload, { scope: 'shop', id, ...options });
+export function aJob(id?: string, options: SubmissionOptions = {}, payload: unknown = {}): Submission {
+  return sendMail.create(payload, { scope: 'shop', id, ...options });
 }
 
 export function keyOf(id: string): JobKey {
   return { scope: 'shop', id };
+}
+
+interface Host {
+  readonly orm: TestOrm;
 }
 
 export function forEachServer(define: (server: MysqlFlavor) => void): void {
@@ -23,6 +26,21 @@ export function forEachServer(define: (server: MysqlFlavor) => void): void {
 
 export function forkOf({ orm }: Host): EntityManager {
   return orm.em.fork({ disableContextResolution: true });
+}
+
+/** Runs `work` in a REPEATABLE READ transaction whose snapshot is older than `change`. */
+export function afterSnapshot<T>(
+  host: Host,
+  change: () => Promise<unknown>,
+  work: (em: EntityManager) => Promise<T>,
+): Promise<T> {
+  const outside = AsyncResource.bind(change);
+
+  return forkOf(host).transactional(async em => {
+    await em.execute('select count(*) from durable_job');
+    await outside();
+    return work(em);
+  });
 }
 
 export function insertOrder(em: EntityManager, id: string): Promise<unknown> {

@@ -70,7 +70,9 @@ export class OwnSession implements Session {
   };
 
   readonly write: Run = command =>
-    this.#send(command, ({ needsTransaction }) => needsTransaction || typeof command === 'function');
+    this.#send(command, ({ needsTransaction }) =>
+      typeof command === 'function' ? !command.canAutocommit : needsTransaction,
+    );
 
   readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => {
     return this.#withRetry(async onAcquired =>

@@ -15,7 +15,11 @@ export interface Statement {
 export type Row = Readonly<Record<string, unknown>>;
 
 /** Several statements that do the work of one. A session runs them in one transaction. */
-export type Script = (run: Run) => Promise<Row[]>;
+export interface Script {
+  (run: Run): Promise<Row[]>;
+  /** Set if it is one statement that does the same at every isolation level, and so needs no transaction. */
+  readonly canAutocommit?: boolean;
+}
 
 export type Command = Statement | Script;
 

@@ -54,6 +54,8 @@ export interface Insert {
   readonly rows: ReadonlyArray<readonly Value[]>;
   /** Some of `columns`. */
   readonly returning: readonly string[];
+  /** Whether a taken key may also keep other rows from being inserted, which saves round trips on some databases. */
+  readonly maySkipOthers?: boolean;
 }
 
 export interface Upsert {

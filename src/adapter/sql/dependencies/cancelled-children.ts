@@ -1,11 +1,18 @@
 import type { Tables } from '../tables.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Raw, type Statement } from '../statement.ts';
+import { isBatch } from './is-batch.ts';
 
 /**
  * The keys of the `children` (see `SqlDialect.childrenOf`) that were cancelled because a parent didn't succeed. Sorted
  * by key, the order in which job rows are locked.
+ *
+ * @param currentRead see `Run.currentRead`. With it, all children are returned, because their states may be outdated.
  */
-export function cancelledChildren(t: Tables, children: Statement): Statement {
+export function cancelledChildren(t: Tables, children: Statement, currentRead?: Raw): Statement {
+  if (currentRead !== undefined) {
+    return sql`select job_id as id from (${children} ${currentRead}) c where not ${isBatch('c.job_id')} order by job_id`;
+  }
+
   return sql`${selectCancelled(t, children, sql`c.scope_hash, c.id`)} order by c.scope_hash, c.id`;
 }
 

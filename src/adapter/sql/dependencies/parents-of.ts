@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { DependenciesBy } from '../dialect.ts';
-import { sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
  * The jobs that a job depends on and that haven't succeeded, with their states; the state is null for a deleted one.
@@ -16,15 +16,23 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
 /**
  * The `ParentsState` of the job `j`: `dead` if a parent failed, was cancelled or was deleted, `ready` if all parents
  * succeeded, otherwise `waiting`.
+ *
+ * @param currentRead see `Run.currentRead`. In an old snapshot, `waiting` may be outdated, but never `dead` or `ready`.
  */
-export function parentsState(t: Tables, dependenciesBy: DependenciesBy): Statement {
+export function parentsState(t: Tables, dependenciesBy: DependenciesBy, currentRead?: Raw): Statement {
   const parents = sql`select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}`;
-
-  return sql`
-    case when (${parents} and ${stateOfParent(t, 'cancelled')} in ('failed', 'cancelled') limit 1) = 1 then 'dead'
-         when (${parents} and ${stateOfParent(t, '')} <> 'succeeded' limit 1) = 1 then 'waiting'
+  const state = (lock: Raw) => sql`
+    case when (${parents} and ${stateOfParent(t, 'cancelled', currentRead)} in ('failed', 'cancelled') limit 1${lock}) = 1 then 'dead'
+         when (${parents} and ${stateOfParent(t, '', currentRead)} <> 'succeeded' limit 1${lock}) = 1 then 'waiting'
          else 'ready' end
   `;
+  if (currentRead === undefined) {
+    return state(new Raw(''));
+  }
+
+  // A snapshot that has the job has its dependencies too. Locking them would delay other transactions' new children.
+  const isInSnapshot = sql`(select 1 from ${t.job} s where s.scope_hash = j.scope_hash and s.id = j.id) = 1`;
+  return sql`case when ${isInSnapshot} then ${state(new Raw(''))} else ${state(new Raw(` ${currentRead.sql}`))} end`;
 }
 
 /**
@@ -32,9 +40,12 @@ export function parentsState(t: Tables, dependenciesBy: DependenciesBy): Stateme
  * jobs of the scope for each child.
  *
  * @param ofNone the state to assume for a deleted parent
+ * @param currentRead confirms that a parent which is missing, failed or cancelled in the snapshot still is
  */
-export function stateOfParent(t: Tables, ofNone: string): Statement {
-  return sql`coalesce(
-    (select p.state from ${t.job} p where p.scope_hash = d.scope_hash and p.id = d.parent_id), ${ofNone}
-  )`;
+export function stateOfParent(t: Tables, ofNone: string, currentRead?: Raw): Statement {
+  const state = sql`select p.state from ${t.job} p where p.scope_hash = d.scope_hash and p.id = d.parent_id`;
+
+  return currentRead === undefined
+    ? sql`coalesce((${state}), ${ofNone})`
+    : sql`coalesce((${state} and p.state not in ('failed', 'cancelled')), (${state} ${currentRead}), ${ofNone})`;
 }

@@ -6,8 +6,17 @@ export function readJob(t: Tables, scopeHash: string, id: string): Statement {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
+export type WantedJobs =
+  { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> } | { readonly hashes: readonly string[] };
+
+/** Reads jobs by primary key or by the hash of their unique key. `lock` is a `Run.currentRead`. */
+export type ReadStored = (t: Tables, wanted: WantedJobs, lock?: Raw) => Statement;
+
+export const readStored: ReadStored = (t, wanted) =>
+  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.hashes);
+
 /** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
-export function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
+function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return sql`
     with wanted(scope_hash, id) as (${t.syntax.rows(keys)})
     select j.scope_hash, j.payload, ${snapshotColumns('j')}
@@ -28,7 +37,7 @@ export function readResults(t: Tables, scopeHash: string, ids: readonly string[]
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */
-export function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
+function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
   return sql`
     with wanted(unique_hash) as (${t.syntax.rows(hashes.map(hash => [hash]))})
     select j.unique_hash, ${snapshotColumns('j')}

@@ -1,3 +1,4 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
 import { list, Raw, sql, type Row, type Statement, type Value } from '../statement.ts';
 import { joined } from '../syntax.ts';
 
@@ -6,6 +7,9 @@ import { joined } from '../syntax.ts';
  * secondary index, and then waits for the locks of unrelated rows.
  */
 export const byPrimaryKey = new Raw('force index (primary)');
+
+/** MariaDB also turns a list of 1,000 plain values into a subquery. */
+const maxListLength = 999;
 
 /**
  * The condition that a row has one of the keys, grouped by all columns but the last. MariaDB turns a long list of row
@@ -18,10 +22,12 @@ export function hasKey(columns: readonly string[], keys: ReadonlyArray<readonly 
     (groups.get(prefix) ?? groups.set(prefix, []).get(prefix)!).push(key);
   }
 
-  const ranges = [...groups.values()].map(group => {
-    const equal = columns.slice(0, -1).map((column, index) => sql`${new Raw(column)} = ${group[0]![index]!} and `);
-    return sql`${joined(equal, '')}${new Raw(columns.at(-1)!)} in (${list(group.map(key => key.at(-1)!))})`;
-  });
+  const ranges = [...groups.values()]
+    .flatMap(group => [...slicesOf(group, maxListLength)])
+    .map(group => {
+      const equal = columns.slice(0, -1).map((column, index) => sql`${new Raw(column)} = ${group[0]![index]!} and `);
+      return sql`${joined(equal, '')}${new Raw(columns.at(-1)!)} in (${list(group.map(key => key.at(-1)!))})`;
+    });
 
   return ranges.length === 0 ? sql`1 = 0` : sql`(${joined(ranges, ' or ')})`;
 }

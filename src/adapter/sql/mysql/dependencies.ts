@@ -1,3 +1,4 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { isLockTimeout } from '../database-errors.ts';
 import type { DependenciesBy } from '../dependencies/dependencies-by.ts';
@@ -9,6 +10,9 @@ import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { lockWithin } from './time-limit.ts';
+
+/** With many more keys in a statement, MySQL gives up on index ranges, and scans and locks the table. */
+const maxKeys = 5000;
 
 export const dependenciesBy: DependenciesBy = (t, by, { scopeHash, id }) => sql`
   from ${t.dependency} d ${t.syntax.useIndex(by === 'job_id' ? 'primary' : 'durable_job_dependency_resolve')}
@@ -32,12 +36,16 @@ export function resolveJobs(session: WritingSession, candidates: Candidates, now
 
   return session.write(async run => {
     const resolved: Row[][] = [];
-    for (let next = candidates; next.keys?.length !== 0;) {
-      const verdicts = await run(verdictsOf(t, next));
-      const withVerdict = (parents: string) => jobKeysOf(verdicts.filter(job => job.parents === parents));
-      const cancelled = await moveTo('cancelled', run, t, { keys: withVerdict('dead'), lock, now });
-      resolved.push(cancelled, await moveTo('queued', run, t, { keys: withVerdict('ready'), lock, now }));
-      next = { of: 'children', keys: jobKeysOf(cancelled), limit: Number.MAX_SAFE_INTEGER };
+    const pending = [candidates];
+    for (const next of pending) {
+      for (const verdicts of slicesOf(await run(verdictsOf(t, next, run.currentRead)), maxKeys)) {
+        const withVerdict = (parents: string) => jobKeysOf(verdicts.filter(job => job.parents === parents));
+        const cancelled = await moveTo('cancelled', run, t, { keys: withVerdict('dead'), lock, now });
+        resolved.push(cancelled, await moveTo('queued', run, t, { keys: withVerdict('ready'), lock, now }));
+        if (cancelled.length > 0) {
+          pending.push({ of: 'children', keys: jobKeysOf(cancelled), limit: Number.MAX_SAFE_INTEGER });
+        }
+      }
     }
 
     return resolved.flat();
@@ -45,10 +53,10 @@ export function resolveJobs(session: WritingSession, candidates: Candidates, now
 }
 
 /** The candidates that need not wait any longer. A job without dependencies waits for its `dedupe` key instead. */
-function verdictsOf(t: Tables, candidates: Candidates): Statement {
+function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefined): Statement {
   return sql`
     with candidates(scope_hash, id) as (${resolveCandidates(t, candidates, childrenOf)})
-    select j.scope_hash, j.id, ${parentsState(t, dependenciesBy)} as parents
+    select j.scope_hash, j.id, ${parentsState(t, dependenciesBy, currentRead)} as parents
     from candidates c straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = c.scope_hash and j.id = c.id
     where j.state = 'awaiting'
       and (select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })} limit 1) = 1

@@ -1,6 +1,5 @@
 import { IsolationLevel } from '@mikro-orm/core';
-import type { JobKeyRow, JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
-import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
+import type { JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
 import { list, Raw, sql } from '../statement.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
 import { claimJobs } from './claims/claim-jobs.ts';
@@ -15,6 +14,7 @@ import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jo
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
 import { accessTo, describeTables } from './describe-tables.ts';
 import { mayEndTransaction } from './error-codes.ts';
+import { insertJobs, readStored } from './insert-jobs.ts';
 import { readJobs, writeJobs } from './patch-jobs.ts';
 import { mysqlSearch } from './search/mysql-search.ts';
 import { settleSuccesses } from './settle-successes.ts';
@@ -43,7 +43,8 @@ export const mysqlDialect: SqlDialect = {
   hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
   transaction: (run, work) => work(run),
 
-  insertJobs: async (run, tables, rows) => (await run(insertNewJobs(tables, rows))) as JobKeyRow[],
+  insertJobs,
+  readStored,
 
   nextLanes,
   pollLanes,

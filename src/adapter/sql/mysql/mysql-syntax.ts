@@ -3,6 +3,7 @@ import { counted, Raw, sql, values, type Row, type Run, type Statement, type Val
 import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
 import { jsonTable } from './json-table.ts';
+import { slicesBySize } from './slices-by-size.ts';
 
 /** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
 export const mysqlSyntax: Syntax = {
@@ -31,11 +32,18 @@ export const mysqlSyntax: Syntax = {
   },
   selectForEach: (_, rows, select) => unionAll(rows.map(row => sql`select ${select(row)}`)),
 
-  insertNew: insert => async run => {
+  insertNew: insert => {
     const positions = insert.returning.map(column => [column, insert.columns.indexOf(column)] as const);
-    const inserted = await insertNew(run, insert);
+    const slices = [...slicesBySize(insert.rows)];
+    const script = async (run: Run) => {
+      const inserted: Array<readonly Value[]> = [];
+      for (const rows of slices) {
+        inserted.push(...(await insertNew(run, { ...insert, rows })));
+      }
+      return inserted.map(row => Object.fromEntries(positions.map(([column, index]) => [column, row[index]])));
+    };
 
-    return inserted.map(row => Object.fromEntries(positions.map(([column, index]) => [column, row[index]])));
+    return Object.assign(script, { canAutocommit: slices.length === 1 && insert.maySkipOthers === true });
   },
 
   upsert: upsert => {
@@ -117,7 +125,7 @@ function hasKeyOf(key: readonly string[], rows: readonly Row[]): Statement {
  *
  * @returns the inserted rows
  */
-async function insertNew(run: Run, { table, columns, rows }: Insert): Promise<Insert['rows']> {
+async function insertNew(run: Run, { table, columns, rows, maySkipOthers }: Insert): Promise<Insert['rows']> {
   const insert = (some: Insert['rows']) => sql`insert into ${table} (${names(columns)}) ${values(some)}`;
   if (rows.length > 1) {
     try {
@@ -125,6 +133,7 @@ async function insertNew(run: Run, { table, columns, rows }: Insert): Promise<In
       return rows;
     } catch (error) {
       if (!isUniqueViolation(error)) throw error;
+      if (maySkipOthers) return [];
     }
   }
 

@@ -7,6 +7,7 @@ import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs } from './by-key.ts';
 import { jsonRecords } from './json-table.ts';
 import { deleteByKey } from './mysql-syntax.ts';
+import { slicesBySize } from './slices-by-size.ts';
 import { lockWithin } from './time-limit.ts';
 
 /**
@@ -32,13 +33,14 @@ export function readJobs(run: Run, t: Tables, { keys, columns, lock }: JobsRead)
  * A compare-and-set of jobs and their attempts that never waits for a job's lock. Call it in a transaction.
  *
  * `is_parent` is reliable although it is read from the statement's snapshot: committing a child raises the revision of
- * its running parents (`touchParents`), so this either skips the job, or that waits and sees the new state.
+ * its running parents (`touchParents`), so this either skips the job, or that waits and sees the new state. An
+ * older snapshot may lack children, so every job then counts as a parent.
  */
 export async function writeJobs(run: Run, t: Tables, batch: PatchBatch): Promise<WrittenRow[]> {
   const byKey = new Map(batch.rows.map(row => [`${row.o_hash as string}/${row.o_id as string}`, row]));
   const locked = (await run(sql`
     select j.scope_hash, j.id, j.dedupe_hash, j.limit_key, ${rowVersion},
-      ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+      ${run.currentRead ? true : isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
     from ${t.job} j ${byPrimaryKey}
     where ${isOneOfJobs(batch.rows.map(row => [row.o_hash as string, row.o_id as string]))}
     for update skip locked
@@ -49,13 +51,15 @@ export async function writeJobs(run: Run, t: Tables, batch: PatchBatch): Promise
   }
 
   const rows = unchanged.map((job: JobKeyRow) => byKey.get(rowKey(job))!);
-  await run(sql`
-    update ${jsonRecords(rows, Object.keys(batch.jobTypes))} as o
+  for (const slice of slicesBySize(rows)) {
+    await run(sql`
+    update ${jsonRecords(slice, Object.keys(batch.jobTypes))} as o
     straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = o.o_hash and j.id = o.o_id
     set ${batch.assignments}
   `);
-  if (batch.upsertsAttempts) {
-    await run(upsertAttempts(t, jsonRecords(rows, ['o_hash', 'o_id', ...Object.keys(batch.attemptTypes)])));
+    if (batch.upsertsAttempts) {
+      await run(upsertAttempts(t, jsonRecords(slice, ['o_hash', 'o_id', ...Object.keys(batch.attemptTypes)])));
+    }
   }
   if (batch.deletesAttempts) {
     const keys = rows.filter(row => row.a_state === 'delete').map(row => [row.o_hash, row.o_id, row.o_ordinal]);

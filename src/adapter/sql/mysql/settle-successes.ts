@@ -9,6 +9,7 @@ import { byPrimaryKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { keyOfRowId } from './claims/start-jobs.ts';
 import { jsonRecords } from './json-table.ts';
 import { deleteByKey } from './mysql-syntax.ts';
+import { slicesBySize } from './slices-by-size.ts';
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
@@ -34,10 +35,12 @@ export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, 
     .filter(job => positions.has(job.attempt_token as string))
     .map(job => withResult(job, attempts, positions.get(job.attempt_token as string)!));
 
-  if (jobs.length > 0) {
-    await run(keep === 'nothing' ? deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))) : succeed(t, jobs, attempts, now));
+  for (const slice of slicesBySize(jobs)) {
+    await run(
+      keep === 'nothing' ? deleteByKey(t.job, isOneOfJobs(jobKeysOf(slice))) : succeed(t, slice, attempts, now),
+    );
     if (keep === 'everything') {
-      await run(recordAttempts(t, values(jobs.map(job => attemptOf(job, now)))));
+      await run(recordAttempts(t, values(slice.map(job => attemptOf(job, now)))));
     }
   }
 

@@ -1,24 +1,31 @@
-import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../../core/basics/errors.ts';
+import { InsertRefusedError, ParentNotFoundError } from '../../../core/basics/errors.ts';
 import type { CreationClock } from '../../../core/basics/clock.ts';
-import { keyText, type JobKey } from '../../../core/basics/job-key.ts';
+import { keyText } from '../../../core/basics/job-key.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { isMergeable, parentMayBeMerged } from '../../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../../core/job/keep.ts';
 import { creationTimeOf, orderedKeysOf } from '../../../core/stores/key-order.ts';
 import { parentsByKey } from '../../../core/stores/parents-by-key.ts';
 import { refuseCircle } from '../../../core/stores/refuse-circle.ts';
-import { differencesBetween, type RequestFields } from '../../../core/stores/same-request.ts';
-import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
+import type { StageResult } from '../../../core/job/snapshot.ts';
 import type { Submission } from '../../../core/job/submission.ts';
+import {
+  checkSameRequest,
+  findDuplicates,
+  findRepeated,
+  isPending,
+  keysOf,
+  mayExist,
+  read,
+  type Item,
+} from './find-stored.ts';
 import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
 import { newestOfKeys } from './newest-of-keys.ts';
-import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
-import type { Row, Run } from '../../sql/session.ts';
+import type { Run } from '../../sql/session.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { deleteJobs } from '../../sql/jobs/delete-jobs.ts';
 import { insertDependencies, missingParents } from '../../sql/dependencies/insert-dependencies.ts';
-import { readByIdentity, readByUniqueHash } from '../../sql/jobs/read-jobs.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 /**
@@ -26,12 +33,6 @@ import type { Tables } from '../../sql/tables.ts';
  * key that happens several times in a row. The limit ends the loop if a trigger or a row policy discards the insert.
  */
 const maxRounds = 20;
-
-interface Item {
-  readonly submission: Submission;
-  readonly row: NewJobRow;
-  result: StageResult | null;
-}
 
 /**
  * Inserts submissions, or returns the existing jobs that hold their ids or unique keys, in input order. On a conflict
@@ -43,6 +44,8 @@ export async function insertOrGet(
     readonly dialect: SqlDialect;
     readonly tables: Tables;
     readonly run: Run;
+    /** For reads before the insert, if each command of `run` has its own transaction. */
+    readonly read?: Run;
     readonly recurringIdOf?: (submission: Submission) => string;
   },
   submissions: readonly Submission[],
@@ -100,18 +103,16 @@ function deduplicate(
 }
 
 async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
-  for (let round = 1; ; round++) {
+  if (to.dialect.readStored !== undefined) {
+    await findRepeated({ ...to, run: to.read ?? to.run }, chunk.filter(mayExist));
+  }
+
+  for (let round = 1; chunk.some(isPending); round++) {
     await insert(to, chunk.filter(isPending));
-    if (chunk.some(isPending)) {
-      await getByIdentity(to, chunk.filter(isPending));
-      await getByUniqueKey(to, chunk.filter(isPending));
-    }
+    await findDuplicates(to, chunk.filter(isPending));
 
     const refused = chunk.find(isPending);
-    if (refused === undefined) {
-      return;
-    }
-    if (round === maxRounds) {
+    if (refused !== undefined && round === maxRounds) {
       throw new InsertRefusedError({ scope: refused.submission.scope, id: refused.submission.id });
     }
   }
@@ -122,46 +123,12 @@ async function insert({ dialect, run, tables }: Target, items: readonly Item[]):
     run,
     tables,
     items.map(item => item.row),
+    items.some(mayExist),
   );
   const keys = inserted.length === items.length ? null : new Set(inserted.map(rowKey));
 
   for (const item of keys === null ? items : items.filter(({ row }) => keys.has(rowKey(row)))) {
     item.result = { job: snapshotOfNew(item.row), created: true, matched: 'none' };
-  }
-}
-
-async function getByIdentity({ run, tables }: Target, items: readonly Item[]): Promise<void> {
-  const stored = (await run(
-    readByIdentity(
-      tables,
-      items.map(({ row }) => [row.scope_hash, row.id]),
-    ),
-  )) as JobKeyRow[];
-  const holders = new Map(stored.map(row => [rowKey(row), row]));
-
-  for (const item of items) {
-    const holder = holders.get(rowKey(item.row));
-    if (holder !== undefined) {
-      const job = toSnapshot(holder);
-      checkSameRequest({ ...job, ...requestFieldsOf(holder, job) }, item.submission);
-      item.result = { job, created: false, matched: 'identity' };
-    }
-  }
-}
-
-async function getByUniqueKey({ run, tables }: Target, items: readonly Item[]): Promise<void> {
-  const hashes = items.map(({ row }) => row.unique_hash).filter(hash => hash !== null);
-  if (hashes.length === 0) {
-    return;
-  }
-
-  const holders = new Map((await run(readByUniqueHash(tables, hashes))).map(row => [row.unique_hash, row]));
-
-  for (const item of items) {
-    const holder = holders.get(item.row.unique_hash);
-    if (holder !== undefined) {
-      item.result = { job: toSnapshot(holder), created: false, matched: 'uniqueKey' };
-    }
   }
 }
 
@@ -178,7 +145,7 @@ async function waitForParents(
     const dependencies = chunk.flatMap(({ row, submission }) => {
       return (parents.get(submission) ?? submission.after).map(parentId => [row.scope_hash, row.id, parentId] as const);
     });
-    const [missing] = await run(missingParents(tables, dependencies));
+    const [missing] = await run(missingParents(tables, dependencies, run.currentRead));
     if (missing?.flaw === 'unkept' || missing?.flaw === 'mergeable') {
       throw (missing.flaw === 'unkept' ? parentWontRemain : parentMayBeMerged)(missing.parent_id as string);
     }
@@ -202,26 +169,17 @@ async function waitForParents(
   for (const chunk of childChunksOf(children)) {
     const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
     const moved = await dialect.resolveJobs(inserting, { of: 'keys', keys, limit: keys.length }, clock.now());
-    await readAgain({ run, tables }, items, moved);
+    await readAgain({ dialect, run, tables }, items, moved);
   }
 }
 
 /** Rereads jobs whose dependencies were resolved immediately, so that their results show the current state. */
-async function readAgain(
-  { run, tables }: Pick<Target, 'run' | 'tables'>,
-  items: readonly Item[],
-  moved: readonly JobKeyRow[],
-): Promise<void> {
-  if (moved.length === 0) {
+async function readAgain(to: Target, items: readonly Item[], moved: readonly JobKeyRow[]): Promise<void> {
+  const rows = await read(to, keysOf(moved));
+  if (rows.length === 0) {
     return;
   }
 
-  const rows = (await run(
-    readByIdentity(
-      tables,
-      moved.map(row => [row.scope_hash, row.id]),
-    ),
-  )) as JobKeyRow[];
   const jobs = new Map(rows.map(row => [rowKey(row), toSnapshot(row)]));
   for (const item of items) {
     const job = jobs.get(rowKey({ scope_hash: item.row.scope_hash, id: item.result!.job.id }));
@@ -264,22 +222,6 @@ function duplicateResult({ job }: StageResult): StageResult {
   return { job, created: false, matched: 'identity' };
 }
 
-function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission): void {
-  const differences = differencesBetween(stored, submitted);
-  if (differences.length > 0) {
-    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
-  }
-}
-
-/** The stored payload and queue to compare a resubmission with: the original queue, as an operator may move a job. */
-function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
-  return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
-}
-
 function isNewChild({ result, submission }: Item): boolean {
   return result!.created && result!.job.state === 'awaiting' && !isMergeable(submission);
-}
-
-function isPending(item: Item): boolean {
-  return item.result === null;
 }

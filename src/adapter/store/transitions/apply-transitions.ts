@@ -62,7 +62,8 @@ export interface Applied<Item, Result> {
  * 2. Locked, for the rest: locks them in key order, and reads and decides again.
  *
  * SQLite has a single writer, so it needs only the second. So does a batch in an open transaction, which would keep the
- * locks of the first pass and then wait out of key order, risking a deadlock.
+ * locks of the first pass and then wait out of key order, risking a deadlock. So does a transaction with an old
+ * snapshot, where the first pass would decide on outdated rows.
  *
  * @throws UpdateRefusedError if the update of a job that this call has locked changes no row
  */
@@ -86,7 +87,7 @@ async function inPasses<Item extends JobKey, Result>(
   if (items.length === 0) {
     return { decisions: [], skipped: [] };
   }
-  if (dialect.hasOneWriter || (session.isTransaction && items.length > 1)) {
+  if (dialect.hasOneWriter || session.read.currentRead !== undefined || (session.isTransaction && items.length > 1)) {
     return lockedPass(deps, items, request, 'wait');
   }
 
@@ -160,7 +161,7 @@ async function readAndDecide<Item extends JobKey, Result>(
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
   const columns = sql`
     ${recordColumns}, (1 = 1 ${conditionOf(tables, onlyIf, dialect)}) as is_match
-    ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy)} as parents` : sql``}
+    ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy, run.currentRead)} as parents` : sql``}
   `;
   const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
   const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));

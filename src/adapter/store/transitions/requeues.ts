@@ -128,7 +128,7 @@ async function requeueDescendants(deps: StoreDeps, root: JobKey, options: Requeu
 
   while (parents.length > 0) {
     const parentKeys = parents.splice(0, maxKeys).map(hashedKey);
-    const rows = await read(cancelledChildren(tables, deps.dialect.childrenOf(tables, parentKeys)));
+    const rows = await read(cancelledChildren(tables, deps.dialect.childrenOf(tables, parentKeys), read.currentRead));
     const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
 
     for (const keys of slicesOf(children, maxKeys)) {

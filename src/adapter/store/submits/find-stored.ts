@@ -1,0 +1,108 @@
+import { JobIdentityConflictError } from '../../../core/basics/errors.ts';
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
+import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
+import { differencesBetween, type RequestFields } from '../../../core/stores/same-request.ts';
+import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
+import type { NewJobRow } from '../../sql/job-columns.ts';
+import { rowKey, toSnapshot } from '../../sql/job-row.ts';
+import { readStored, type WantedJobs } from '../../sql/jobs/read-jobs.ts';
+import type { Row, Run } from '../../sql/session.ts';
+import type { Raw } from '../../sql/statement.ts';
+import type { Tables } from '../../sql/tables.ts';
+
+export interface Item {
+  readonly submission: Submission;
+  readonly row: NewJobRow;
+  result: StageResult | null;
+}
+
+export interface Source {
+  readonly dialect: SqlDialect;
+  readonly tables: Tables;
+  readonly run: Run;
+}
+
+export function isPending(item: Item): boolean {
+  return item.result === null;
+}
+
+export function mayExist({ submission, row }: Item): boolean {
+  return !hasGeneratedId(submission) || row.unique_hash !== null;
+}
+
+/** Finds the jobs whose ids or unique keys kept these items from being inserted, even outside the snapshot. */
+export async function findDuplicates(from: Source, items: readonly Item[]): Promise<void> {
+  const { currentRead } = from.run;
+
+  matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
+  matchUniqueKeys(items, await read(from, hashesOf(items.filter(isPending)), currentRead));
+}
+
+/**
+ * Finds repeated submissions before the insert, where that would lock the stored job until the commit. It takes no
+ * locks, except to confirm that the holder of a unique key in an old snapshot hasn't finished since.
+ */
+export async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
+  const { currentRead } = from.run;
+  const holders = await read(from, hashesOf(items));
+  const held = new Set(holders.map(job => job.unique_hash));
+  const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
+  matchIds(items, await read(from, keysOf(suspects.map(({ row }) => row))));
+
+  const wanted = new Set<unknown>(hashesOf(items.filter(isPending)).hashes);
+  const needed = holders.filter(job => wanted.has(job.unique_hash));
+  // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
+  matchUniqueKeys(items, currentRead === undefined ? needed : await read(from, keysOf(needed), currentRead));
+}
+
+/** @throws JobIdentityConflictError */
+export function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission): void {
+  const differences = differencesBetween(stored, submitted);
+  if (differences.length > 0) {
+    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
+  }
+}
+
+export async function read({ dialect, tables, run }: Source, wanted: WantedJobs, lock?: Raw): Promise<JobKeyRow[]> {
+  const isEmpty = ('keys' in wanted ? wanted.keys : wanted.hashes).length === 0;
+
+  return isEmpty ? [] : ((await run((dialect.readStored ?? readStored)(tables, wanted, lock))) as JobKeyRow[]);
+}
+
+export function keysOf(rows: readonly JobKeyRow[]): WantedJobs {
+  return { keys: rows.map(row => [row.scope_hash, row.id]) };
+}
+
+function hashesOf(items: readonly Item[]): { readonly hashes: string[] } {
+  return { hashes: items.map(({ row }) => row.unique_hash).filter(hash => hash !== null) };
+}
+
+function matchIds(items: readonly Item[], stored: readonly JobKeyRow[]): void {
+  const holders = new Map(stored.map(row => [rowKey(row), row]));
+
+  for (const item of items) {
+    const holder = holders.get(rowKey(item.row));
+    if (holder !== undefined) {
+      const job = toSnapshot(holder);
+      checkSameRequest({ ...job, ...requestFieldsOf(holder, job) }, item.submission);
+      item.result = { job, created: false, matched: 'identity' };
+    }
+  }
+}
+
+function matchUniqueKeys(items: readonly Item[], stored: readonly Row[]): void {
+  const holders = new Map(stored.filter(row => row.unique_hash !== null).map(row => [row.unique_hash, row]));
+
+  for (const item of items.filter(isPending)) {
+    const holder = holders.get(item.row.unique_hash);
+    if (holder !== undefined) {
+      item.result = { job: toSnapshot(holder), created: false, matched: 'uniqueKey' };
+    }
+  }
+}
+
+/** The stored payload and queue to compare a resubmission with: the original queue, as an operator may move a job. */
+function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
+  return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
+}

@@ -1,0 +1,80 @@
+import { expect, test } from '@jest/globals';
+import { IsolationLevel } from '@mikro-orm/core';
+import { randomUUID } from 'node:crypto';
+import { defineJob, type Submission } from '../../src/index.ts';
+import { countJobs } from '../adapter/store/given.ts';
+import { useJobs } from '../support/builders.ts';
+import { aJob, forEachServer, forkOf, impatiently, keyOf } from './staging-world.ts';
+
+const limited = defineJob<string>()({ name: 'limited', limit: { key: key => key, concurrency: 1 } });
+const ordered = defineJob<string>()({ name: 'ordered', limit: { key: key => key, ordered: true } });
+const clients = [0, 1, 2, 3];
+
+/** The calls of one transaction. Its keys are neighbours of other clients' keys, so a gap lock would block those. */
+function callsOf(client: number, round: string): Submission[][] {
+  const name = (kind: string) => `${kind}-${round}-${client}`;
+  const after = (...kinds: string[]) => ({ after: kinds.map(kind => keyOf(name(kind))) });
+
+  return [
+    [aJob()],
+    [aJob(name('id'))],
+    [aJob(name('id'))],
+    [aJob(undefined, { uniqueKey: name('key') })],
+    [aJob(undefined, { uniqueKey: name('key') })],
+    [aJob(name('merged'), { dedupe: { key: name('dedupe') } })],
+    [aJob(name('child'), after('id', 'late'))],
+    [limited.create(name('limit'), { scope: 'shop' }), ordered.create(name('order'), { scope: 'shop' })],
+    [aJob(name('z'), { uniqueKey: name('z') }), aJob(name('a'), after('z')), aJob()],
+    [aJob(), aJob()],
+  ];
+}
+const jobsPerTransaction = 13;
+
+forEachServer(server => {
+  const on = useJobs(server, { pool: { max: 10 } });
+
+  test.each([IsolationLevel.REPEATABLE_READ, IsolationLevel.READ_COMMITTED])(
+    'four transactions that stage different jobs never wait for each other at %s',
+    async isolationLevel => {
+      // InnoDB locks gaps when a unique key is reused before its old index entry is purged, so each round has its own.
+      for (const round of [randomUUID(), randomUUID()]) {
+        const forks = clients.map(() => forkOf(on));
+        const calls = clients.map(client => callsOf(client, round));
+        for (const fork of forks) {
+          await fork.begin({ isolationLevel });
+          await impatiently(fork, () => fork.execute('select count(*) from durable_job'));
+        }
+
+        try {
+          await on.jobs.submit(clients.map(client => aJob(`late-${round}-${client}`)));
+          for (const step of calls[0]!.keys()) {
+            await Promise.all(clients.map(client => on.jobs.stage(forks[client]!, calls[client]![step]!)));
+          }
+        } finally {
+          await Promise.allSettled(forks.map(fork => fork.commit().catch(() => fork.rollback())));
+        }
+      }
+
+      expect(await countJobs(on)).toBe(2 * clients.length * jobsPerTransaction);
+    },
+  );
+});
+
+// Another ORM, because those connections keep their short lock timeout.
+forEachServer(server => {
+  const on = useJobs(server, { pool: { max: 10 } });
+
+  test.each([IsolationLevel.REPEATABLE_READ, IsolationLevel.READ_COMMITTED])(
+    'four transactions that stage the same batch create each job once at %s',
+    async isolationLevel => {
+      const batch = Array.from({ length: 50 }, (_, index) => aJob(`job-${index}`));
+
+      const results = await Promise.all(
+        clients.map(() => forkOf(on).transactional(em => on.jobs.stage(em, batch), { isolationLevel })),
+      );
+
+      const created = results.flat().filter(result => result.created);
+      expect(created.map(({ job }) => job.id).sort()).toEqual(batch.map(({ id }) => id).sort());
+    },
+  );
+});

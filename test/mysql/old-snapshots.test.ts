@@ -1,0 +1,132 @@
+import { describe, expect, test } from '@jest/globals';
+import { IsolationLevel } from '@mikro-orm/core';
+import type { EntityManager } from '@mikro-orm/postgresql';
+import type { StageResult, Submission } from '../../src/index.ts';
+import { aJobIn, aRunningJob, ended, succeeded } from '../adapter/store/given.ts';
+import { useJobs } from '../support/builders.ts';
+import { afterSnapshot, aJob, forEachServer, forkOf, keyOf, withRival } from './staging-world.ts';
+
+const scope = 'shop';
+const brief = ({ job, matched }: StageResult) => `${job.id} ${matched}`;
+
+forEachServer(server => {
+  const on = useJobs(server);
+  const shop = () => on.jobs.scope(scope);
+  const stateOf = async (id: string) => (await shop().get(id))?.state;
+  const stageAfter = (change: () => Promise<unknown>, submissions: Submission[]) =>
+    afterSnapshot(on, change, em => on.jobs.stage(em, submissions));
+  /** Locking the job without waiting succeeds only if no other transaction has any lock on it. */
+  const isLocked = (id: string) =>
+    withRival(on, async rival => {
+      const free: unknown[] = await rival.execute(
+        'select id from durable_job force index (primary) for update skip locked',
+      );
+      return !free.some(row => (row as { id: string }).id === id);
+    });
+
+  describe('stage() in an old snapshot', () => {
+    test.each([
+      ['an id', [aJob('a')], ['a identity']],
+      ['a unique key', [aJob('x', { uniqueKey: 'k' })], ['b uniqueKey']],
+      [
+        'both in a batch',
+        [aJob('n'), aJob('x', { uniqueKey: 'k' }), aJob('a')],
+        ['n none', 'b uniqueKey', 'a identity'],
+      ],
+    ])('returns the job that was committed since with %s', async (_, submissions, expected) => {
+      const results = await stageAfter(() => on.jobs.submit([aJob('a'), aJob('b', { uniqueKey: 'k' })]), submissions);
+
+      expect(results.map(brief)).toEqual(expected);
+      expect(await Promise.all(results.map(({ job }) => shop().get(job.id)))).toEqual(results.map(({ job }) => job));
+    });
+
+    test('refuses a different request with an id that was committed since, and keeps none of the batch', async () => {
+      await afterSnapshot(
+        on,
+        () => on.jobs.submit(aJob('a', {}, 'other')),
+        em =>
+          expect(on.jobs.stage(em, [aJob('a'), aJob('b')])).rejects.toMatchObject({ code: 'JOB_IDENTITY_CONFLICT' }),
+      );
+
+      expect(await stateOf('b')).toBeUndefined();
+    });
+
+    test('creates the job if the holder of its unique key has finished since', async () => {
+      const holder = await aRunningJob(on, { scope, id: 'old', uniqueKey: 'k' });
+
+      const results = await stageAfter(() => on.store.settle([succeeded(holder)]), [aJob('new', { uniqueKey: 'k' })]);
+
+      expect(results.map(brief)).toEqual(['new none']);
+    });
+
+    test.each([
+      ['queued', 'awaiting'],
+      ['succeeded', 'queued'],
+      ['failed', 'cancelled'],
+    ] as const)('finds a parent that was committed since and is %s', async (state, expected) => {
+      const child = aJob('child', { after: [keyOf('parent')] });
+
+      const [result] = await stageAfter(() => aJobIn(on, state, { scope, id: 'parent' }), [child]);
+
+      expect([result!.job.state, await stateOf('child')]).toEqual([expected, expected]);
+    });
+
+    test("doesn't cancel the child of a failed parent that was retried since", async () => {
+      await aJobIn(on, 'failed', { scope, id: 'parent' });
+
+      await stageAfter(() => shop().retry('parent'), [aJob('child', { after: [keyOf('parent')] })]);
+
+      expect(await stateOf('child')).toBe('awaiting');
+    });
+  });
+
+  describe('in(em) in an old snapshot', () => {
+    test('cancels a job that was committed since', async () => {
+      await afterSnapshot(
+        on,
+        () => on.jobs.submit(aJob('a')),
+        em => shop().in(em).cancel('a'),
+      );
+
+      expect(await stateOf('a')).toBe('cancelled');
+    });
+
+    test('retries a job that has failed since, with the children that it cancelled', async () => {
+      const parent = await aRunningJob(on, { scope, id: 'parent' });
+      await on.jobs.submit(aJob('seen', { after: [keyOf('parent')] }));
+      const fail = async () => {
+        await on.jobs.submit(aJob('unseen', { after: [keyOf('parent')] }));
+        await on.store.settle([ended(parent, 'failed')]);
+      };
+
+      await afterSnapshot(on, fail, em => shop().in(em).retry('parent', { children: true }));
+
+      expect(await Promise.all(['parent', 'seen', 'unseen'].map(stateOf))).toEqual(['queued', 'awaiting', 'awaiting']);
+    });
+
+    test("doesn't retry a job that was committed since, if its parent has failed", async () => {
+      await aJobIn(on, 'failed', { scope, id: 'parent' });
+      const submitChild = () => on.jobs.submit(aJob('child', { after: [keyOf('parent')] }));
+
+      const answer = await afterSnapshot(on, submitChild, em => shop().in(em).retry('child'));
+
+      expect(answer).toBe('parents_not_succeeded');
+    });
+  });
+
+  describe('a running job', () => {
+    test.each([
+      ['its id', IsolationLevel.REPEATABLE_READ, aJob('a', { uniqueKey: 'k' })],
+      ['its unique key', IsolationLevel.READ_COMMITTED, aJob('b', { uniqueKey: 'k' })],
+      ['a child', IsolationLevel.REPEATABLE_READ, aJob('b', { after: [keyOf('a')] })],
+    ])("isn't locked by a submission with %s at %s", async (_, isolationLevel, submission) => {
+      await aRunningJob(on, { scope, id: 'a', uniqueKey: 'k' });
+      const stage = async (em: EntityManager) => {
+        await on.jobs.stage(em, submission);
+        return isLocked('a');
+      };
+
+      expect(await forkOf(on).transactional(stage, { isolationLevel })).toBe(false);
+    });
+  });
+});
