@@ -182,7 +182,7 @@ export const layers: readonly Layer[] = [
   // The CLI: a separate program, which nothing imports.
   room(
     'cli',
-    ['index.ts', 'core/input', 'dashboard'],
+    ['index.ts', 'core/input', 'dashboard', 'entities'],
     [
       '@mikro-orm/core',
       'node:fs',

@@ -1,13 +1,10 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { PostgreSqlDriver } from '@mikro-orm/postgresql';
 import { SqliteDriver } from '@mikro-orm/sqlite';
 import { randomUUID } from 'node:crypto';
-import fs from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
 import { rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
 import type { Invocation } from '../../src/cli/commands/command.ts';
-import { connect, type Connected } from '../../src/cli/orm/connect.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { aSubmission } from '../support/builders.ts';
 import {
@@ -21,36 +18,7 @@ import {
   postgresUrl,
   type TestOrm,
 } from '../support/orm.ts';
-
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-configuration-'));
-const connections: Connected[] = [];
-
-afterEach(async () => {
-  await Promise.all(connections.splice(0).map(({ close }) => close()));
-});
-afterAll(() => fs.rmSync(folder, { recursive: true }));
-
-/** Connects as a read-only command does in a folder without `@mikro-orm/cli`, whose configuration file exports `options`. */
-async function connectWith(options: object, variables: Readonly<Record<string, string>> = {}): Promise<Connected> {
-  const config = path.join(folder, `${randomUUID()}.cjs`);
-  fs.writeFileSync(config, 'module.exports = () => globalThis.ormOptions;');
-  Object.assign(globalThis, { ormOptions: options });
-  const before = { ...process.env };
-  Object.assign(process.env, variables);
-
-  try {
-    const logger = { info: () => {}, warn: () => {}, error: () => {} };
-    const connected = await connect({ config, isReadOnly: true, logger }, folder);
-    connections.push(connected);
-    return connected;
-  } finally {
-    Object.keys(variables).forEach(name => delete process.env[name]);
-    Object.assign(process.env, before);
-  }
-}
-
-/** MikroORM 6 passes the client's options under `connection`. */
-const ofClient = (options: unknown) => ({ driverOptions: mikroOrmMajor === 6 ? { connection: options } : options });
+import { connectWith, folder, ofClient } from './support/connect-with.ts';
 
 test('PGlite is refused before its data directory is opened', async () => {
   class PgliteDriver extends PostgreSqlDriver {

@@ -1,9 +1,10 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { addSteps as postgresqlSteps } from '../../migrations/0009-durable-steps/postgresql.ts';
 import { addSteps as sqliteSteps } from '../../migrations/0009-durable-steps/sqlite.ts';
+import { createTables as mysqlTables } from '../../migrations/0010-durable-mysql/mysql.ts';
 import { jobEntities } from '../../src/index.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
-import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { Operator } from './support/operator.ts';
 
 forEachDriver(driver => {
@@ -44,14 +45,15 @@ forEachDriver(driver => {
     await on.orm.em.fork().execute('drop table durable_job_step');
 
     const { code, out } = await operator.types('doctor');
-    for (const sql of (driver === 'sqlite' ? sqliteSteps : postgresqlSteps)()) await on.orm.em.fork().execute(sql);
+    const migration = isMysql(driver) ? mysqlTables : driver === 'sqlite' ? sqliteSteps : postgresqlSteps;
+    for (const sql of migration()) await on.orm.em.fork().execute(sql);
 
     expect(code).toBe(1);
     expect(out).toContain('The schema is out of date. Missing: table durable_job_step, index durable_job_step_batch.');
   });
 
   test('doctor reports a missing index and a missing column, and nothing else', async () => {
-    await on.orm.em.fork().execute('drop index durable_job_claim');
+    await on.orm.em.fork().execute(`drop index durable_job_claim ${isMysql(driver) ? 'on durable_job' : ''}`);
     await on.orm.em.fork().execute('alter table durable_job drop column trace_state');
 
     const { code, out } = await operator.types('doctor');
@@ -62,6 +64,11 @@ forEachDriver(driver => {
     );
     expect(out).toContain('npx mikro-orm migration:create');
     await on.orm.em.fork().execute('alter table durable_job add column trace_state varchar(512)');
+    // MySQL's statements name the indexes that they use.
+    if (isMysql(driver)) {
+      await on.orm.em.fork().execute('drop table durable_job');
+      for (const sql of mysqlTables()) await on.orm.em.fork().execute(sql);
+    }
   });
 
   test('doctor reports jobs that no executor handles', async () => {

@@ -3,6 +3,7 @@ import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
 import { staleReceipts } from '../doctor/inbox.ts';
 import { duplicatePackages } from '../doctor/installation.ts';
+import { mysqlPrivileges, mysqlTables, storage } from '../doctor/mysql.ts';
 import { pooler } from '../doctor/pooler.ts';
 import { clock, connections, settings, standby } from '../doctor/server.ts';
 import { journal, integrity } from '../doctor/sqlite.ts';
@@ -18,8 +19,8 @@ import type { Invocation, Command } from './command.ts';
 import { rejectExtraArgs } from './positional-args.ts';
 
 const checks: readonly Check[] = [
-  duplicatePackages, tables, indexes, privileges, rowSecurity, standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
-  staleReceipts, journal, integrity,
+  duplicatePackages, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity, standby, clock, settings,
+  connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases, staleReceipts, journal, integrity,
 ]; // prettier-ignore
 
 export const doctor: Command = {
@@ -30,9 +31,7 @@ export const doctor: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation);
-    const applicable = checks.filter(
-      ({ on }) => on === undefined || on === (invocation.isPostgresql ? 'postgresql' : 'sqlite'),
-    );
+    const applicable = checks.filter(({ on }) => on === undefined || [on].flat().includes(invocation.dialect));
     const results: Result[] = [];
     for (const check of applicable) {
       results.push(await resultOf(check, invocation));

@@ -1,4 +1,5 @@
 import type { Invocation } from '../commands/command.ts';
+import type { Dialect } from '../orm/connect.ts';
 
 /** A problem that a check has found. */
 export interface Finding {
@@ -13,11 +14,16 @@ export interface Finding {
 export interface Check {
   readonly name: string;
   /** @default every database */
-  readonly on?: 'postgresql' | 'sqlite';
+  readonly on?: Dialect | readonly Dialect[];
   readonly run: (invocation: Invocation) => Promise<readonly Finding[]>;
 }
 
-/** Runs a query and returns its rows. */
-export async function queryRows<Row>({ orm }: Pick<Invocation, 'orm'>, sql: string): Promise<readonly Row[]> {
+/** Runs a query, or the one for this database, and returns its rows. */
+export async function queryRows<Row>(
+  { orm, dialect }: Pick<Invocation, 'orm' | 'dialect'>,
+  query: string | Partial<Record<Dialect, string>>,
+): Promise<readonly Row[]> {
+  const sql = typeof query === 'string' ? query : query[dialect]!;
+
   return (await orm.em.fork().getConnection().execute(sql, [], 'all')) as unknown as readonly Row[];
 }

@@ -10,12 +10,12 @@ const defaultConcurrency = 8;
 
 export const standby: Check = {
   name: 'the primary server',
-  on: 'postgresql',
+  on: ['postgresql', 'mysql'],
   run: async invocation => {
-    const [row] = await queryRows<{ readonly is_standby: boolean }>(
-      invocation,
-      'select pg_is_in_recovery() as is_standby',
-    );
+    const [row] = await queryRows<{ readonly is_standby: boolean | number }>(invocation, {
+      postgresql: 'select pg_is_in_recovery() as is_standby',
+      mysql: `select concat(@@global.read_only) not in ('0', 'OFF') as is_standby`,
+    });
     return row!.is_standby
       ? [{ level: 'broken', problem: 'The server is a read-only standby. Connect to the primary.' }]
       : [];
@@ -24,15 +24,15 @@ export const standby: Check = {
 
 export const clock: Check = {
   name: 'clocks',
-  on: 'postgresql',
+  on: ['postgresql', 'mysql'],
   run: async invocation => {
     const { terminal } = invocation;
     await queryRows(invocation, 'select 1');
     const before = terminal.now();
-    const [row] = await queryRows<{ readonly now: string | number }>(
-      invocation,
-      'select extract(epoch from clock_timestamp()) * 1000 as now',
-    );
+    const [row] = await queryRows<{ readonly now: string | number }>(invocation, {
+      postgresql: 'select extract(epoch from clock_timestamp()) * 1000 as now',
+      mysql: `select timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) / 1000 as now`,
+    });
     const halfWay = (before + terminal.now()) / 2;
     const skew = Math.abs(Number(row!.now) - halfWay);
 
@@ -89,12 +89,12 @@ export const settings: Check = {
 
 export const connections: Check = {
   name: 'enough connections',
-  on: 'postgresql',
+  on: ['postgresql', 'mysql'],
   run: async invocation => {
-    const [row] = await queryRows<{ readonly available: number }>(
-      invocation,
-      `select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int as available`,
-    );
+    const [row] = await queryRows<{ readonly available: number }>(invocation, {
+      postgresql: `select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int as available`,
+      mysql: 'select @@max_connections as available',
+    });
     const needed = await maxConnectionsOf(invocation);
     const available = Number(row!.available);
 

@@ -1,4 +1,4 @@
-import type { MikroORM } from '@mikro-orm/core';
+import type { EntityMetadata, MikroORM } from '@mikro-orm/core';
 import type { Invocation } from '../commands/command.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 
@@ -9,32 +9,35 @@ interface Schema {
 
 export const tables: Check = {
   name: 'tables, columns and indexes',
-  run: async invocation => {
-    const missing = (await missingStatements(invocation)).map(missingObjectName);
-    const hasNoTables = libraryTables(invocation).every(table => missing.includes(`table ${table}`));
-
-    return missing.length === 0
-      ? []
-      : [
-          {
-            level: 'broken',
-            problem: hasNoTables
-              ? 'The tables are missing.'
-              : `The schema is out of date. Missing: ${missing.join(', ')}.`,
-            remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
-          },
-        ];
-  },
+  on: ['postgresql', 'sqlite'],
+  run: async invocation => outdatedSchema(invocation, (await missingStatements(invocation)).map(missingObjectName)),
 };
+
+/** @param missing names such as `index durable_job_claim` */
+export function outdatedSchema(invocation: Invocation, missing: readonly string[]): Finding[] {
+  const hasNoTables = libraryTables(invocation).every(table => missing.includes(`table ${table}`));
+
+  return missing.length === 0
+    ? []
+    : [
+        {
+          level: 'broken',
+          problem: hasNoTables
+            ? 'The tables are missing.'
+            : `The schema is out of date. Missing: ${missing.join(', ')}.`,
+          remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
+        },
+      ];
+}
 
 /** The statements that would bring the library's tables up to date. This ORM instance has no other entities. */
 async function missingStatements(invocation: Invocation): Promise<readonly string[]> {
   const generator = (invocation.orm as unknown as { readonly schema: Schema }).schema;
-  if (invocation.isPostgresql) {
+  if (invocation.dialect === 'postgresql') {
     await followSearchPath(invocation);
   }
   const sql = await generator.getUpdateSchemaSQL({ safe: true, dropTables: false, wrap: false });
-  const invisibleChecks = invocation.isPostgresql ? await checksOfOtherOwners(invocation) : [];
+  const invisibleChecks = invocation.dialect === 'postgresql' ? await checksOfOtherOwners(invocation) : [];
 
   return sql
     .split(/;\s*\n/)
@@ -114,19 +117,24 @@ export const privileges: Check = {
          and not (has_table_privilege(t.oid, 'select') and has_table_privilege(t.oid, 'insert')
            and has_table_privilege(t.oid, 'update') and has_table_privilege(t.oid, 'delete'))`,
     );
-    const [first] = lacking;
 
-    return first === undefined
-      ? []
-      : [
-          {
-            level: 'broken',
-            problem: `Role ${first.who} lacks read or write privileges on ${lacking.map(({ name }) => name).join(', ')}.`,
-            remedy: lacking.map(({ name }) => `grant select, insert, update, delete on ${name} to ${first.who}`),
-          },
-        ];
+    return lackingPrivileges(lacking);
   },
 };
+
+export function lackingPrivileges(lacking: ReadonlyArray<{ readonly name: string; readonly who: string }>): Finding[] {
+  const [first] = lacking;
+
+  return first === undefined
+    ? []
+    : [
+        {
+          level: 'broken',
+          problem: `Role ${first.who} lacks read or write privileges on ${lacking.map(({ name }) => name).join(', ')}.`,
+          remedy: lacking.map(({ name }) => `grant select, insert, update, delete on ${name} to ${first.who}`),
+        },
+      ];
+}
 
 /**
  * With row-level security but no policy, reads return no rows and no error, so the outbox relay would start and send
@@ -174,11 +182,12 @@ export function isLibraryTable(orm: MikroORM): string {
 }
 
 function libraryTables({ orm }: Pick<Invocation, 'orm'>): readonly string[] {
-  const all = orm.getMetadata().getAll() as unknown as object;
-  // The metadata is a Map in MikroORM 7, and a plain object in 6.
-  const entities = (all instanceof Map ? [...all.values()] : Object.values(all)) as ReadonlyArray<{
-    tableName: string;
-  }>;
+  return libraryEntities(orm).map(({ tableName }) => tableName);
+}
 
-  return entities.map(({ tableName }) => tableName);
+export function libraryEntities(orm: MikroORM): readonly EntityMetadata[] {
+  const all = orm.getMetadata().getAll() as unknown as object;
+
+  // The metadata is a Map in MikroORM 7, and a plain object in 6.
+  return (all instanceof Map ? [...all.values()] : Object.values(all)) as EntityMetadata[];
 }

@@ -1,21 +1,31 @@
 import type { Configuration, MikroORM, Options } from '@mikro-orm/core';
 import os from 'node:os';
-import { Jobs, type Logger } from '../../index.ts';
-import { postgresqlDatabaseOf, sqliteDatabaseOf, type Database } from './database.ts';
+import { databaseOf } from '../../entities/database-of.ts';
+import { Jobs, UnsupportedDriverError, type Logger } from '../../index.ts';
+import { mysqlDatabaseOf, postgresqlDatabaseOf, sqliteDatabaseOf, type Database } from './database.ts';
 import { findConfiguration } from './find-configuration.ts';
 import type { OrmSelector } from './orm-selector.ts';
+import { openMysql } from './open-mysql.ts';
 import { openPostgresql } from './open-postgresql.ts';
 import { openSqlite } from './open-sqlite.ts';
 import { noDatabase } from './open-orm.ts';
 import { cliOverrides } from './cli-overrides.ts';
 import { withoutStdout } from './intercept-console.ts';
 
+const dialects = {
+  postgresql: { open: openPostgresql, describe: postgresqlDatabaseOf },
+  mysql: { open: openMysql, describe: mysqlDatabaseOf },
+  sqlite: { open: openSqlite, describe: sqliteDatabaseOf },
+};
+
+export type Dialect = keyof typeof dialects;
+
 /** An open database connection, with the objects that commands use. */
 export interface Connected {
   readonly jobs: Jobs;
   readonly orm: MikroORM;
   readonly database: Database;
-  readonly isPostgresql: boolean;
+  readonly dialect: Dialect;
   readonly close: () => Promise<void>;
 }
 
@@ -35,9 +45,13 @@ export async function connect(
   const configuration = await withoutStdout(() => findConfiguration(selector, folder));
   rejectPglite(configuration);
 
-  const isPostgresql = isOnPostgresql(configuration);
-  const open = isPostgresql ? openPostgresql : openSqlite;
-  const orm = await open(configuration, optionsOf(configuration), isReadOnly);
+  const dialect = databaseOf(configuration.getPlatform());
+  if (dialect === null) {
+    throw noDatabase(new UnsupportedDriverError(configuration.getDriver().constructor.name).message);
+  }
+
+  const { open, describe } = dialects[dialect];
+  const orm = await open(configuration, optionsOf(configuration, dialect), isReadOnly);
   const jobs = new Jobs({
     orm,
     logger,
@@ -49,8 +63,8 @@ export async function connect(
   return {
     jobs,
     orm,
-    isPostgresql,
-    database: isPostgresql ? await postgresqlDatabaseOf(orm, os.hostname()) : sqliteDatabaseOf(orm, os.hostname()),
+    dialect,
+    database: await describe(orm, os.hostname()),
     close: () => orm.close(true),
   };
 }
@@ -68,12 +82,8 @@ function rejectPglite(configuration: Configuration): void {
   }
 }
 
-function isOnPostgresql(configuration: Configuration): boolean {
-  return configuration.getPlatform().getDefaultSchemaName() === 'public';
-}
-
-function optionsOf(configuration: Configuration): Options {
-  if (isOnPostgresql(configuration)) {
+function optionsOf(configuration: Configuration, dialect: Dialect): Options {
+  if (dialect !== 'sqlite') {
     // This call copies `?schema=` from `clientUrl` into the configuration. Without it, the default schema would win.
     configuration.getDriver().getConnection().getConnectionOptions();
   }

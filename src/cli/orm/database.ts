@@ -31,7 +31,25 @@ export function sqliteDatabaseOf(orm: MikroORM, ownHost: string): Database {
 /** Reads the database name and host from the `pg` client, because `driverOptions` override `dbName` and `host`. */
 export async function postgresqlDatabaseOf(orm: MikroORM, ownHost: string): Promise<Database> {
   const clientAddress = await withClient(orm, async ({ database, host }): Promise<Address> => ({ database, host }));
-  const { database: name, host } = clientAddress ?? (await addressWithoutClient(orm));
+
+  return databaseAt(clientAddress ?? (await addressWithoutClient(orm)), ownHost);
+}
+
+/** A schema is a database on MySQL. The server's own host name is the last resort, as clients may know it by another. */
+export async function mysqlDatabaseOf(orm: MikroORM, ownHost: string): Promise<Database> {
+  const connection = orm.em.getConnection();
+  const sql = 'select database() as `database`, @@hostname as host';
+  const server = (await connection.execute(sql, [], 'get')) as unknown as Address;
+  const driverOptions = orm.config.get('driverOptions') as { readonly connection?: unknown };
+  // MikroORM 6 takes the client's options under `connection`.
+  const client = (driverOptions.connection ?? driverOptions) as Partial<Record<'socketPath' | 'host', string>>;
+  const isOpaque = typeof client !== 'object' || ['stream', 'createDriver', 'selectFrom'].some(key => key in client);
+  const host = isOpaque ? server.host : (client.socketPath ?? client.host ?? connection.getConnectionOptions().host);
+
+  return databaseAt({ database: orm.config.get('schema') ?? server.database, host }, ownHost);
+}
+
+function databaseAt({ database: name, host }: Address, ownHost: string): Database {
   const isSocket = !host || host.startsWith('/');
 
   return { name, host: isSocket ? 'localhost' : host, isLocal: isSocket || isThisMachine(host, ownHost) };

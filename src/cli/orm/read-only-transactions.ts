@@ -1,7 +1,7 @@
 import type { MikroORM, Options } from '@mikro-orm/core';
 
 /** The part of a Kysely connection that is used here. */
-interface Reserved {
+export interface Reserved {
   executeQuery(query: { readonly sql: string; readonly parameters: readonly unknown[] }): Promise<unknown>;
 }
 

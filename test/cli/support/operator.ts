@@ -2,6 +2,7 @@ import type { MikroORM } from '@mikro-orm/core';
 import type { Database } from '../../../src/cli/orm/database.ts';
 import { run } from '../../../src/cli/run.ts';
 import type { TestJobs } from '../../support/builders.ts';
+import { isMysql } from '../../support/orm.ts';
 
 export interface Said {
   readonly code: number;
@@ -86,10 +87,10 @@ export class Operator {
         };
         await guard(isReadOnly);
         const database = { name: 'shop', host: null, isLocal: true, ...this.#place.database };
-        const isPostgresql = driver === 'postgresql';
+        const dialect = isMysql(driver) ? 'mysql' : driver;
 
         const close = () => guard(false);
-        return { jobs, orm: orm as unknown as MikroORM, database, isPostgresql, close };
+        return { jobs, orm: orm as unknown as MikroORM, database, dialect, close };
       },
     );
 

@@ -2,6 +2,7 @@ import { Migrator } from '@mikro-orm/migrations';
 import { jobMigrations } from '../../../migrations/index.ts';
 import type { Connected } from '../../../src/cli/orm/connect.ts';
 import { run } from '../../../src/cli/run.ts';
+import { databaseOf } from '../../../src/entities/database-of.ts';
 import { createDashboard } from '../../../src/dashboard/index.ts';
 import { jobEntities, Jobs, type Clock } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
@@ -59,8 +60,8 @@ export class Operator {
       untilInterrupted: () => new AbortController().signal,
     };
     const database = { name: 'matrix', host: null, isLocal: true };
-    const isPostgresql = this.orm.em.getPlatform().getDefaultSchemaName() === 'public';
-    const connected = { jobs: this.jobs, orm: this.orm, database, isPostgresql, close: async () => {} } as Connected;
+    const dialect = databaseOf(this.orm.em.getPlatform());
+    const connected = { jobs: this.jobs, orm: this.orm, database, dialect, close: async () => {} } as Connected;
 
     return run(['status'], terminal, async () => connected);
   }
