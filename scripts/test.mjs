@@ -1,5 +1,5 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|browser|matrix] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|mysql|mysql-all|browser|matrix] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
@@ -16,6 +16,19 @@ const suites = {
   'v6-all': args => {
     process.env.TEST_V6_ALL = '1';
     return suites.v6(args);
+  },
+  mysql: async args => {
+    await import('./install-mikro-orm-6.mjs');
+    const command = [...process.execArgv, jest, '-c', 'jest.mysql.config.mjs', ...args];
+    for (const major of process.env.MIKRO_ORM_MAJOR ? [process.env.MIKRO_ORM_MAJOR] : ['7', '6']) {
+      const env = { ...process.env, MIKRO_ORM_MAJOR: major };
+      if (spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit', env }).status !== 0) process.exitCode = 1;
+    }
+  },
+  // Jest fails a file that defines no test, so all databases are listed, and the titles select.
+  'mysql-all': args => {
+    process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
+    return runProgram(jest, ['test/', '--testNamePattern', 'mysql|mariadb', ...args]);
   },
   browser: args => {
     const command = ['--disable-warning=ExperimentalWarning', '--test', ...args, 'test/browser/*.test.mjs'];

@@ -122,6 +122,18 @@ const ofMajor = [
   'test/unit-of-work/!(crash).test.ts',
 ];
 
+/** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
+const onMysql = {
+  7: {
+    mysql: ['test/conformance/mikro-orm.test.ts', 'test/mysql/'],
+    mariadb: ['test/mysql/', 'test/cli/doctor.test.ts', 'test/entities/values.test.ts'],
+  },
+  6: {
+    mysql: ['test/mysql/migration.test.ts'],
+    mariadb: ['test/conformance/mikro-orm.test.ts', 'test/mysql/cli.test.ts'],
+  },
+};
+
 const everything = {
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
@@ -131,7 +143,10 @@ const everything = {
 const suites = {
   quick: {
     ...everything,
-    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, ...rest.map(place => `<rootDir>/${place}`)],
+    testPathIgnorePatterns: [
+      ...everything.testPathIgnorePatterns,
+      ...[...rest, 'test/mysql/'].map(place => `<rootDir>/${place}`),
+    ],
     testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
   },
   rest: {
@@ -139,6 +154,8 @@ const suites = {
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
   },
+  mysql7: onServers(onMysql[7]),
+  mysql6: onServers(onMysql[6]),
   ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf) },
   ofMikroOrm: {
     ...everything,
@@ -156,6 +173,14 @@ const suites = {
 export function suite(name) {
   const areNamed = process.argv.slice(2).some(argument => argument.startsWith('test/'));
   return areNamed ? everything : suites[name];
+}
+
+function onServers(servers) {
+  return {
+    ...everything,
+    testMatch: Object.values(servers).flat().map(matcherOf),
+    testEnvironmentOptions: { servers },
+  };
 }
 
 function matcherOf(place) {

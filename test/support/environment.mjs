@@ -21,7 +21,10 @@ for (const method of ['run', 'enterWith']) {
   };
 }
 
-/** Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only. */
+/**
+ * Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only.
+ * A file under the paths of some of the `servers` runs on those, if `DRIVERS` has any of them.
+ */
 export default class extends TestEnvironment {
   constructor({ projectConfig, globalConfig }, context) {
     // Jest wraps the global object in a proxy, so each use of `Object`, `Date` or `Promise` would be a call into C++ that V8
@@ -34,10 +37,15 @@ export default class extends TestEnvironment {
       vm.createContext = createContext;
     }
 
-    const { databases, of = [], except = [] } = projectConfig.testEnvironmentOptions;
+    const { databases, of = [], except = [], servers = {} } = projectConfig.testEnvironmentOptions;
     const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
     if (isIn(of) && !isIn(except)) {
       this.global.process.env.DRIVERS ??= databases;
+    }
+
+    const chosen = process.env.DRIVERS?.split(',').filter(driver => isIn(servers[driver] ?? [])) ?? [];
+    if (chosen.length > 0) {
+      this.global.process.env.DRIVERS = chosen.join();
     }
   }
 

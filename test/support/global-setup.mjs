@@ -15,7 +15,7 @@ export default async function globalSetup() {
   if (process.env.DRIVERS && !process.env.DRIVERS.split(',').includes('postgresql')) return;
 
   if (!process.env.TEST_PG_URL && !process.env.REQUIRE_SERVERS && !PostgresServer.isAvailable()) {
-    process.env.DRIVERS = 'sqlite';
+    process.env.DRIVERS = process.env.DRIVERS?.replace(/postgresql,|,?postgresql/, '') || 'sqlite';
     globalThis.__SKIPPED_POSTGRES__ = true;
     return;
   }
