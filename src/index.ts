@@ -103,6 +103,7 @@ export {
   UnsupportedDriverError,
   type IdentityDifference,
 } from './core/basics/errors.ts';
+export { UnsupportedDatabaseError } from './core/basics/unsupported-database-error.ts';
 export {
   ConcurrentUnitError,
   MessageLostError,

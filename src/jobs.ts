@@ -138,6 +138,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       random,
       telemetry,
       budget: adapter.budget,
+      pollIntervalMs: adapter.dialect.pollIntervalMs,
       messagingProblems,
     };
     this.unitOfWork = new UnitOfWork({

@@ -34,6 +34,8 @@ export type RunningHost<Em> = ExecutorHost<Em> &
     /** Stages the members of batches. Without it, handlers with steps are refused. */
     readonly stage?: Stage;
     readonly messagingProblems?: MessagingProblems;
+    /** The default `pollInterval`, if processes rely on polling. Cancel requests are then polled for too. */
+    readonly pollIntervalMs?: number | undefined;
     /**
      * Divides the pool's connections among handlers and message callbacks.
      * @default a budget for this executor alone

@@ -59,7 +59,7 @@ export class Executor<Em = any> {
     const own = checkedMiddleware(middleware);
     this.#middleware = telemetry === undefined ? own : [telemetry.handle, ...own];
     this.#detached = detachedBy(telemetry);
-    this.#options = resolveExecutorOptions(options, host.store.capabilities);
+    this.#options = resolveExecutorOptions(options, host.store.capabilities, (host as RunningHost<Em>).pollIntervalMs);
     checkRetentionCovers(this.#options.retention, this.#handlers.metadata.limits);
     const { queueConcurrency } = this.#options;
     if (queueConcurrency !== undefined && !(host.store as Partial<ClaimsByQueue>).claimsByQueue) {

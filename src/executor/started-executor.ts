@@ -90,7 +90,8 @@ export class StartedExecutor<Em> {
       },
       this.#problems,
     );
-    this.#watcher = new AttemptWatcher(store, this.#running, options, events, this.#problems);
+    const pollsStatus = host.pollIntervalMs !== undefined;
+    this.#watcher = new AttemptWatcher(store, this.#running, { ...options, pollsStatus }, events, this.#problems);
     const shared = { ...host, options, handlers, running: this.#running, problems: this.#problems };
     this.#slots = new Slots({ ...shared, concurrency, wake: () => this.#poller.limitRaised() });
     this.#runner = new AttemptRunner({

@@ -15,6 +15,8 @@ export interface RelayHost {
    */
   readonly refuseTransaction: () => void;
   readonly beforeClose: CloseWatchParts['beforeClose'];
+  /** The default `pollInterval`, if the database has its own. */
+  readonly pollIntervalMs?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: EventStream;

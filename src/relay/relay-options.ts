@@ -36,7 +36,7 @@ export interface RelayOptions {
   /**
    * How often the relay polls for due messages when it gets no notification; at least 10 ms. A retry may be late by up
    * to this interval.
-   * @default '5s'
+   * @default '5s'; '500ms' on MySQL and MariaDB
    */
   readonly pollInterval?: Duration;
 }
@@ -65,7 +65,7 @@ const longestTimeoutMs = 600_000;
 const defaultCapMs = 900_000;
 
 /** @throws InvalidOptionError naming the option, its rule and the value */
-export function resolveRelayOptions(options: RelayOptions): ResolvedRelayOptions {
+export function resolveRelayOptions(options: RelayOptions, defaultPoll: Duration = '5s'): ResolvedRelayOptions {
   const { transport, retry = {} } = checkKnown(options, known);
   if (typeof transport?.publish !== 'function') {
     throw new InvalidOptionError('transport', 'have a method `publish(messages, signal)`', transport);
@@ -83,7 +83,7 @@ export function resolveRelayOptions(options: RelayOptions): ResolvedRelayOptions
     retry: retryOf(checkKnown(retry, knownOfRetry, 'retry.')),
     maxFailures: checkedInteger('maxFailures', options.maxFailures ?? 100, 1, 10_000),
     retentionMs: durationMs(options.retention ?? '7d', 'retention'),
-    pollIntervalMs: timerMs(options.pollInterval ?? '5s', 'pollInterval', 10),
+    pollIntervalMs: timerMs(options.pollInterval ?? defaultPoll, 'pollInterval', 10),
   });
 }
 

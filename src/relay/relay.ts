@@ -34,7 +34,7 @@ export class Relay {
   /** @throws InvalidOptionError */
   constructor(host: RelayHost, options: RelayOptions) {
     this.#host = host;
-    this.#options = resolveRelayOptions(options);
+    this.#options = resolveRelayOptions(options, host.pollIntervalMs);
     this.#detached = detachedBy(host.telemetry);
     this.#closeWatch = new CloseWatch({
       beforeClose: host.beforeClose,

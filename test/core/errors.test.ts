@@ -12,6 +12,7 @@ import {
   JobsError,
 } from '../../src/core/basics/errors.ts';
 import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
+import * as unsupportedDatabase from '../../src/core/basics/unsupported-database-error.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
@@ -28,6 +29,7 @@ const modules = {
   ...abortReason,
   ...controlErrors,
   ...coreErrors,
+  ...unsupportedDatabase,
   ...handlerErrors,
   ...result,
   ...stepError,
@@ -63,6 +65,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.EntitiesNotRegisteredError(['DurableJob']), 'ENTITIES_NOT_REGISTERED', /DurableJob: add `\.\.\.jobEntities` .* to `entities`/],
   [new coreErrors.SchemaMissingError({ cause }), 'SCHEMA_MISSING', /npx mikro-orm migration:create.*migration:up/],
   [new coreErrors.UnsupportedDriverError('MsSqlDriver'), 'UNSUPPORTED_DRIVER', /PostgreSQL, MySQL, MariaDB and SQLite .* not MsSqlDriver/],
+  [new unsupportedDatabase.UnsupportedDatabaseError('autocommit', '`autocommit = 0`', 'Set it to 1.'), 'UNSUPPORTED_DATABASE', /support `autocommit = 0`. Set it to 1/],
   [new coreErrors.ExecutorStalledError({ cause }), 'EXECUTOR_STALLED', /runUntilIdle\(\)` stopped.* for a minute/],
   [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) timed out waiting for a connection.*`stage\(\)`.* can be retried/],
   [new coreErrors.InsertRefusedError(key), 'INSERT_REFUSED', /"order-1" in scope "acme"\. .* a trigger or rule/],

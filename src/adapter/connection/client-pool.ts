@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
+import { isThreadPool } from './pools/thread-clients.ts';
 
 /** The part of a `pg` client that the library uses. */
 export interface PostgresqlClient {
@@ -65,6 +66,12 @@ export async function clientPoolOf(em: EntityManager): Promise<ClientPool | null
   const settings = async () => (typeof config.connection === 'function' ? config.connection() : config.connection);
 
   return pool === undefined ? null : { max: pool.max, Client: driver.Client, settings };
+}
+
+/** The size of the ORM's pool. Null if the driver exposes none, or it has no limit. */
+export async function poolSizeOf(em: EntityManager): Promise<number | null> {
+  const pool = await nativeClientOf(em);
+  return isThreadPool(pool) ? pool.config.connectionLimit || null : ((await clientPoolOf(em))?.max ?? null);
 }
 
 /** Builds a second pool from the ORM's options, for applications that supply their own Kysely. Opens no connection. */

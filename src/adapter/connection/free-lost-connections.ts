@@ -4,6 +4,7 @@ import { closeAfterQueryTimeout } from './close-after-query-timeout.ts';
 import { closeWhenReadOnly, type CheckedOutClient } from './close-when-read-only.ts';
 import { hasHiddenPool } from './hidden-pool.ts';
 import { nativeClientOf } from './native-client.ts';
+import { isThreadClient, isThreadPool, watchThreadClient } from './pools/thread-clients.ts';
 import type { Kysely } from './prepared-statements.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { WatchedTransactions } from './watch-transactions.ts';
@@ -66,13 +67,17 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
     await watchApplicationSqlite(em, connection, transaction as Kysely | undefined);
   } else if (!watched.has(client)) {
     watched.add(client);
-    if (isPool(client)) {
+    if (isThreadPool(client)) {
+      client._allConnections.toArray().forEach(watchThreadClient);
+      client.on('connection', watchThreadClient);
+    } else if (isPool(client)) {
       const watch = destroyWhenLost();
       client._clients?.forEach(watch);
       client.on('acquire', watch);
       client.on('connect', created => client.ending && queueMicrotask(() => destroyClient(created)));
       client.on('acquire', closeWhenReadOnly);
       client.on('acquireSuccess', (_, acquired) => {
+        if (isThreadClient(acquired)) return watchThreadClient(acquired);
         closeWhenReadOnly(acquired);
         closeAfterQueryTimeout(acquired);
       });

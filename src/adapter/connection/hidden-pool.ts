@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Kysely } from './prepared-statements.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 
 /** The PostgreSQL connection of MikroORM 7.0 and 7.1. */
 interface Connection {
@@ -8,7 +9,7 @@ interface Connection {
   ensureConnection(): Promise<void>;
   getClient(): Kysely;
   createKyselyDialect(poolOptions: object): { createDriver(): { init(): Promise<void>; destroy(): Promise<void> } };
-  /** Present only on the connection class that uses `pg`. */
+  /** Present only on the connection classes that create a pool. */
   mapOptions?: unknown;
   /** Present from MikroORM 7.2 on. */
   getNativeClient?: unknown;
@@ -27,6 +28,10 @@ let lastLookup: Promise<unknown> = Promise.resolve();
 export function hasHiddenPool(em: EntityManager): boolean {
   const connection = em.getConnection('write') as unknown as Partial<Connection>;
   if (connection.getNativeClient || !connection.createKyselyDialect || !connection.mapOptions) {
+    return false;
+  }
+  // The pool is found through features of `pg`, the only driver with notifications.
+  if (!sqlDialectOf(em).hasNotifications) {
     return false;
   }
 

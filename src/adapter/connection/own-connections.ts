@@ -3,6 +3,8 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
+import { inSessionTransaction } from './pools/session-transaction.ts';
+import { withConnection } from './pools/with-connection.ts';
 import { runOn, runWithAcquireHook } from './run.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
@@ -84,6 +86,14 @@ export class OwnConnections {
   }
 
   #singleTransaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
+    const { sessionTransaction } = setup;
+    if (sessionTransaction !== undefined) {
+      return withConnection(this.em, async connection => {
+        onAcquired?.();
+        return inSessionTransaction(runOn(this.em, connection, this.prepared), sessionTransaction, work);
+      });
+    }
+
     return this.#connections.transactional(
       async transaction => {
         onAcquired?.();

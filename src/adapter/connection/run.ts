@@ -1,15 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { Kysely, PreparedStatements, SendOptions } from './prepared-statements.ts';
-import { isSchemaMissing } from '../sql/database-errors.ts';
+import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
+import { withConnection } from './pools/with-connection.ts';
 import type { Row, Run } from '../sql/session.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { runnerOf, type Statement } from '../sql/statement.ts';
-
-/** MikroORM 7's connection. Its Kysely client can check out a single connection without a transaction. */
-interface Connections {
-  ensureConnection(): Promise<void>;
-  getClient?(): { connection(): { execute<T>(work: (connection: unknown) => Promise<T>): Promise<T> } };
-}
 
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {
@@ -33,7 +29,7 @@ export function runWithAcquireHook(
   return runnerOf(statement =>
     send(statement, prepared, {
       onAcquired,
-      sendUnprepared: () => withConnection(em, onAcquired, connection => runSql(em, connection, statement)),
+      sendUnprepared: () => sendWhenAcquired(em, onAcquired, statement),
     }),
   );
 }
@@ -44,24 +40,13 @@ function send(statement: Statement, prepared: PreparedStatements | null, options
     : options.sendUnprepared();
 }
 
-async function withConnection<T>(
-  em: EntityManager,
-  onAcquired: () => void,
-  work: (connection: unknown) => Promise<T>,
-): Promise<T> {
-  const connections = em.getConnection('write') as unknown as Connections;
-  if (connections.getClient === undefined) {
+function sendWhenAcquired(em: EntityManager, onAcquired: () => void, statement: Statement): Promise<Row[]> {
+  const send = async (connection: unknown) => {
     onAcquired();
-    return work(undefined);
-  }
+    return runSql(em, connection, statement);
+  };
 
-  await connections.ensureConnection();
-  const builder = connections.getClient().connection();
-
-  return builder.execute(async connection => {
-    onAcquired();
-    return work(connection);
-  });
+  return 'getClient' in em.getConnection('write') ? withConnection(em, send) : send(undefined);
 }
 
 /**
@@ -79,9 +64,50 @@ interface SqlDriver {
  *
  * @throws SchemaMissingError
  */
-function runSql(em: EntityManager, transaction: unknown, { sql, params, isCounted }: Statement): Promise<Row[]> {
+function runSql(em: EntityManager, transaction: unknown, statement: Statement): Promise<Row[]> {
   const driver = em.getDriver() as unknown as SqlDriver;
+  const sender = senders.get(driver) ?? senderOf(em, driver);
+  senders.set(driver, sender);
 
+  return sender(transaction, statement);
+}
+
+type Sender = (transaction: unknown, statement: Statement) => Promise<Row[]>;
+
+const senders = new WeakMap<SqlDriver, Sender>();
+
+/** See `SqlDialect.inlineValue`. The check uses the statement's own connection, which may be the pool's last. */
+function senderOf(em: EntityManager, driver: SqlDriver): Sender {
+  const dialect = sqlDialectOf(em);
+  const { inlineValue } = dialect;
+  if (inlineValue === undefined) {
+    return (transaction, statement) => execute(driver, transaction, statement, statement.params);
+  }
+
+  let isChecked = false;
+  const send: Sender = (transaction, statement) =>
+    execute(driver, transaction, statement, statement.params.map(inlineValue));
+
+  return async (transaction, statement) => {
+    if (!isChecked) {
+      await dialect.setup(runnerOf(check => send(transaction, check)));
+      isChecked = true;
+    }
+
+    // The driver's errors quote the statement with its values.
+    return send(transaction, statement).catch((error: unknown) => {
+      withoutData(error instanceof SchemaMissingError ? error.cause : error);
+      throw error;
+    });
+  };
+}
+
+function execute(
+  driver: SqlDriver,
+  transaction: unknown,
+  { sql, isCounted }: Statement,
+  params: readonly unknown[],
+): Promise<Row[]> {
   const count = async () => {
     const { affectedRows, insertId = 0 } = await driver.execute(sql, params, 'run', transaction);
     return [{ affected_rows: Number(affectedRows), insert_id: Number(insertId) }];

@@ -10,7 +10,13 @@ export function warnIfOrmOutdated(em: EntityManager, dialect: SqlDialect, logger
     return;
   }
 
-  if (!dialect.hasOneWriter && !hasHiddenPool(em)) {
+  if (!dialect.hasOneWriter && !dialect.hasNotifications) {
+    logger.warn(
+      { event: 'orm_outdated', limitation: 'lost_connections' },
+      "MikroORM 7.0 and 7.1 hide this driver's pool, so its size is unknown, and connections that are read-only or " +
+        'held by an abandoned handler are not freed: upgrade MikroORM to 7.2',
+    );
+  } else if (!dialect.hasOneWriter && !hasHiddenPool(em)) {
     logger.warn(
       { event: 'orm_outdated', limitation: 'lost_connections' },
       'a connection that breaks inside a transaction is never returned to a pool that `driverOptions` provides: ' +

@@ -3,16 +3,26 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorText } from '../../core/basics/error-text.ts';
 import { clientPoolOf } from '../connection/client-pool.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
+import { killQueries } from '../connection/pools/kill-queries.ts';
+import {
+  busyMsOf,
+  isThreadClient,
+  isThreadPool,
+  type ThreadClient,
+  type ThreadPool,
+} from '../connection/pools/thread-clients.ts';
 
 /**
  * How long a statement of an abandoned job handler (one still running after its timeout and the executor's `abortGrace`
  * period) may run: enough for a cleanup statement or a rollback.
  */
 const allowedMs = 1000;
+const slowMs = allowedMs - 100;
 const cancelTimeoutMs = 10_000;
 
-/** A client of `pg`. */
-interface Client {
+type Client = PgClient | ThreadClient;
+
+interface PgClient {
   readonly processID: number;
   readonly readyForQuery?: boolean;
 }
@@ -28,10 +38,11 @@ interface Pool {
 
 const current = new AsyncLocalStorage<AbandonableStatements>();
 const watched = new WeakSet<Pool>();
+const wrappers = new WeakSet<object>();
 const borrowers = new WeakMap<Client, AbandonableStatements>();
 
 /**
- * Cancels the slow statements of an abandoned handler on PostgreSQL. The executor starts another job in its place, so
+ * Cancels the slow statements of an abandoned handler. The executor starts another job in its place, so
  * abandoned handlers that wait for a row lock would otherwise exhaust the pool and block lease renewals.
  */
 export class AbandonableStatements {
@@ -66,14 +77,11 @@ export class AbandonableStatements {
     };
 
     watched.add(pool);
-    pool.on('release', (...args) => {
-      const client = args.at(-1) as Client;
-      const borrower = borrowers.get(client);
-      if (borrower !== undefined) {
-        borrowers.delete(client);
-        borrower.#clients.delete(client);
-      }
-    });
+    if (isThreadPool(pool)) {
+      return AbandonableStatements.#watchThreadPool(pool);
+    }
+
+    pool.on('release', (...args) => AbandonableStatements.#giveBack(args.at(-1) as Client));
     if (acquire !== undefined) {
       pool.acquire = () => {
         const pending = acquire();
@@ -82,6 +90,48 @@ export class AbandonableStatements {
       };
     } else if (connect !== undefined) {
       pool.connect = (...args) => track(connect(...args));
+    }
+  }
+
+  /** This pool emits no `release` for a connection that it passes straight on, or that is lost. */
+  static #watchThreadPool(pool: ThreadPool): void {
+    const getConnection = pool.getConnection.bind(pool);
+    const known = new WeakSet<ThreadClient>();
+
+    pool.getConnection = callback => {
+      const borrower = current.getStore();
+      const isTracked = borrower !== undefined && !borrower.#hasHandlerEnded;
+
+      // The pool calls this method again for a waiting caller, possibly in the context of another handler.
+      if (wrappers.has(callback)) {
+        return getConnection(callback);
+      }
+
+      const wrapper: typeof callback = (error, client) => {
+        if (isTracked && client !== undefined) {
+          if (!known.has(client)) {
+            const release = client.release!.bind(client);
+            known.add(client);
+            client.on('error', () => AbandonableStatements.#giveBack(client));
+            client.release = () => {
+              AbandonableStatements.#giveBack(client);
+              release();
+            };
+          }
+          borrower.#borrow(client);
+        }
+        callback(error, client);
+      };
+      wrappers.add(wrapper);
+      getConnection(wrapper);
+    };
+  }
+
+  static #giveBack(client: Client): void {
+    const borrower = borrowers.get(client);
+    if (borrower !== undefined) {
+      borrowers.delete(client);
+      borrower.#clients.delete(client);
     }
   }
 
@@ -113,13 +163,15 @@ export class AbandonableStatements {
   }
 
   async #cancel(): Promise<void> {
-    const busy = () => [...this.#clients].filter(client => client.readyForQuery === false);
+    const busy = () => [...this.#clients].filter(isBusyPgClient);
+    const slow = () => [...this.#clients].filter(isThreadClient).filter(client => (busyMsOf(client) ?? 0) > slowMs);
     let pauseMs = allowedMs;
 
     try {
       if (busy().length > 0) {
         await cancelSlowStatements(this.#em, busy);
       }
+      await killQueries(this.#em, slow, cancelTimeoutMs);
     } catch (error) {
       pauseMs = cancelTimeoutMs;
       const message = `A statement of an abandoned job handler couldn't be cancelled: ${errorText(error)}`;
@@ -130,12 +182,16 @@ export class AbandonableStatements {
   }
 }
 
+function isBusyPgClient(client: Client): client is PgClient {
+  return (client as PgClient).readyForQuery === false;
+}
+
 /**
  * Cancels through a connection outside the pool, which may be exhausted. The server checks each statement's age,
  * because the connection may meanwhile be running a rollback, or a statement of other code. A commit that waits for a
  * replica is skipped, because it would report success if it were cancelled.
  */
-async function cancelSlowStatements(em: EntityManager, clients: () => readonly Client[]): Promise<void> {
+async function cancelSlowStatements(em: EntityManager, clients: () => readonly PgClient[]): Promise<void> {
   const pool = await clientPoolOf(em);
   if (pool === null) {
     return;
@@ -153,7 +209,7 @@ async function cancelSlowStatements(em: EntityManager, clients: () => readonly C
     await control.query(`
       select pg_cancel_backend(pid) from pg_stat_activity
       where pid = any('{${pids.join()}}'::int[]) and state = 'active' and wait_event is distinct from 'SyncRep'
-        and query_start < clock_timestamp() - interval '${allowedMs - 100} milliseconds'
+        and query_start < clock_timestamp() - interval '${slowMs} milliseconds'
     `);
   } finally {
     await control.end();

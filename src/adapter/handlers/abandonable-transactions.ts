@@ -1,4 +1,5 @@
 import type { EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
+import { busyMsOf, isThreadClient } from '../connection/pools/thread-clients.ts';
 import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
 
 interface Command {
@@ -115,8 +116,7 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
  */
 async function rollBackKnex(transaction: KnexTransaction, orm: KnexConnection): Promise<void> {
   const connection = await transaction.client.acquireConnection();
-  // Only a `pg` client has this flag.
-  if (connection.readyForQuery === false) {
+  if (isThreadClient(connection) ? busyMsOf(connection) !== null : connection.readyForQuery === false) {
     await Promise.allSettled([orm.getKnex().client.cancelQuery(connection), transaction.raw('select 1')]);
   }
 

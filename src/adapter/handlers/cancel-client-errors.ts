@@ -1,11 +1,13 @@
 import type { EntityManager, EventSubscriber } from '@mikro-orm/core';
 import { hasHiddenPool } from '../connection/hidden-pool.ts';
 import { nativeClientOf } from '../connection/native-client.ts';
+import { baseClassOf } from '../connection/pools/kill-queries.ts';
+import { isThreadPool, type ThreadPool } from '../connection/pools/thread-clients.ts';
 import type { Kysely, RawConnection } from '../connection/prepared-statements.ts';
 
 interface Pool {
   readonly Client?: { readonly prototype: Client };
-  readonly options: { readonly password?: unknown };
+  readonly options?: { readonly password?: unknown };
 }
 
 interface Client {
@@ -35,7 +37,7 @@ const waitBeforeRollback: EventSubscriber = {
  */
 export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {
   const pool = (await nativeClientOf(transaction)) as Pool | undefined;
-  const clients = pool?.Client?.prototype;
+  const clients = isThreadPool(pool) ? threadClientsOf(pool) : pool?.Client?.prototype;
   if (clients === undefined) {
     return;
   }
@@ -50,9 +52,14 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
     if (cancelQuery !== undefined && !guarded.has(connection)) {
       guarded.add(connection);
       connection.cancelQuery = (...args) =>
-        withListener(clients, pool!.options.password, () => cancelQuery.apply(connection, args));
+        withListener(clients, pool!.options?.password, () => cancelQuery.apply(connection, args));
     }
   });
+}
+
+function threadClientsOf(pool: ThreadPool): Client | undefined {
+  const [pooled] = pool._allConnections.toArray();
+  return pooled && (baseClassOf(pooled).prototype as Client);
 }
 
 /**

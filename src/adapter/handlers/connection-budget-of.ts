@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
-import { clientPoolOf } from '../connection/client-pool.ts';
+import { poolSizeOf } from '../connection/client-pool.ts';
 import { assertOrmOpen } from '../connection/closed-orm.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { isInHandlerOf } from './lazy-forks.ts';
@@ -15,7 +15,7 @@ export function connectionBudgetOf(em: EntityManager, { hasOneWriter }: SqlDiale
   const size = async () => {
     // Asking for the pool would reopen a closed ORM.
     assertOrmOpen(em);
-    return hasOneWriter ? 'single' : ((await clientPoolOf(em))?.max ?? null);
+    return hasOneWriter ? 'single' : poolSizeOf(em);
   };
   const budget = budgets.get(em.getDriver()) ?? new ConnectionBudget({ size, isInHandler: () => isInHandlerOf(em) });
   budgets.set(em.getDriver(), budget);

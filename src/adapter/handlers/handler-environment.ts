@@ -5,10 +5,11 @@ import type { StepEnvironment, StepTransaction } from '../../core/contracts/step
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
-import { clientPoolOf } from '../connection/client-pool.ts';
+import { poolSizeOf } from '../connection/client-pool.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 import { beforeClose } from '../connection/before-close.ts';
 import { isClosed } from '../connection/closed-orm.ts';
+import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { yieldToTimers } from '../connection/yield-to-timers.ts';
 import { AbandonableStatements } from './abandonable-statements.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
@@ -61,12 +62,11 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     if (this.#dialect.hasOneWriter) {
       yieldToTimers(this.#em);
     } else {
+      await freeLostConnections(this.#em);
       await AbandonableStatements.watchPool(this.#em);
     }
 
-    const pool = this.#dialect.hasOneWriter ? null : await clientPoolOf(this.#em);
-
-    return { connections: pool?.max ?? null };
+    return { connections: this.#dialect.hasOneWriter ? null : await poolSizeOf(this.#em) };
   }
 
   get isClosed(): boolean {

@@ -6,7 +6,7 @@ import { handleCancelClientErrors } from './cancel-client-errors.ts';
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
 /**
- * Transaction options that make `signal` cancel the running statement on PostgreSQL. MikroORM 6 ignores them
+ * Transaction options that make `signal` cancel the running statement. MikroORM 6 ignores them
  * and SQLite statements can't be interrupted, so there the statement runs to completion.
  */
 export function cancelOptions(signal: AbortSignal, em: EntityManager): object {

@@ -49,7 +49,7 @@ export function isPermissionDenied(error: unknown): boolean {
   return codeOf(error) === permissionDeniedCode;
 }
 
-/** Whether PostgreSQL rejected a write in a read-only transaction. */
+/** Whether a write was rejected because the server or the transaction is read-only. */
 export function isReadOnly(error: unknown): boolean {
   return codeOf(error) === readOnlyCode;
 }
@@ -78,7 +78,7 @@ export function isRowRejected(error: unknown): boolean {
   return /^(23|P0|SQLITE_CONSTRAINT)/.test(codeOf(error));
 }
 
-/** Whether PostgreSQL can't store a value, for example a character that the database's encoding lacks. */
+/** Whether the database can't store a value, for example a character that the database's encoding lacks. */
 export function isDataException(error: unknown): boolean {
   return codeOf(error).startsWith('22');
 }
@@ -102,23 +102,26 @@ export function isPreparedStatementRejected(error: unknown): boolean {
 /**
  * Removes payloads and results from a driver's error, in place, so that it can be logged. MikroORM 6 puts the statement
  * with its values before the message, and PostgreSQL quotes the refused row or value in `detail` and `where`.
+ * `mysql2` has the statement in `sql`, and `mariadb` also after the message.
  */
 export function withoutData<E>(error: E): E {
   if (!(error instanceof DriverException)) {
     return error;
   }
 
-  const fields = error as { detail?: unknown; hint?: unknown; where?: unknown };
+  const fields = error as { detail?: unknown; hint?: unknown; where?: unknown; sql?: unknown };
   const text = error.message
+    .replace(/\nsql: [^]* - parameters:.*$/, '')
     .replace(`\n - detail: ${String(fields.detail)}`, '')
     .replace(`\n - hint: ${String(fields.hint)}`, '');
-  const statementEnd = /^\s*(with|select|insert|update|delete)\s/.test(text) ? text.lastIndexOf(' - ') : -1;
+  const statementEnd = /^[\s(]*(with|select|insert|update|delete|\/\*M!)\s/.test(text) ? text.lastIndexOf(' - ') : -1;
   const frames = (error.stack ?? '').replace(error.message, '').match(/^ {4}at .*$/gm) ?? [];
 
   error.message = statementEnd === -1 ? text : text.slice(statementEnd + 3);
   error.stack = [`${error.name}: ${error.message}`, ...frames].join('\n');
   delete fields.detail;
   delete fields.where;
+  delete fields.sql;
   return error;
 }
 

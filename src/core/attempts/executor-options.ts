@@ -22,7 +22,7 @@ export interface ExecutorOptions {
   /**
    * How often it polls for due jobs in the absence of notifications; at least 10 ms. Jobs committed in this process,
    * and delayed jobs that it knows of, don't wait for a poll.
-   * @default '5s', or '1s' if the store has no commit notifications
+   * @default '5s'; '500ms' on MySQL and MariaDB; '1s' if the store has no commit notifications
    */
   readonly pollInterval?: Duration;
   /** How often it writes changed progress, in one statement for all running handlers; at least 10 ms. @default '1s' */
@@ -110,11 +110,12 @@ export interface ResolvedExecutorOptions {
 export function resolveExecutorOptions(
   options: ExecutorOptions,
   capabilities: StoreCapabilities,
+  defaultPoll: Duration = defaultPollInterval[capabilities.wakeUp],
 ): ResolvedExecutorOptions {
   checkKnown(options, knownExecutorOptions);
   const resolved: ResolvedExecutorOptions = {
     ...slotsOf(options),
-    pollIntervalMs: intervalMs('pollInterval', options.pollInterval ?? defaultPollInterval[capabilities.wakeUp]),
+    pollIntervalMs: intervalMs('pollInterval', options.pollInterval ?? defaultPoll),
     progressIntervalMs: intervalMs('progressInterval', options.progressInterval ?? '1s'),
     renewEveryMs: intervalMs('renewEvery', options.renewEvery ?? '15s'),
     maintenanceIntervalMs: intervalMs('maintenanceInterval', options.maintenanceInterval ?? '30s'),

@@ -44,5 +44,8 @@ export class PruneBatches {
  */
 export function isStatementTimeout(error: unknown): boolean {
   const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };
-  return code === '57014' || /(statement|query( read)?) timeout/i.test(String(message));
+  return (
+    code === '57014' ||
+    /(statement|query( read)?) timeout|max_statement_time|maximum statement execution time/i.test(String(message))
+  );
 }

@@ -10,6 +10,9 @@ import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
 
+/** `pollsStatus`: whether every tick reads the statuses, because other processes can't notify it of a cancel. */
+type WatcherOptions = ResolvedExecutorOptions & { readonly pollsStatus?: boolean };
+
 /**
  * Writes the progress of running attempts to the store, and aborts attempts whose job has a cancel request or is no
  * longer theirs. Its loop runs only while attempts are running.
@@ -33,7 +36,7 @@ export class AttemptWatcher {
   constructor(
     store: Pick<JobStore, 'progress' | 'status'>,
     running: RunningAttempts,
-    { progressIntervalMs, renewEveryMs, leaseMs }: ResolvedExecutorOptions,
+    { progressIntervalMs, renewEveryMs, leaseMs, pollsStatus }: WatcherOptions,
     events: Pick<EventStream, 'emit' | 'isHeard'>,
     problems: Pick<Problems, 'report' | 'clear'>,
   ) {
@@ -43,7 +46,8 @@ export class AttemptWatcher {
     this.#problems = problems;
     this.#tickMs = progressIntervalMs;
     // If the executor has a lease, each renewal returns the statuses of its attempts, so no polling is needed.
-    this.#ticksPerStatus = leaseMs === null ? Math.floor(renewEveryMs / progressIntervalMs) : Infinity;
+    const ticksPerStatus = leaseMs === null ? Math.floor(renewEveryMs / progressIntervalMs) : Infinity;
+    this.#ticksPerStatus = pollsStatus ? 1 : ticksPerStatus;
     this.#progressHealth = new LoopHealth('progress', events, problems);
     this.#statusHealth = new LoopHealth('status', events, problems);
   }

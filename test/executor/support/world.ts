@@ -55,7 +55,7 @@ export class World {
 
   static async open(driver: Driver, { clock = systemClock, ...options }: WorldOptions = {}): Promise<World> {
     // Enough for every executor here, so that none warns. A memory database of SQLite has one connection.
-    const pool = driver === 'postgresql' ? { pool: { min: 0, max: 20 } } : {};
+    const pool = driver === 'sqlite' ? {} : { pool: { min: 0, max: 20 } };
     return new World(driver, await createOrm(driver, entities, { ...pool, ...options }), clock);
   }
 

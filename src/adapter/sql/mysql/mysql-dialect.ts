@@ -19,6 +19,8 @@ import { readJobs, writeJobs } from './patch-jobs.ts';
 import { mysqlSearch } from './search/mysql-search.ts';
 import { settleSuccesses } from './settle-successes.ts';
 import { withTimeLimit } from './time-limit.ts';
+import { setup } from './setup.ts';
+import { inlineValue } from './text-literal.ts';
 
 /**
  * MySQL and MariaDB, in the SQL that both have. A write is one transaction of several statements: it locks its rows,
@@ -28,7 +30,9 @@ export const mysqlDialect: SqlDialect = {
   transactionOptions: Object.freeze({ isolationLevel: IsolationLevel.READ_COMMITTED }),
   hasOneWriter: false,
   hasNotifications: false,
-  canCancelStatements: false,
+  pollIntervalMs: 500,
+  inlineValue,
+  canCancelStatements: true,
   preparedStatements: 'none',
   timeouts: { statement: null, idle: null },
   withTimeout: query => withTimeLimit(3000, query),
@@ -36,8 +40,7 @@ export const mysqlDialect: SqlDialect = {
   mayEndTransaction,
   byteLength: text => sql`octet_length(${text})`,
 
-  // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
-  setup: () => Promise.resolve({ needsTransaction: true, hasWaitingCommit: false, hasWaitingRead: false }),
+  setup,
   locate: (_, tables) => Promise.resolve(tables),
   describeTables: tables => run => describeTables(run, tables),
   hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',

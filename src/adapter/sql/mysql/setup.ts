@@ -1,0 +1,70 @@
+import { UnsupportedDatabaseError } from '../../../core/basics/unsupported-database-error.ts';
+import type { DatabaseSetup } from '../database-setup.ts';
+import { Raw, sql, type Row, type Run } from '../statement.ts';
+
+const settings = sql`
+  select version() as version, @@sql_mode as sql_mode, @@autocommit as autocommit, 1700000000000000 as big_number,
+    if(@@log_bin and @@sql_log_bin, @@binlog_format, null) as binlog_format, hex('é😀') as sent,
+    convert(x'C3A9F09F9880' using utf8mb4) as received, @@character_set_connection as charset
+`;
+
+/** After these times the server closes a connection whose client has stopped, and so frees its locks. */
+const timeouts = ['wait_timeout', 'net_read_timeout', 'net_write_timeout'];
+const shorten = timeouts
+  .map(name => `@durable_job_${name} = @@${name}, ${name} = cast(least(@@${name}, 15) as unsigned)`)
+  .join(', ');
+const restore = timeouts.map(name => `${name} = @durable_job_${name}, @durable_job_${name} = null`).join(', ');
+
+/** @throws UnsupportedDatabaseError */
+export async function setup(run: Run): Promise<DatabaseSetup> {
+  const [row] = await run(settings);
+  assertSupported(row!);
+  const isolation = /mariadb/i.test(String(row!.version)) && isBefore(row!, 11, 1) ? 'tx' : 'transaction';
+
+  return {
+    // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
+    needsTransaction: true,
+    hasWaitingCommit: false,
+    hasWaitingRead: false,
+    // With `@@`, the isolation level applies only to the next transaction. Without autocommit, it needs no `begin`.
+    sessionTransaction: {
+      begin: sql`set @@${new Raw(isolation)}_isolation = 'READ-COMMITTED', ${new Raw(shorten)}, autocommit = 0`,
+      restore: sql`set ${new Raw(restore)}, autocommit = 1`,
+      disconnect: sql`kill connection_id()`,
+    },
+  };
+}
+
+/** @param row the result of `settings` */
+export function assertSupported(row: Row): void {
+  const refuse = (setting: string, found: string, fix: string) => {
+    throw new UnsupportedDatabaseError(setting, found, fix);
+  };
+  const mode = /EMPTY_STRING_IS_NULL|HIGH_NOT_PRECEDENCE|ORACLE/.exec(String(row.sql_mode))?.[0];
+
+  if (typeof row.version !== 'string' || !['number', 'bigint'].includes(typeof row.big_number)) {
+    const fix = 'Remove `bigNumberStrings`, `typeCast`, `rowsAsArray` and `nestTables` from `driverOptions`.';
+    refuse('driverOptions', "a driver that doesn't return rows as objects and integers as numbers", fix);
+  }
+  if (/mariadb/i.test(String(row.version)) ? isBefore(row, 10, 11) : isBefore(row, 8, 4)) {
+    refuse('version', `the server version ${String(row.version)}`, 'Upgrade to MySQL 8.4 or MariaDB 10.11, or later.');
+  }
+  if (mode !== undefined) {
+    refuse('sql_mode', `\`sql_mode\` ${mode}, which changes the meaning of statements`, 'Remove it.');
+  }
+  if (row.charset !== 'utf8mb4' || row.sent !== 'C3A9F09F9880' || row.received !== 'é😀') {
+    const fix = 'Use utf8mb4: remove `charset` from `driverOptions`, and any `set names` of another character set.';
+    refuse('charset', "a connection whose character set can't carry all of Unicode", fix);
+  }
+  if (Number(row.autocommit) !== 1) {
+    refuse('autocommit', '`autocommit = 0`, which leaves transactions open on pooled connections', 'Set it to 1.');
+  }
+  if (row.binlog_format === 'STATEMENT') {
+    refuse('binlog_format', "`binlog_format = STATEMENT`, which can't log READ COMMITTED writes", 'Use ROW or MIXED.');
+  }
+}
+
+function isBefore({ version }: Row, major: number, minor: number): boolean {
+  const [foundMajor = 0, foundMinor = 0] = String(version).split('.').map(Number);
+  return foundMajor < major || (foundMajor === major && foundMinor < minor);
+}
