@@ -2,12 +2,13 @@ import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { assertNotAborted } from '../transactions/aborted-transaction.ts';
 import { guardOf } from '../transactions/guard-transactions.ts';
+import { readAside } from './pools/side-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';
 import { isOpen, type DriverTransaction } from '../transactions/open-transaction.ts';
 import type { Run, Session } from '../sql/session.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { Raw, runnerOf } from '../sql/statement.ts';
+import { Raw, runnerOf, type Statement } from '../sql/statement.ts';
 import { tablesOf, type Tables } from '../sql/tables.ts';
 
 const shareLock = new Raw('lock in share mode');
@@ -31,7 +32,7 @@ export class TransactionSession implements Session {
     this.#run = runOn(em, this.#transaction, prepared);
     // A transaction without a guard began before `new Jobs()`, at an unknown isolation level.
     if (sqlDialectOf(em).mayEndTransaction !== undefined && guardOf(this.#transaction)?.hasSnapshot !== false) {
-      Object.assign(this.write, { currentRead: shareLock });
+      Object.assign(this.write, { currentRead: shareLock, readCommitted: (read: Statement) => readAside(em, read) });
     }
   }
 

@@ -31,6 +31,8 @@ export interface Run {
    * ends with this clause sees them too. It locks its rows until the commit, and the gaps of missing keys.
    */
   readonly currentRead?: Raw | undefined;
+  /** Set with `currentRead`. Reads the latest committed rows on another connection; null if that isn't possible. */
+  readonly readCommitted?: (statement: Statement) => Promise<Row[] | null>;
 }
 
 /** A `Run` for an open transaction, whose single statements `send` executes. */

@@ -29,8 +29,8 @@ export interface KeyStatements {
    */
   readonly claimInBatch?: (tables: Tables, claim: KeyClaim, limitedQueue: string | null) => Statement[];
 
-  /** The `created_at` of the newest unfinished or interrupted job of each `limit_key`. It may be null or missing. */
-  readonly newestOfLimitKeys: (tables: Tables, keys: readonly string[]) => Statement;
+  /** Rows with `limit_key` and `created_at`, among them that of each key's newest unfinished or interrupted job. */
+  readonly newestOfLimitKeys: (tables: Tables, keys: readonly string[]) => Command;
   /** One row for each key: `running`, and `settings`, `first_job` and `last_attempt` as arrays or their JSON. */
   readonly keyStates: (tables: Tables, keys: readonly string[], startedUntil: Micros) => Command;
   /** The `started_at` for each `question` and `limit_key`. It is null or missing if there is no such start. */

@@ -20,7 +20,7 @@ export async function newestOfKeys(
   const newest = new Map<string, Micros>();
   for (const slice of slicesOf(keys, keysPerStatement)) {
     for (const { limit_key: key, created_at: createdAt } of await run(dialect.keys.newestOfLimitKeys(tables, slice))) {
-      if (createdAt !== null) newest.set(key as string, Number(createdAt));
+      if (createdAt !== null) newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
     }
   }
   return newest;

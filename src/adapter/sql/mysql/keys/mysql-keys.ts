@@ -8,6 +8,7 @@ import { list, Raw, sql, type Row } from '../../statement.ts';
 import { joined } from '../../syntax.ts';
 import { byPrimaryKey, isOneOfJobs } from '../by-key.ts';
 import { deleteByKey } from '../mysql-syntax.ts';
+import { readLatest } from '../read-latest.ts';
 import { claimKeys, lockKeys } from './claim-keys.ts';
 import { dueJobs, nextKeys, queuedIn, unionOfRanges } from './ranges.ts';
 import { firstJobOf, nthNewestStarts, oldestIn, readKeys } from './read-keys.ts';
@@ -24,15 +25,15 @@ export const mysqlKeys: KeyStatements = {
   lockKeys,
   claimJobs: ({ write, tables }, claim) => write(run => claimKeys(run, tables, claim)),
 
-  // The server finds each maximum in the index while it plans the statement.
-  newestOfLimitKeys: (t, keys) => {
-    const newest = (key: string) => (state: string) => sql`coalesce((
-      select max(created_at) from ${t.job} force index (durable_job_key_order) where state = ${state} and limit_key = ${key}
-    ), -1)`;
-    const ofKey = (key: string) => sql`nullif(greatest(${joined(holdingStates.map(newest(key)), ', ')}), -1)`;
-
-    return unionOfRanges(keys.map(key => sql`select ${key} as limit_key, ${ofKey(key)} as created_at`));
-  },
+  // Without a range on `created_at`, the server would read the key's jobs forwards and sort them.
+  newestOfLimitKeys: (t, keys) =>
+    readLatest(lock => {
+      const newest = (key: string) => (state: string) => sql`
+        select limit_key, created_at from ${t.job} force index (durable_job_key_order)
+        where state = ${state} and limit_key = ${key} and created_at >= 0 order by created_at desc limit 1 ${lock}
+      `;
+      return unionOfRanges(keys.flatMap(key => holdingStates.map(newest(key))));
+    }),
 
   keyStates: (t, keys, until) => async run => {
     const rows = await run(
