@@ -120,7 +120,7 @@ forEachDriver(driver => {
     expect(await rows()).toEqual([]);
   });
 
-  if (driver === 'postgresql') {
+  if (driver !== 'sqlite') {
     test('pruning skips the row of a key that a claim has locked', async () => {
       await on.jobs.limits.resume('locked');
       await on.jobs.limits.resume('unused');

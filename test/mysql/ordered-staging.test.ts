@@ -59,10 +59,11 @@ forEachServer(server => {
 
     await withRival(ahead, async rival => {
       await stage(rival, 'b1');
-      await forkOf(ahead).transactional(async em => {
-        for (const id of ['a1', 'b2', 'c1']) await stage(em, id);
-        await stage(rival, 'a2');
-      });
+      const em = forkOf(ahead);
+      await em.begin();
+      for (const id of ['a1', 'b2', 'c1']) await stage(em, id);
+      await stage(rival, 'a2');
+      await em.commit();
     });
 
     expect(await order()).toEqual(['a1', 'b2', 'c1']);

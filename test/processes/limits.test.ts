@@ -16,8 +16,8 @@ const patienceMs = 150_000;
 const vipConcurrency = { raised: 4, lowered: 1, paused: 0, resumed: 1 };
 
 forEachDriver(driver => {
-  const { hosts } = useSeveral(driver, driver === 'postgresql' ? 3 : 1, { clock: systemClock });
-  const { size, kills } = driver === 'postgresql' ? { size: 4, kills: 3 } : { size: 3, kills: 1 };
+  const { hosts } = useSeveral(driver, driver === 'sqlite' ? 1 : 3, { clock: systemClock });
+  const { size, kills } = driver === 'sqlite' ? { size: 3, kills: 1 } : { size: 4, kills: 3 };
   const random = randomNumbers(20_261_226);
   const children: Child[] = [];
   const execute = (sql: string) => hosts[0]!.orm.em.fork().execute(sql);

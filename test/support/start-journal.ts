@@ -26,7 +26,7 @@ export interface Rule {
  * starts after it has seen the commit of every end that made room for them.
  */
 export async function createJournal(execute: Execute, driver: Driver): Promise<void> {
-  for (const statement of statements[driver]!) await execute(statement);
+  for (const statement of statements[driver]) await execute(statement);
 }
 
 export async function mark(execute: Execute, label: string): Promise<void> {
@@ -109,7 +109,18 @@ const triggers = [
   { event: 'release', on: 'delete', row: 'old', when: `old.state = 'running'` },
 ];
 
-const statements: Partial<Record<Driver, readonly string[]>> = {
+const onMysql = [
+  `create table start_journal (seq bigint auto_increment primary key, ${columns})`,
+  ...triggers.map(
+    ({ event, on, row, when }) =>
+      `create trigger journal_${event} after ${on} on durable_job_attempt for each row
+       if ${when} then ${insert} ('${event}', ${row}.job_id, ${row}.started_at); end if`,
+  ),
+];
+
+const statements: Record<Driver, readonly string[]> = {
+  mysql: onMysql,
+  mariadb: onMysql,
   postgresql: [
     `create table start_journal (seq bigserial primary key, ${columns})`,
     ...triggers.flatMap(({ event, on, row, when }) => [
