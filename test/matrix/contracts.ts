@@ -164,6 +164,8 @@ export interface Database {
   readonly hasSingleWriter: boolean;
   /** Why a fault doesn't apply, by the fault's name. Needed for each fault that calls an optional member that is left out. */
   readonly exemptions: Readonly<Record<string, string>>;
+  /** The faults that need a server of their own only on this database. */
+  readonly ownServerFaults?: readonly string[];
   /** Creates an empty database. */
   create(options: { readonly needsOwnServer: boolean }): Promise<DatabaseInstance>;
   open(address: string, options: Options): Promise<TestOrm>;
@@ -195,6 +197,8 @@ export interface DatabaseInstance {
   /** Makes the write time out when it has more rows than this. */
   timeOutAbove?(write: Write, rows: number): Promise<Restore>;
   revoke?(write: Write): Promise<Restore>;
+  /** For a database whose tables all come from one migration, which can't be undone without losing the items. */
+  hideTables?(): Promise<Restore>;
   loseCommitReplies?(): Restore;
   /** Crashes the server, and returns the function that restarts it. */
   crash?(): Promise<Restore>;

@@ -1,6 +1,7 @@
 // Runs cells of the fault matrix. See README.md.
 //   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [pattern…]
 import { parseArgs } from 'node:util';
+import { mysqlFlavors, startMysql, urlVariables } from '../support/mysql.ts';
 import { startPostgres } from '../support/postgres.ts';
 import { stopSharedServers } from './brokers/shared-servers.ts';
 import { loadTable, runCell, sampleOf, withoutMissingBrokers, type TableCell } from './harness/table.ts';
@@ -28,8 +29,7 @@ if (flags.list) {
 
 /** @returns how many failed */
 async function runAll(all: readonly TableCell[]): Promise<number> {
-  const postgres = all.some(({ database }) => database.name === 'postgresql') ? await startPostgres() : null;
-  process.env.TEST_PG_URL = postgres?.url ?? '';
+  const servers = await startServers(all.map(({ database }) => database.name));
   // Each server of a cell registers a listener for the exit.
   process.setMaxListeners(0);
   // Brokers have process groups of their own, which the signal doesn't reach.
@@ -46,9 +46,21 @@ async function runAll(all: readonly TableCell[]): Promise<number> {
   };
   await Promise.all(Array.from({ length: Number(flags.parallel) }, runQueued));
   await stopSharedServers();
-  await postgres?.stop();
+  await Promise.all(servers.map(server => server.stop()));
 
   return failed;
+}
+
+/** Starts the servers that cells share, unless the environment names them. */
+async function startServers(databases: readonly string[]): Promise<Array<{ stop(): Promise<void> }>> {
+  const servers = databases.includes('postgresql') ? [await startPostgres()] : [];
+  process.env.TEST_PG_URL = servers[0]?.url ?? '';
+
+  for (const flavor of mysqlFlavors.filter(each => databases.includes(each) && !process.env[urlVariables[each]])) {
+    servers.push(await startMysql(flavor));
+    process.env[urlVariables[flavor]] = servers.at(-1)!.url;
+  }
+  return servers;
 }
 
 async function passes(cell: TableCell): Promise<boolean> {

@@ -1,4 +1,4 @@
-import type { Fault, Outage } from '../contracts.ts';
+import type { Fault, Outage, Restore } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
 import { check, expectAlarm, expectLogged, expectSign, expectStop, expectUnhealthy } from '../harness/invariants.ts';
 import { addWorkload } from '../harness/workload.ts';
@@ -6,7 +6,7 @@ import type { Worker } from '../harness/worker.ts';
 
 const shortOutage = lease - 1;
 const causes = {
-  down: /Connection terminated|ECONNRESET|EPIPE|database is locked/,
+  down: /Connection terminated|Connection lost|ECONNRESET|EPIPE|database is locked/,
   'read-only': /read-only/,
 };
 
@@ -69,14 +69,13 @@ export const faults: Fault[] = [
     name: 'missing migration',
     run: async cell => {
       await addWorkload(cell);
-      const { migrator } = cell.operator.orm;
-      await migrator.down({ to: 'Migration20261130000002_durable_idempotency' });
+      const migrate = await (cell.instance.hideTables?.() ?? undoMigrations(cell));
       const worker = await cell.spawn();
 
       await expectLogged(cell, /SchemaMissingError/, 5);
       check('Visibility', worker.isStarted ? ['start() resolved'] : []);
       await expectAlarm(cell, 0);
-      await migrator.up();
+      await migrate();
       worker.send({ type: 'start' });
     },
   },
@@ -88,7 +87,7 @@ export const faults: Fault[] = [
       const restore = await cell.instance.revoke!(cell.role.write);
       const backlog = await cell.addBacklog();
 
-      await expectLogged(cell, /permission denied/);
+      await expectLogged(cell, /permission denied|command denied/);
       await cell.pass(lease / 2);
       // An item whose callback fails is not stuck: it is retried, and ends as a dead letter.
       if (!cell.starts.some(({ id }) => backlog.includes(id))) await expectAlarm(cell);
@@ -137,6 +136,13 @@ async function stopDuring(cell: Cell, outage: Outage): Promise<void> {
   await expectLogged(cell, /stop_incomplete|_failed/, 0);
   await restore();
   await cell.spawn();
+}
+
+async function undoMigrations(cell: Cell): Promise<Restore> {
+  const { migrator } = cell.operator.orm;
+  await migrator.down({ to: 'Migration20261130000002_durable_idempotency' });
+
+  return async () => void (await migrator.up());
 }
 
 async function startWorkload(cell: Cell, seconds: number): Promise<Worker> {

@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { drivers, type Driver } from '../../support/orm.ts';
 import type { Database, Fault, Role } from '../contracts.ts';
 import { Cell, type Column } from './cell.ts';
 import { expectRecovery } from './invariants.ts';
@@ -11,12 +12,12 @@ export interface TableCell extends Column {
   readonly exemption: string | null;
 }
 
-/** Every fault, role and database that has a file in its folder. `DRIVERS` narrows the databases. */
+/** Every fault, role and database that has a file in its folder. `DRIVERS` selects the databases. */
 export async function loadTable(): Promise<TableCell[]> {
   const faults = (await load<{ faults: Fault[] }>('faults')).flatMap(module => module.faults);
   const roles = await Promise.all(urlsIn('roles').map(async url => (await rolesAt(url)).map(role => ({ role, url }))));
   const databases = (await load<{ database: Database }>('databases')).filter(({ database }) => {
-    return process.env.DRIVERS?.split(',').includes(database.name) ?? true;
+    return drivers.includes(database.name as Driver);
   });
 
   return faults.flatMap(fault =>
@@ -56,7 +57,8 @@ export async function withoutMissingBrokers(cell: TableCell): Promise<TableCell>
 /** @throws the violated invariant, with a summary of the log */
 export async function runCell({ fault, ...column }: TableCell): Promise<void> {
   const receiver = (await column.role.broker?.create()) ?? null;
-  const instance = await column.database.create({ needsOwnServer: fault.needsOwnServer ?? false });
+  const needsOwnServer = fault.needsOwnServer ?? column.database.ownServerFaults?.includes(fault.name) ?? false;
+  const instance = await column.database.create({ needsOwnServer });
   const cell = new Cell(column, instance, receiver);
 
   try {

@@ -28,10 +28,10 @@ const crashed = /message_recovered/;
 const leaseLost = /the lease of a message expired/;
 const noTimeout = "a consumer's callback has no timeout, so this is the row of those that hang without one";
 const edits = [
-  `'processing', 'gone', 1, 0, null`,
-  `'failed', null, null, 1000000, 1`,
-  `'failed', null, null, -1, 1`,
-  `'failed', null, null, 0, null`,
+  ['processing', 'gone', 1, 0, null],
+  ['failed', null, null, 1_000_000, 1],
+  ['failed', null, null, -1, 1],
+  ['failed', null, null, 0, null],
 ];
 
 /**
@@ -103,6 +103,8 @@ function exemptionOn(broker: QueueBroker, database: Database, fault: Fault): str
     return broker === rabbitmqClassic ? null : "the broker doesn't matter; it runs with a classic queue";
   }
 
+  if (database.name !== 'postgresql') return broker === nats ? null : "the broker doesn't matter; it runs with NATS";
+
   const mayRequeue = /^broker|throw|kill|hang|many leases|^SIG/.test(fault.name);
   return broker !== rabbitmqClassic || mayRequeue
     ? null
@@ -153,9 +155,9 @@ async function addEditedReceipts(cell: Cell, ids: readonly string[]): Promise<vo
     await cell.jobs.unitOfWork.consume(messageOf(cell, id), cell.receiver!.name, async () => {});
     await cell.sql(
       `update durable_inbox_message
-       set (state, token, lease_until, failure_count, next_attempt_at, finished_at) = (${edits[index % edits.length]}, null)
+       set state = ?, token = ?, lease_until = ?, failure_count = ?, next_attempt_at = ?, finished_at = null
        where message_id = ?`,
-      [id],
+      [...edits[index % edits.length]!, id],
     );
   }
 }

@@ -76,7 +76,7 @@ function exemptionOn(broker: Broker, database: Database, fault: Fault): string |
   }
 
   const reachesTransport = /^broker|^a batch|rejected|oversized|SIGKILL|SIGTERM|^previous/.test(fault.name);
-  const isRun = broker === nats || (reachesTransport && database.name !== 'sqlite');
+  const isRun = broker === nats || (reachesTransport && database.name === 'postgresql');
   return isRun ? null : "the transport doesn't matter; it runs with NATS";
 }
 

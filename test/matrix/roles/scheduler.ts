@@ -51,10 +51,10 @@ const scheduler = besideJobs({
 
   audit: async cell => {
     const violations = await cell.sql<{ violation: string }>(`
-      select recurring_id || ' has several jobs for one occurrence' as violation
+      select concat(recurring_id, ' has several jobs for one occurrence') as violation
       from durable_job where recurring_id is not null group by recurring_id, initial_not_before having count(*) > 1
       union all
-      select id || ' moved on without a job' from durable_recurring_job r
+      select concat(id, ' moved on without a job') from durable_recurring_job r
       where last_fire_at is not null
         and not exists (select 1 from durable_job j where j.recurring_id = r.id and j.initial_not_before = r.last_fire_at)`);
 

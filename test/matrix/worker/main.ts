@@ -21,7 +21,7 @@ reportSignals();
 const role = (await rolesAt(setup.role)).find(({ name }) => name === setup.roleName)!;
 const { database } = (await import(setup.database)) as { database: Database };
 const library = (await import(setup.library)) as App['library'];
-const write = new RegExp(`\\b${role.write.verb}( into| from)? \\S*\\b${role.write.table}\\b`);
+const write = new RegExp(`\\b${role.write.verb}( into|( j)? from)? \\S*\\b${role.write.table}\\b`);
 let blocksAfterWrite = false;
 const failuresByMinute = new Map<number, number>();
 database.watch({

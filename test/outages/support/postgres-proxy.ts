@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { postgresUrl } from '../../support/orm.ts';
 
-/** A proxy between a process and PostgreSQL that simulates network and server outages. */
+/** A proxy between a process and PostgreSQL, or MySQL for a `mysql:` URL, that simulates network and server outages. */
 export class PostgresProxy {
   /** The number of connection attempts, successful or not. */
   asked = 0;
@@ -83,7 +83,8 @@ export class PostgresProxy {
       return;
     }
 
-    const { hostname, port } = this.#target;
+    const { protocol, hostname, port } = this.#target;
+    const isCommitReply = protocol === 'mysql:' ? isMysqlCommitReply : isPostgresCommitReply;
     const far = net.connect({ port: Number(port), host: hostname, noDelay: true });
     const pair = [near, far] as const;
     this.#pairs.add(pair);
@@ -113,6 +114,15 @@ export class PostgresProxy {
 }
 
 /** Ends with ReadyForQuery outside a transaction, and isn't the reply to the login. */
-function isCommitReply(data: Buffer): boolean {
+function isPostgresCommitReply(data: Buffer): boolean {
   return data.subarray(-6).toString('latin1') === 'Z\0\0\0\x05I' && data.toString('latin1', 0, 1) !== 'R';
+}
+
+/** An OK packet outside a transaction. The reply to the login has a higher sequence number. */
+function isMysqlCommitReply(data: Buffer): boolean {
+  if (data.length < 11 || data.readUIntLE(0, 3) !== data.length - 4 || data[3] !== 1 || data[4] !== 0) return false;
+
+  // The status flags follow two length-encoded integers: the affected rows and the insert id.
+  const after = (offset: number) => offset + ({ 252: 3, 253: 4, 254: 9 }[data[offset]!] ?? 1);
+  return (data[after(after(5))]! & 1) === 0;
 }

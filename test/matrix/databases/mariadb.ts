@@ -1,0 +1,3 @@
+import { mysqlDatabase } from '../harness/mysql-database.ts';
+
+export const database = mysqlDatabase('mariadb');
