@@ -1,7 +1,7 @@
 // Processes place orders, run their jobs, and relay and consume their messages. They are killed at random; the result is audited.
-//   npm run soak -- [--minutes 10] [--processes 4] [--sqlite] [--freeze] [--restart-database] [--seed 1]
-//                   [--broker nats|rabbitmq|none] [--restart-broker]
-// `--freeze` also stops processes for longer than their lease; `--restart-database` restarts PostgreSQL every ten seconds, in
+//   npm run soak -- [--minutes 10] [--processes 4] [--freeze] [--restart-database] [--seed 1]
+//                   [--database postgresql|mysql|mariadb|sqlite] [--broker nats|rabbitmq|none] [--restart-broker]
+// `--freeze` also stops processes for longer than their lease; `--restart-database` restarts the server every ten seconds, in
 // turn in an orderly way and by a kill; `--restart-broker` kills the broker every 25 seconds.
 // The first process is left alone: its heap should stay flat.
 import fs from 'node:fs';
@@ -9,19 +9,21 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { createOrm, dbNameOf, dropOrm, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, type Driver, type TestOrm } from '../support/orm.ts';
 import { createJournal } from '../support/start-journal.ts';
 import { audit, unfinished } from './audit.ts';
 import { Fleet } from './fleet.ts';
 import { RestartableBroker } from './restartable-broker.ts';
-import { RestartablePostgres } from './restartable-postgres.ts';
-import { entities } from './shop.ts';
+import { RestartableDatabase } from './restartable-database.ts';
+import { accountIds, entities } from './shop.ts';
 
 const { values: options } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
     processes: { type: 'string', default: '4' },
     rate: { type: 'string', default: '10' },
+    database: { type: 'string', default: 'postgresql' },
+    // Short for `--database sqlite`.
     sqlite: { type: 'boolean', default: false },
     freeze: { type: 'boolean', default: false },
     'restart-database': { type: 'boolean', default: false },
@@ -30,15 +32,17 @@ const { values: options } = parseArgs({
     seed: { type: 'string', default: String(Date.now() % 2 ** 32) },
   },
 });
-const driver = options.sqlite ? 'sqlite' : 'postgresql';
+const databases = ['postgresql', 'mysql', 'mariadb', 'sqlite'];
+const driver = (options.sqlite ? 'sqlite' : options.database) as Driver;
+if (!databases.includes(driver)) throw new Error(`Unknown database ${driver}. Use ${databases.join(', ')}.`);
 const patienceMs = 180_000;
 
 const broker = options.broker === 'none' ? null : await RestartableBroker.start(options.broker);
-const server = options.sqlite ? null : await RestartablePostgres.start();
-if (server) process.env.TEST_PG_URL = server.url;
+const server = driver === 'sqlite' ? null : await RestartableDatabase.start(driver);
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-soak-'));
 const orm = await createOrm(driver, entities, { file: true });
 await createJournal(sql => orm.em.fork().execute(sql), driver);
+await orm.em.fork().execute(`insert into account (id, entries) values ${accountIds.map(id => `('${id}', 0)`).join()}`);
 const fleet = new Fleet({
   args: [driver, dbNameOf(orm), folder, options.rate, ...(broker ? [broker.url] : [])],
   size: Number(options.processes),

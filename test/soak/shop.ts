@@ -82,6 +82,9 @@ export const parcel = defineJob<{ pack: string; page: number }>()({ name: 'parce
 /** Fires every second. */
 export const tick = defineJob<object>()({ name: 'tick', ...again });
 
+/** Each is the key of its limited jobs. */
+export const accountIds = [0, 1, 2, 3].flatMap(n => [`tenant:${n}`, `account:${n}`]);
+
 /** The id of a limited job is its key and its position among the entries of that key. */
 export function rulesOf(id: string): Rule[] {
   const [group, position] = id.split('/') as [string, string?];

@@ -8,6 +8,7 @@ import { brokerAt } from '../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver, type TestOrm } from '../support/orm.ts';
 import { LiveJobs } from './live-jobs.ts';
 import {
+  accountIds,
   charge,
   destination,
   entities,
@@ -175,13 +176,11 @@ async function placeOrder(): Promise<void> {
 /** Now and then, stages more jobs of one key than its limits let start at once. */
 async function addEntries(): Promise<void> {
   if (Math.random() > 0.05) return;
-  const key = `${Math.random() < 0.5 ? 'tenant' : 'account'}:${Math.floor(Math.random() * 4)}`;
+  const key = accountIds[Math.floor(Math.random() * accountIds.length)]!;
   const count = 6;
 
   await orm.em.fork().transactional(async em => {
-    await em.execute(`
-      insert into account (id, entries) values ('${key}', ${count})
-      on conflict (id) do update set entries = account.entries + ${count}`);
+    await em.execute(`update account set entries = entries + ${count} where id = '${key}'`);
     const [account] = await em.execute<Array<{ entries: number }>>(`select entries from account where id = '${key}'`);
     const ids = Array.from({ length: count }, (_, index) => `${key}/${account!.entries - count + index}`);
 
