@@ -1,4 +1,4 @@
-// The example's own tests pass, and it writes what its page says, on both databases: from an empty folder, and again with `--fresh`.
+// The example's own tests pass, and it writes what its page says, from an empty folder and with `--fresh`, and once on MySQL.
 // The demo of the task outbox ends well. The shop with a dashboard shows it, and stops at Ctrl+C. The import writes each row once.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,7 +16,8 @@ async function compare(expected) {
   await inTemporaryFolder(folder => {
     fs.chmodSync(folder, 0o755); // as root, the example's PostgreSQL runs as another user
     const data = ['--data', folder];
-    const runs = [data, [...data, '--fresh'], ['--postgres', ...data], ['--postgres', ...data, '--fresh']];
+    const twice = args => [args, [...args, '--fresh']];
+    const runs = [...twice(data), ...twice(['--postgres', ...data]), ['--mysql', ...data]];
 
     report(`examples, their tests and ${runs.length + 3} runs`, [
       ...ofDashboard,
@@ -35,7 +36,7 @@ function difference(expected, args) {
   const title = ['npm', ...command].join(' ');
 
   try {
-    const written = run('npm', command, { env: { ...process.env, EXAMPLE_PG_URL: undefined }, timeout: 120_000 });
+    const written = run('npm', command, { env: { ...process.env, EXAMPLE_PG_URL: undefined, EXAMPLE_MYSQL_URL: undefined }, timeout: 120_000 });
     return written === expected ? [] : [`${title}: expected\n${expected}\ngot\n${written}`];
   } catch (error) {
     return [`${title}: ${error.message}`];

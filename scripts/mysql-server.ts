@@ -11,6 +11,8 @@ export type MysqlFlavor = 'mysql' | 'mariadb';
 
 type Settings = Readonly<Record<string, string>>;
 
+const serverPrograms = { mysql: 'mysqld', mariadb: 'mariadbd' };
+
 export class MysqlServer {
   readonly url: string;
   readonly #flavor: MysqlFlavor;
@@ -30,6 +32,11 @@ export class MysqlServer {
     this.#flavor = flavor;
     this.#flags = [...commonFlags(folder), ...Object.entries(all).map(([name, value]) => `--${name}=${value}`)];
     process.on('exit', () => this.#process?.kill('SIGKILL'));
+  }
+
+  /** Whether the server is on the `PATH`. If MySQL isn't, the other methods fetch it with micromamba. */
+  static isInstalled(flavor: MysqlFlavor): boolean {
+    return installedProgram(flavor, serverPrograms[flavor]) !== undefined;
   }
 
   /** Creates the data of a new server in an empty or missing folder. Its `root` has no password. */
@@ -57,7 +64,7 @@ export class MysqlServer {
 
   /** Starts it again, on the same port and data. */
   async start(): Promise<void> {
-    const name = this.#flavor === 'mysql' ? 'mysqld' : 'mariadbd';
+    const name = serverPrograms[this.#flavor];
     this.#process = spawn(program(this.#flavor, name), this.#flags, { stdio: ['ignore', 'ignore', 'pipe'] });
 
     await isReady(this.#process);
@@ -100,13 +107,16 @@ async function isReady(server: ChildProcess): Promise<void> {
   });
 }
 
-function program(flavor: MysqlFlavor, name: string): string {
+function installedProgram(flavor: MysqlFlavor, name: string): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(path.delimiter), '/usr/sbin'];
   // MariaDB's packages install `mysqld` as a link.
-  const installed = folders
+  return folders
     .map(folder => path.join(folder, name))
     .find(file => fs.existsSync(file) && (flavor === 'mariadb' || !fs.realpathSync(file).includes('mariadb')));
+}
 
+function program(flavor: MysqlFlavor, name: string): string {
+  const installed = installedProgram(flavor, name);
   if (installed !== undefined) return installed;
   if (flavor === 'mariadb') {
     throw new Error("MariaDB wasn't found. Install it (`apt-get install mariadb-server`); it needn't run.");

@@ -38,6 +38,13 @@ export async function openPostgres(clientUrl: string): Promise<MikroORM> {
   return PostgresORM.init({ ...options, clientUrl });
 }
 
+/** Connects to the MySQL or MariaDB database at `clientUrl`. This driver works with both servers. */
+export async function openMysql(clientUrl: string): Promise<MikroORM> {
+  const { MikroORM: MysqlORM } = await import('@mikro-orm/mysql');
+
+  return MysqlORM.init({ ...options, clientUrl });
+}
+
 /** Creates the missing tables. With `fresh`, drops all tables first. */
 export async function prepare(orm: MikroORM, { fresh }: { readonly fresh: boolean }): Promise<void> {
   if (fresh) await orm.migrator.down({ to: 0 });

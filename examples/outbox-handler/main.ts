@@ -2,7 +2,7 @@
  * A shop's message handler. Read messages.ts (what a message causes) and jobs.ts (what runs later); the rest is plumbing.
  *
  *   npm run example -- [--messages <file, or - for standard input>] [--data <folder>] [--fresh]
- *                      [--postgres [<address>]]
+ *                      [--postgres [<address>] | --mysql [<address>]]
  */
 import type { MikroORM } from '@mikro-orm/core';
 import path from 'node:path';
@@ -10,9 +10,9 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { activeStates, Job, Jobs } from '../../src/index.ts';
 import { deliverAll, printed } from './broker.ts';
-import { openPostgres, openSqlite, prepare } from './database.ts';
+import { openMysql, openPostgres, openSqlite, prepare } from './database.ts';
 import { handlersOf } from './jobs.ts';
-import { log, logger } from './log.ts';
+import { logger } from './log.ts';
 import { handle } from './messages.ts';
 import { report } from './report.ts';
 
@@ -22,17 +22,21 @@ const { values: options, positionals } = parseArgs({
     data: { type: 'string', default: path.join(import.meta.dirname, '.data') },
     fresh: { type: 'boolean', default: false },
     postgres: { type: 'boolean', default: false },
+    mysql: { type: 'boolean', default: false },
   },
   allowPositionals: true,
 });
 
-if (!options.postgres) {
-  await runOn(await openSqlite(options.data));
+if (options.postgres) {
+  const server = await serverAt(positionals[0] ?? process.env.EXAMPLE_PG_URL, 'postgres');
+  await runOn(await openPostgres(server.url));
+  await server.stop();
+} else if (options.mysql) {
+  const server = await serverAt(positionals[0] ?? process.env.EXAMPLE_MYSQL_URL, 'mysql');
+  await runOn(await openMysql(server.url));
+  await server.stop();
 } else {
-  const given = positionals[0] ?? process.env.EXAMPLE_PG_URL;
-  const server = given === undefined ? await ownPostgres() : null;
-  await runOn(await openPostgres(given ?? server!.url));
-  await server?.stop();
+  await runOn(await openSqlite(options.data));
 }
 
 async function runOn(orm: MikroORM): Promise<void> {
@@ -73,10 +77,10 @@ async function isSettled(orm: MikroORM, jobs: Jobs): Promise<boolean> {
   return false;
 }
 
-/** Imported lazily: this helper is only for the example. */
-async function ownPostgres() {
-  log('starting PostgreSQL …');
-  const { startOwnPostgres } = await import('./own-postgres.ts');
+/** Starts a server unless an address is given. That helper is only for the example, so it is imported lazily. */
+async function serverAt(url: string | undefined, kind: 'postgres' | 'mysql') {
+  if (url !== undefined) return { url, stop: async () => {} };
+  const { installedMysql, startOwnServer } = await import('./own-server.ts');
 
-  return startOwnPostgres(path.resolve(options.data, 'postgres'));
+  return startOwnServer(kind === 'mysql' ? installedMysql() : kind, path.resolve(options.data));
 }

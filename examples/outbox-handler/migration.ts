@@ -1,16 +1,18 @@
 import { Migration } from '@mikro-orm/migrations';
 
-/** Creates the shop's tables, in SQL that works on SQLite and PostgreSQL. The library ships its own migrations. */
+/** Creates the shop's tables, in SQL that works on every database. The library ships its own migrations. */
 export class CreateShop extends Migration {
   override up(): void {
+    const order = this.driver.getPlatform().quoteIdentifier('order');
+
     this.addSql(
       'create table shop_order (id varchar(255) primary key, customer varchar(255) not null, pay_by varchar(255) not null, cents integer not null)',
     );
     this.addSql(
-      'create table shop_receipt_line (id varchar(255) primary key, "order" varchar(255) not null, text varchar(255) not null, cents integer not null)',
+      `create table shop_receipt_line (id varchar(255) primary key, ${order} varchar(255) not null, text varchar(255) not null, cents integer not null)`,
     );
     this.addSql(
-      'create table shop_payment (id varchar(255) primary key, "order" varchar(255) not null, pay_by varchar(255) not null, cents integer not null)',
+      `create table shop_payment (id varchar(255) primary key, ${order} varchar(255) not null, pay_by varchar(255) not null, cents integer not null)`,
     );
   }
 
