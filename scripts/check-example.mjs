@@ -36,7 +36,10 @@ function difference(expected, args) {
   const title = ['npm', ...command].join(' ');
 
   try {
-    const written = run('npm', command, { env: { ...process.env, EXAMPLE_PG_URL: undefined, EXAMPLE_MYSQL_URL: undefined }, timeout: 120_000 });
+    const written = run('npm', command, {
+      env: { ...process.env, EXAMPLE_PG_URL: undefined, EXAMPLE_MYSQL_URL: undefined },
+      timeout: 120_000,
+    });
     return written === expected ? [] : [`${title}: expected\n${expected}\ngot\n${written}`];
   } catch (error) {
     return [`${title}: ${error.message}`];

@@ -125,6 +125,8 @@ function program(flavor: MysqlFlavor, name: string): string {
   try {
     return path.join(condaPrograms('mysql', 'mysql-server=8.4'), name);
   } catch (cause) {
-    throw new Error("MySQL wasn't found. Install MySQL 8.4 or later, or micromamba; the server needn't run.", { cause });
+    throw new Error("MySQL wasn't found. Install MySQL 8.4 or later, or micromamba; the server needn't run.", {
+      cause,
+    });
   }
 }
