@@ -3,6 +3,7 @@ import { deploymentCells } from './cells/deployments.mjs';
 import { enqueueingCells } from './cells/enqueueing.mjs';
 import { featureCells } from './cells/features.mjs';
 import { limitCells } from './cells/limits.mjs';
+import { mysqlCells } from './cells/mysql.mjs';
 import { tunedCells } from './cells/tuned.mjs';
 import { workflowCells } from './cells/workflows.mjs';
 import { workloadCells } from './cells/workloads.mjs';
@@ -21,6 +22,7 @@ import { workloadCells } from './cells/workloads.mjs';
  */
 export const cells = Object.entries({
   ...defaultCells,
+  ...mysqlCells,
   ...enqueueingCells,
   ...tunedCells,
   ...featureCells,

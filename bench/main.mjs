@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
+import { mysqlVersions } from './database/mysql.mjs';
 import { environmentOf } from './measure/environment.mjs';
 import { planOf } from './plan.mjs';
 import { judge } from './report/judge.mjs';
@@ -78,6 +79,7 @@ async function measure(measurements) {
     for (const [index, { cell, variant, repeat }] of measurements.entries()) {
       const { error, ...outcome } = await runVariant(server, cell, variant, options);
       const failure = error && { error: stripVTControlCharacters(error.message).split('\n')[0] };
+      Object.assign(run.versions, mysqlVersions);
       results = withRow(results, run, { cell: cell.name, variant: variant.name, repeat, ...outcome, ...failure });
       saveResults(file, results);
 

@@ -41,4 +41,7 @@ export const settings = {
   plainjob: {
     default: {},
   },
+  sidequest: {
+    inline: { fork: false, runner: 'inline', jobPollingInterval: 1 },
+  },
 };

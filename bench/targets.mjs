@@ -17,6 +17,8 @@ export const mainTargets = [
   target('Backlog of 200 definitions', 'definitions', 'jobs/s', rate, 0.95, 1.2),
   target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.7, 1),
   target('SQLite, default options', 'sqlite', 'jobs/s', rate, 3, 5),
+  target('Default drain on MySQL', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MySQL' }),
+  target('Default drain on MariaDB', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MariaDB' }),
   target('Resident memory in the default drain', 'drain', 'peak memory, MiB', cost, 1.2, 1),
   target('Stage', 'stage', 'jobs/s', rate, 1.2, 1.5),
   target('Submit', 'submit', 'jobs/s', rate, 1.2, 1.5),
@@ -34,6 +36,8 @@ export const mainTargets = [
 export const conditionTargets = [
   target('Default drain: WAL bytes', 'drain', 'WAL bytes', count, 3300),
   target('Default drain: server CPU', 'drain', 'server CPU, µs', cost, 1.2),
+  target('Default drain on MySQL: rate', 'mysql', 'jobs/s', rate, 0.4, undefined, { ours: 'ours, on MySQL', baseline: 'ours, on PostgreSQL' }),
+  target('Default drain on MariaDB: rate', 'mysql', 'jobs/s', rate, 0.4, undefined, { ours: 'ours, on MariaDB', baseline: 'ours, on PostgreSQL' }),
   target('Jobs with a small result: rate', 'features', 'jobs/s', rate, 0.85, undefined, { ours: 'ours, with a result', baseline: 'ours' }),
   target('Concurrency per key: rate', 'limits', 'jobs/s', rate, 0.5, undefined, { ours: 'ours, two per key', baseline: 'ours' }),
   target('Contended keys: starts over the limit', 'limits-contended', 'starts over the limit', count, 0, undefined, { ours: 'ours, two per key' }),

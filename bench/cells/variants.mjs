@@ -1,5 +1,12 @@
 /** What remains of a job that succeeded. Only ours has a choice. */
-const kept = { ours: 'everything', 'graphile-worker': 'nothing', 'pg-boss': 'job', bullmq: 'job', plainjob: 'job' };
+const kept = {
+  ours: 'everything',
+  'graphile-worker': 'nothing',
+  'pg-boss': 'job',
+  bullmq: 'job',
+  plainjob: 'job',
+  sidequest: 'job',
+};
 
 /**
  * A system with a setting: one row of a cell's table. `note` names what else is special about it. A variant with

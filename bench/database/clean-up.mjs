@@ -14,6 +14,7 @@ await new Promise(resolve => {
 });
 await endServer(path.join(folder, 'postgresql', 'postmaster.pid'), 'SIGQUIT');
 await endServer(path.join(folder, 'redis', 'redis.pid'), 'SIGTERM');
+for (const flavor of ['mysql', 'mariadb']) await endServer(path.join(folder, flavor, 'pid'), 'SIGTERM');
 fs.rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
 process.exit();
 

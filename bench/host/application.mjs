@@ -13,10 +13,10 @@ export const Purchase = defineEntity({
 });
 
 /** Opens the host application's ORM, which is the same for every system. */
-export async function openApplication({ url, file, connections }, ormOptions = { entities: [] }) {
+export async function openApplication({ database, url, file, connections }, ormOptions = { entities: [] }) {
   const options = { ...ormOptions, entities: [Purchase, ...ormOptions.entities] };
   if (file === undefined) {
-    const { MikroORM } = await import('@mikro-orm/postgresql');
+    const { MikroORM } = await import(`@mikro-orm/${database}`);
     return MikroORM.init({ ...options, clientUrl: url, pool: { min: 0, max: connections } });
   }
 

@@ -177,7 +177,7 @@ export class Rig {
 
   async #untilIdle() {
     const interval = `${15 + (this.#shape.rttMs ?? 0)} ms`;
-    for (let tries = 0; tries < 200 && (await this.#database.sql(busyWorkers, [interval])).length > 0; tries++) {
+    for (let tries = 0; tries < 200 && (await this.#database.sql?.(busyWorkers, [interval]))?.length > 0; tries++) {
       await sleep(15);
     }
   }

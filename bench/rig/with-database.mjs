@@ -4,6 +4,7 @@ import pg from 'pg';
 import { PgBouncer } from '../../test/poolers/support/pgbouncer.ts';
 import { inFreshDatabase, run } from '../database/databases.mjs';
 import { startDelayProxy } from '../database/delay-proxy.mjs';
+import { inFreshMysql } from '../database/mysql.mjs';
 import { hasRedis, inFreshRedis } from '../database/redis.mjs';
 import { startServer } from '../database/server.mjs';
 
@@ -38,7 +39,14 @@ export function isAvailable({ database, isPooled }) {
  * PostgreSQL `sql` and `connect` give direct access that isn't counted.
  */
 export function withDatabase(server, shape, work) {
-  return { postgresql: withPostgresql, sqlite: withSqlite, redis: withRedis }[shape.database](server, shape, work);
+  const openers = {
+    postgresql: withPostgresql,
+    mysql: withMysql,
+    mariadb: withMysql,
+    sqlite: withSqlite,
+    redis: withRedis,
+  };
+  return openers[shape.database](server, shape, work);
 }
 
 function withPostgresql(server, { rttMs, isPooled }, work) {
@@ -68,6 +76,10 @@ function withPostgresql(server, { rttMs, isPooled }, work) {
       await Promise.all(cleanUps.map(cleanUp => cleanUp()));
     }
   });
+}
+
+function withMysql(server, { database }, work) {
+  return inFreshMysql(database, server.folder, ({ url, pid }) => work({ addressOf: () => ({ url }), pid }));
 }
 
 async function withSqlite(server, _, work) {
