@@ -21,6 +21,8 @@ export interface Syntax {
   seek(column: string, value: Raw | Statement): Statement;
   /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
   inIndexOrder(columns: string): Raw;
+  /** Whether a correlated `select 1` has a row, in the form that the database evaluates by one lookup. */
+  exists(query: Statement): Statement;
   /** A row comparison, in the form that the database reads as an index range. */
   compare(columns: readonly string[], operator: Comparison, row: ReadonlyArray<Value | Raw | Statement>): Statement;
   /**
@@ -144,6 +146,7 @@ export const standardSyntax: Syntax = {
   // With `=`, PostgreSQL would drop the column from the order, and could use any index.
   seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
   inIndexOrder: columns => new Raw(`order by ${columns}`),
+  exists: query => sql`exists (${query})`,
   compare: (columns, operator, row) => sql`(${names(columns)}) ${new Raw(operator)} ${tuple(row)}`,
 
   selectForEach: (name, rows, select) => {

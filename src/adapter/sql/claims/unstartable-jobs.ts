@@ -12,7 +12,7 @@ export function unstartableJobs(t: Tables, { queue, name, version, priority }: L
   return sql`
     with head as ${t.syntax.materialized} (
       select j.scope_hash, j.scope, j.id, ${isStartable('j')} as is_startable
-      from ${t.job} j
+      from ${t.job} j ${t.syntax.useIndex('durable_job_claim')}
       where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
         and j.state = 'queued' and j.next_run_at <= ${now}
       order by j.next_run_at, j.created_at

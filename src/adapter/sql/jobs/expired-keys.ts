@@ -30,7 +30,7 @@ export function expiredKeys(
 
   return sql`
     select scope_hash, id, finished_at
-    from ${t.job}
+    from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
     where state = ${state} and finished_at is not null and finished_at < ${before} ${after ? follows(after) : sql``}
     order by finished_at, scope_hash, id
     limit ${limit}

@@ -23,7 +23,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
     case 'state':
       return sql`
         select j.scope_hash, j.id, j.state
-        from ${t.job} j
+        from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
         where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
           ${prunable.condition ?? sql``}
         order by j.finished_at
@@ -35,7 +35,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
       return sql`
         select j.scope_hash, j.id, j.state
         from (${t.syntax.rows(prunable.keys)}) as wanted
-        cross join ${t.job} j
+        cross join ${t.job} j ${t.syntax.useIndex('primary')}
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
           and (j.state in (${list(prunable.states)}) and j.finished_at is not null) is true and ${isNotNeeded}
           ${prunable.condition ?? sql``}

@@ -1,6 +1,7 @@
 import type { Prunable } from '../dialect.ts';
+import type { RowKey } from '../job-row.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
-import { sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { sql, type Row, type Run, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { dependenciesBy } from './dependencies.ts';
@@ -37,7 +38,7 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
   }
   await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))));
   await run(deleteByKey(t.attempt, isOfJobs));
-  await deleteDependencies(run, t, sql`${isOfJobs} or ${hasKey(['scope_hash', 'parent_id'], succeeded)}`);
+  await deleteDependencies(run, t, jobKeysOf(jobs), succeeded);
 
   return jobs;
 }
@@ -58,8 +59,13 @@ export async function deleteSteps(run: Run, t: Tables, jobs: readonly Row[]): Pr
 }
 
 /** Reads first, because a `delete` of a range waits for the lock of the row after it, and may lock the gap. */
-export function deleteDependencies(run: Run, t: Tables, where: Statement): Promise<Row[]> {
-  const chosen = sql`select scope_hash, job_id, parent_id from ${t.dependency} where ${where}`;
+export function deleteDependencies(run: Run, t: Tables, children: readonly RowKey[], parents: readonly RowKey[] = []): Promise<Row[]> {
+  const edges = sql`select scope_hash, job_id, parent_id from ${t.dependency}`;
+  // With an `or`, the server may scan the table.
+  const chosen = sql`
+    ${edges} ${byPrimaryKey} where ${hasKey(['scope_hash', 'job_id'], children)}
+    union all ${edges} force index (durable_job_dependency_resolve) where ${hasKey(['scope_hash', 'parent_id'], parents)}
+  `;
 
   return run(t.syntax.delete({ table: t.dependency, key: ['scope_hash', 'job_id', 'parent_id'], chosen }));
 }

@@ -1,7 +1,7 @@
 import { IsolationLevel } from '@mikro-orm/core';
 import type { JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
 import { list, Raw, sql } from '../statement.ts';
-import { byPrimaryKey, hasKey } from './by-key.ts';
+import { byPrimaryKey } from './by-key.ts';
 import { claimJobs } from './claims/claim-jobs.ts';
 import { nextLanes, pollLanes } from './claims/lanes.ts';
 import { startJob } from './claims/start-jobs.ts';
@@ -72,7 +72,7 @@ export const mysqlDialect: SqlDialect = {
 
   childrenOf,
   dependenciesBy,
-  deleteDependencies: (tables, jobs) => run => deleteDependencies(run, tables, hasKey(['scope_hash', 'job_id'], jobs)),
+  deleteDependencies: (tables, jobs) => run => deleteDependencies(run, tables, jobs),
   resolveJobs: async (session, candidates, now) => (await resolveJobs(session, candidates, now)) as ResolvedRow[],
   touchParents,
   deleteFinished: async ({ write, tables }, prunable) =>

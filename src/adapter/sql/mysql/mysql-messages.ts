@@ -57,7 +57,7 @@ async function firstOfKeys(run: Run, { outbox }: Tables, after: string, limit: n
         select id, row_number() over (partition by ordering_key order by created_at, id) as ordinal from (
           select id, ordering_key, created_at from ${outbox} force index (durable_outbox_message_key)
           where finished_at is null and ordering_key > ${(firsts.at(-1)?.key as string | undefined) ?? after}
-          order by finished_at, ordering_key, created_at limit ${Math.min(limit, keyPageSize)}
+          order by ordering_key, created_at limit ${Math.min(limit, keyPageSize)}
         ) as page
       ) as ranked straight_join ${outbox} m ${byPrimaryKey} on m.id = ranked.id
       where ranked.ordinal = 1 order by m.ordering_key
@@ -69,11 +69,12 @@ async function firstOfKeys(run: Run, { outbox }: Tables, after: string, limit: n
   return firsts.slice(0, limit);
 }
 
+/** With a column that is always null in the `order by`, the server would sort the whole range. */
 function dueMessageIds(t: Tables, due: { from: Micros; now: Micros; limit: number }, lock: Statement): Statement {
   const inState = (state: string) => sql`(
     select id, next_send_at from ${t.outbox} force index (durable_outbox_message_due)
     where state = ${state} and ordering_key is null and next_send_at between ${due.from} and ${due.now}
-    order by state, ordering_key, next_send_at limit ${due.limit} ${lock}
+    order by next_send_at limit ${due.limit} ${lock}
   )`;
 
   return sql`${inState('pending')} union all ${inState('sending')} order by next_send_at limit ${due.limit}`;

@@ -21,6 +21,8 @@ export const mysqlSyntax: Syntax = {
   seek: (column, value) => sql`${new Raw(column)} = ${value}`,
   // A correlated query would sort all its rows, although the index is in order.
   inIndexOrder: () => new Raw(''),
+  // MariaDB may turn `exists` into a semi-join that reads all rows of the subquery.
+  exists: query => sql`(${query} limit 1) is not null`,
   compare: (columns, operator, row) => {
     const term = (index: number, sign: string) => sql`${new Raw(`${columns[index]} ${sign}`)} ${row[index]!}`;
     const from = (index: number): Statement =>

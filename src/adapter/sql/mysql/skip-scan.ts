@@ -14,7 +14,8 @@ export function hasRowId(job: string, rowId: string): Raw {
 
 /**
  * One step of a skip scan: `value` of the first job `j` in a range of an index. `range` bounds its first column by
- * inequalities with the job `l`, which has the row id `from`.
+ * inequalities with the job `l`, which has the row id `from`. Every bound must mention `l`: given a constant bound,
+ * MariaDB doesn't seek.
  *
  * A correlated subquery can't seek to the start of a range, but a join can ("range checked for each record"). An `order
  * by` would sort the whole range. The test of `revision` keeps the index from being covering, which would make a table

@@ -203,7 +203,7 @@ export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
   return sql`
     select asked.column1 as scope_hash, asked.column2 as id
     from (${t.syntax.rows(keys)}) as asked
-    where exists (select 1 ${activeJobs(t, sql`asked.column1`, sql`asked.column2`)})
+    where ${t.syntax.exists(sql`select 1 ${activeJobs(t, sql`asked.column1`, sql`asked.column2`)}`)}
   `;
 }
 

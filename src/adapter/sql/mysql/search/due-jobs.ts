@@ -12,6 +12,7 @@ import { withDeepRecursion } from '../skip-scan.ts';
 
 /** The optimizer gives up on a condition with thousands of ranges, and scans the index. */
 const lanesPerQuery = 200;
+const beginning: SearchTimes = { at: 0, createdAt: 0 };
 
 /** See `SearchStatements.due`. It names the lanes as literals, because a join would read each lane from its start. */
 export async function due(run: Run, t: Tables, part: DuePart): Promise<Statement> {
@@ -53,9 +54,11 @@ export function dueTimes(t: Tables, part: DueTimesPart): Script {
 
 /** The requested lanes with jobs at or after the cursor's times, and the due time of the first such job. */
 function lanesAfter(run: Run, t: Tables, part: Pick<DuePart, 'lanes' | 'after'>, share = sql`0`): Promise<Row[]> {
+  const { at, createdAt } = part.after ?? beginning;
+  const start = [at, createdAt].map(time => sql`${time} + 0 * l.priority`);
   const follows = sql`
     j.queue = l.queue and j.name = l.name and j.version = l.version and j.priority = l.priority
-    and ${isDue(t, '>=', part.after, 'j.')}
+    and ${t.syntax.compare(['j.next_run_at', 'j.created_at'], '>=', start)}
   `;
   const firstDueAt = firstQueued(t, 'lane.row_id', follows, new Raw('j.next_run_at'));
 
@@ -74,13 +77,10 @@ function jobsAfter(t: Tables, lanes: readonly Row[], after: SearchTimes | null):
   return sql`
     from ${t.job} force index (durable_job_claim)
     where state = 'queued' and ${hasKey(['queue', 'name', 'version', 'priority'], keys)}
-      and ${isDue(t, '>=', after)}
+      and ${isDue(t, '>=', after ?? beginning)}
   `;
 }
 
-function isDue(t: Tables, operator: Comparison, times: SearchTimes | null, alias = ''): Statement {
-  return t.syntax.compare([`${alias}next_run_at`, `${alias}created_at`], operator, [
-    times?.at ?? 0,
-    times?.createdAt ?? 0,
-  ]);
+function isDue(t: Tables, operator: Comparison, { at, createdAt }: SearchTimes): Statement {
+  return t.syntax.compare(['next_run_at', 'created_at'], operator, [at, createdAt]);
 }
