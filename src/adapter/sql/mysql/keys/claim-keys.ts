@@ -73,6 +73,7 @@ export async function claimKeys(run: Run, t: Tables, claim: KeyClaim): Promise<R
     select ${startedColumns} from ${t.job} j ${byPrimaryKey}
     where ${isOneOfJobs(jobKeysOf(chosen))} and ${mayStart(t, claim)}
       and ${queueMayStart(t, new Raw('j.queue'), keys[0]!.lane.hasConcurrencyLimit)}
+    for update
   `;
   const ratedKeys = keys.filter((_, turn) => rooms[turn]!.limit.rate !== null).map(({ key }) => key);
 

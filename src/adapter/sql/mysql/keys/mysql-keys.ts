@@ -64,7 +64,10 @@ export const mysqlKeys: KeyStatements = {
     );
     const ranges = lanes.map((lane, index) => ({ index, lane, after: null }));
 
-    return [...(await run(unionOfRanges(oldest))), ...(await run(nextKeys(t, ranges, limit)))]
+    return [
+      ...(await run(sql`select * from (${unionOfRanges(oldest)}) as oldest`)),
+      ...(await run(nextKeys(t, ranges, limit))),
+    ]
       .map(job => ({ ...job, first_due_at: Number(job.next_run_at) }))
       .filter(job => job.first_due_at <= now);
   },

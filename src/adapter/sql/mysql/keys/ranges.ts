@@ -4,6 +4,7 @@ import { Raw, sql, type Statement } from '../../statement.ts';
 import { joined } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
 import { byPrimaryKey } from '../by-key.ts';
+import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from '../skip-scan.ts';
 
 /** Reads several index ranges, each with its own `limit`. MariaDB has no lateral join. */
 export function unionOfRanges(queries: readonly Statement[]): Statement {
@@ -35,43 +36,34 @@ export interface KeyRange {
   readonly after: string | null;
 }
 
-/** A recursion has at most 1,000 levels. */
-export const maxSteps = 990;
-const isInSameLane = ['state', 'queue', 'name', 'version', 'priority'].map(
-  c => `j.${c} >= l.${c} and j.${c} <= l.${c}`,
+const laneColumns = ['state', 'queue', 'name', 'version', 'priority'];
+const isInSameLane = new Raw(
+  laneColumns.map(name => `j.${name} >= l.${name} and j.${name} <= l.${name}`).join(' and '),
 );
 
-/**
- * Skip-scans `durable_job_key_claim` for the next keys of each lane, and returns each with its `step` and its first job.
- *
- * A loose index scan would read a key's backlog whenever the statistics predict few jobs per key, and a correlated
- * subquery can't seek to the start of a range. A join can, if it has no equality to use instead. The condition on
- * `revision` keeps the index from covering the query, because the server would then consider a full scan.
- */
+/** Skip-scans `durable_job_key_claim` for the next keys of each lane, and returns each with its first due time, in order. */
 export function nextKeys(t: Tables, ranges: readonly KeyRange[], steps: number): Statement {
-  const isJobOfTurn = (job: string) =>
-    new Raw(`${job}.scope_hash = left(turns.job, 64) and ${job}.id = substr(turns.job, 65)`);
   const firsts = ranges.map(({ index, lane, after }) => {
     return sql`
-      select ${index} as lane, concat(j.scope_hash, j.id) as job, 1 as step ${queuedIn(t, lane, 'key_claim')}
+      select ${index} as lane, ${rowIdOf('j')} as job, 1 as step ${queuedIn(t, lane, 'key_claim')}
         and j.limit_key ${after === null ? sql`>= ''` : sql`> ${after}`}
       order by j.limit_key, j.next_run_at limit 1
     `;
   });
+  const next = firstInRange(
+    t,
+    'durable_job_key_claim',
+    'turns.job',
+    sql`${isInSameLane} and j.limit_key > l.limit_key`,
+  );
 
-  return sql`
+  return withDeepRecursion(sql`
     with recursive turns as (
       select * from (${unionOfRanges(firsts)}) as firsts
       union all
-      select lane, (
-        select concat(j.scope_hash, j.id) from ${t.job} l ${byPrimaryKey}
-        straight_join ${t.job} j force index (durable_job_key_claim)
-          on ${new Raw(isInSameLane.join(' and '))} and j.limit_key > l.limit_key and j.revision >= 0
-        where ${isJobOfTurn('l')} limit 1
-      ), step + 1
-      from turns where job is not null and step < ${Math.min(steps, maxSteps)}
+      select lane, ${next}, step + 1 from turns where job is not null and step < ${steps}
     )
-    select lane, step, j.limit_key, j.next_run_at from turns straight_join ${t.job} j ${byPrimaryKey} on ${isJobOfTurn('j')}
+    select lane, j.limit_key, j.next_run_at from turns straight_join ${t.job} j ${byPrimaryKey} on ${hasRowId('j', 'turns.job')}
     order by step
-  `;
+  `);
 }

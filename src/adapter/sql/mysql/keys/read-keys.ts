@@ -132,7 +132,9 @@ export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]):
     ${startsOf(t, { ...question, keys: [key] })} order by a.started_at desc limit 1 offset ${question.n - 1}
   `;
 
-  return unionOfRanges(questions.flatMap((question, index) => question.keys.map(nthOf(question, index))));
+  const ranges = questions.flatMap((question, index) => question.keys.map(nthOf(question, index)));
+
+  return sql`select * from (${unionOfRanges(ranges)}) as starts`;
 }
 
 function startsOf(t: Tables, { keys, after, until }: StartQuestion): Statement {

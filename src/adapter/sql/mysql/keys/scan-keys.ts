@@ -3,7 +3,7 @@ import type { KeyScan } from '../../claims/key-statements.ts';
 import type { LaneKey } from '../../claims/lane.ts';
 import { sql, type Row, type Run } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
-import { dueJobs, maxSteps, nextKeys, queuedIn, unionOfRanges } from './ranges.ts';
+import { dueJobs, nextKeys, queuedIn, unionOfRanges } from './ranges.ts';
 import { readRooms, type KeyRoom } from './read-keys.ts';
 
 /** Returns the rows of the shared `scanKeys`. Its statements have different snapshots, but it only proposes keys. */
@@ -65,9 +65,8 @@ async function readEnds(run: Run, t: Tables, { lanes, endJobs, now }: KeyScan) {
 }
 
 /** The next keys of each lane. After the last key it continues with the first, and stops where it began. */
-async function readTurns(run: Run, t: Tables, scan: KeyScan) {
-  const steps = Math.min(scan.steps, maxSteps);
-  const ranges = scan.lanes.map(({ lane, after }, index) => ({ index, lane, after, keys: [] as string[] }));
+async function readTurns(run: Run, t: Tables, { lanes, steps }: KeyScan) {
+  const ranges = lanes.map(({ lane, after }, index) => ({ index, lane, after, keys: [] as string[] }));
   const read = async (some: typeof ranges, count: number) => {
     const rows = some.length === 0 ? [] : await run(nextKeys(t, some, count));
     rows.forEach(row => ranges[Number(row.lane)]!.keys.push(row.limit_key as string));
