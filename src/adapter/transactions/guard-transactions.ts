@@ -1,12 +1,15 @@
 import { DriverException, IsolationLevel, type EntityManager } from '@mikro-orm/core';
 import { isUniqueViolation } from '../sql/database-errors.ts';
-import { rootOf, type DriverTransaction } from './open-transaction.ts';
+import { markEnded, rootOf, type DriverTransaction } from './open-transaction.ts';
+import { pendingCalls } from './serialize.ts';
 import { TransactionGuard, type Send } from './transaction-guard.ts';
+import { throwUnhandled } from './unhandled-rejections.ts';
 
 type MayEndTransaction = (error: unknown) => boolean;
 
 interface OrmConnection {
   begin(options?: { readonly ctx?: Transaction; readonly isolationLevel?: string }): Promise<Transaction>;
+  commit(transaction: Transaction, ...rest: unknown[]): Promise<void>;
 }
 
 interface Transaction extends DriverTransaction {
@@ -62,6 +65,23 @@ export function guardTransactions(em: EntityManager, mayEndTransaction: MayEndTr
     }
 
     return transaction;
+  };
+  awaitCallsBeforeRelease(connection);
+}
+
+/** Does what `CommitWatch` does on other drivers: MikroORM 7's MySQL driver emits no events when it releases a savepoint. */
+function awaitCallsBeforeRelease(connection: OrmConnection): void {
+  const commit = connection.commit.bind(connection);
+
+  connection.commit = async (transaction, ...rest) => {
+    if (transaction.getExecutor === undefined || transaction.savepointName === undefined) {
+      return commit(transaction, ...rest);
+    }
+
+    await pendingCalls(transaction);
+    await throwUnhandled(transaction);
+    await commit(transaction, ...rest);
+    markEnded(transaction);
   };
 }
 

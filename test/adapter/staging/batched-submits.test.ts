@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { aSubmission, sendMail } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { jobIds, sentDuring, useHost } from './host.ts';
 
 forEachDriver(driver => {
@@ -102,6 +102,11 @@ forEachDriver(driver => {
     if (driver === 'sqlite') {
       await em.execute(
         `create trigger refusal before insert on durable_job when new.payload like '%${text}%' begin select raise(abort, 'refused'); end`,
+      );
+    } else if (isMysql(driver)) {
+      await em.execute(
+        `create trigger refusal before insert on durable_job for each row
+         if new.payload like '%${text}%' then signal sqlstate '45000' set message_text = 'refused'; end if`,
       );
     } else {
       await em.execute(

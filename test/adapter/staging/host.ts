@@ -5,6 +5,7 @@ import { jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import type { JobsOptions } from '../../../src/jobs-options.ts';
 import { ManualClock } from '../../support/builders.ts';
+import { untilBlocked as untilSessionsWait } from '../../support/lock-waits.ts';
 import {
   createOrm,
   dbNameOf,
@@ -99,16 +100,8 @@ export async function idsIn(orm: TestOrm, table: string): Promise<string[]> {
   return rows.map(({ id }) => id);
 }
 
-/** Resolves when the given number of sessions wait for a lock in this database. PostgreSQL only. */
-export async function untilBlocked({ orm }: Pick<Host, 'orm'>, sessions = 1): Promise<void> {
-  const em = orm.em.fork({ disableContextResolution: true });
-
-  for (;;) {
-    const blocked: unknown[] = await em.execute(
-      `select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`,
-    );
-    if (blocked.length >= sessions) return;
-  }
+export function untilBlocked({ orm }: Pick<Host, 'orm'>, sessions = 1): Promise<void> {
+  return untilSessionsWait(orm, sessions);
 }
 
 async function empty({ orm }: Host): Promise<void> {

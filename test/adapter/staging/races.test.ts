@@ -245,7 +245,7 @@ async function twoStages(host: Host, firstJob: Submission, secondJob: Submission
   const second = host.orm.em.fork().transactional(em => host.jobs.stage(em, secondJob));
   second.catch(() => {});
   // SQLite has one connection: there the second waits for its begin.
-  if (host.driver === 'postgresql') await untilBlocked(host);
+  if (host.driver !== 'sqlite') await untilBlocked(host);
 
   return { first, second };
 }

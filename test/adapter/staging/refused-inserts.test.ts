@@ -1,11 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import { aSubmission } from '../../support/builders.ts';
-import { dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql, type Driver } from '../../support/orm.ts';
 import { createHost, jobIds, orderIds, type Host } from './host.ts';
 import { anOrder } from './order.ts';
 
 /** How an application's trigger treats a job in the queue 'guarded'. */
-const skipping: Partial<Record<Driver, string[]>> = {
+const skipping = {
   sqlite: [
     `create trigger guard before insert on durable_job when new.queue = 'guarded' begin select raise(ignore); end`,
   ],
@@ -16,7 +16,14 @@ const skipping: Partial<Record<Driver, string[]>> = {
   ],
 };
 
-const raising: Partial<Record<Driver, string[]>> = {
+const signalling = [
+  `create trigger guard before insert on durable_job for each row
+   if new.queue = 'guarded' then signal sqlstate '45000' set message_text = 'not in my house'; end if`,
+];
+
+const raising: Record<Driver, string[]> = {
+  mysql: signalling,
+  mariadb: signalling,
   sqlite: [
     `create trigger guard before insert on durable_job when new.queue = 'guarded' begin select raise(abort, 'not in my house'); end`,
   ],
@@ -31,8 +38,10 @@ const guarded = () => aSubmission({ id: 'guarded', queue: 'guarded' });
 
 forEachDriver(driver => {
   describe('when the database silently skips an insert', () => {
+// MySQL's triggers can't skip a row.
+if (!isMysql(driver)) {
     test('submit() fails with an error that names the job, and stores nothing of its batch', async () => {
-      const host = await hostWith(driver, skipping);
+      const host = await hostWith(driver, skipping[driver]);
       const refused = {
         code: 'INSERT_REFUSED',
         key: { scope: '', id: 'guarded' },
@@ -47,8 +56,8 @@ forEachDriver(driver => {
     });
 
     test('a large batch of similar jobs with explicit ids fails too, and stores nothing', async () => {
-      const skippingOne = skipping[driver]!.map(ddl => ddl.replace('new.queue', 'new.id'));
-      const host = await hostWith(driver, { ...skipping, [driver]: skippingOne });
+      const skippingOne = skipping[driver].map(ddl => ddl.replace('new.queue', 'new.id'));
+      const host = await hostWith(driver, skippingOne);
       const batch = Array.from({ length: 100 }, (_, n) => aSubmission({ id: n === 50 ? 'guarded' : `job-${n}` }));
 
       await expect(host.jobs.submit(batch)).rejects.toMatchObject({ code: 'INSERT_REFUSED', key: { id: 'guarded' } });
@@ -58,7 +67,7 @@ forEachDriver(driver => {
     });
 
     test('stage() undoes its batch and leaves the transaction usable', async () => {
-      const host = await hostWith(driver, skipping);
+      const host = await hostWith(driver, skipping[driver]);
 
       await host.orm.em.fork().transactional(async em => {
         await expect(host.jobs.stage(em, [aSubmission({ id: 'beside' }), guarded()])).rejects.toMatchObject({
@@ -72,11 +81,10 @@ forEachDriver(driver => {
       await dropOrm(host.orm);
     });
 
+}
+
     test("a skip caused by the application's own unique index on the jobs table fails too", async () => {
-      const host = await hostWith(driver, {
-        sqlite: ['create unique index one_a_queue on durable_job (queue)'],
-        postgresql: ['create unique index one_a_queue on durable_job (queue)'],
-      });
+      const host = await hostWith(driver, ['create unique index one_a_queue on durable_job (queue)']);
       await host.jobs.submit(aSubmission({ id: 'first', queue: 'guarded' }));
 
       await expect(host.jobs.submit(guarded())).rejects.toMatchObject({ code: 'INSERT_REFUSED' });
@@ -88,10 +96,10 @@ forEachDriver(driver => {
 
   describe('when the database raises an error', () => {
     test('submit() and stage() fail with that error, and nothing is stored', async () => {
-      const host = await hostWith(driver, raising);
+      const host = await hostWith(driver, raising[driver]);
       const raised = {
         name: expect.stringMatching(/Exception$/),
-        code: driver === 'postgresql' ? 'P0001' : expect.stringMatching(/^SQLITE_CONSTRAINT/),
+        code: expect.stringMatching(/^(P0001|SQLITE_CONSTRAINT|ER_SIGNAL_EXCEPTION)/),
         message: expect.stringContaining('not in my house'),
       };
 
@@ -107,9 +115,9 @@ forEachDriver(driver => {
   });
 });
 
-async function hostWith(driver: Driver, ddl: Partial<Record<Driver, string[]>>): Promise<Host> {
+async function hostWith(driver: Driver, ddl: readonly string[]): Promise<Host> {
   const host = await createHost(driver);
-  for (const statement of ddl[driver]!) await host.orm.em.execute(statement);
+  for (const statement of ddl) await host.orm.em.execute(statement);
 
   return host;
 }

@@ -48,7 +48,7 @@ forEachDriver(driver => {
   const host = useHost(driver);
 
   test('a submitted job is committed when the promise resolves', async () => {
-    const other = driver === 'postgresql' ? await openHost(host) : host;
+    const other = driver !== 'sqlite' ? await openHost(host) : host;
 
     await host.jobs.submit(aSubmission({ id: 'job-1' }));
 

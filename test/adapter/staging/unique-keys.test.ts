@@ -172,7 +172,7 @@ async function twoStages({ driver, orm, jobs }: Host) {
   const second = orm.em.fork().transactional(em => jobs.stage(em, keyed('second')));
   second.catch(() => {});
   // SQLite has one connection: there the second waits for its begin.
-  if (driver === 'postgresql') await untilBlocked({ orm });
+  if (driver !== 'sqlite') await untilBlocked({ orm });
 
   return { first, second };
 }

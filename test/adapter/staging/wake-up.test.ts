@@ -29,7 +29,7 @@ forEachDriver(driver => {
   });
 
   test('the job is visible to other connections when the listener is notified', async () => {
-    const other = driver === 'postgresql' ? await openHost(host) : host;
+    const other = driver !== 'sqlite' ? await openHost(host) : host;
     let seen: Promise<string[]> | undefined;
     const stop = host.jobs.store.subscribe(() => {
       seen ??= idsIn(other.orm, 'durable_job');

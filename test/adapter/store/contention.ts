@@ -13,7 +13,9 @@ import { TransactionSession } from '../../../src/adapter/connection/transaction-
 import { CreationClock } from '../../../src/core/basics/clock.ts';
 import { consoleLogger } from '../../../src/core/basics/logger.ts';
 import { openJobs, useJobs, whenMade, type TestJobs } from '../../support/builders.ts';
-import type { Driver, TestOrm } from '../../support/orm.ts';
+import type { Driver } from '../../support/orm.ts';
+
+export { untilBlocked } from '../../support/lock-waits.ts';
 
 /**
  * `Jobs` instances that simulate several processes on one database, each with its own connections. Each test starts
@@ -63,7 +65,7 @@ export async function inParallel<T, R>(
 /** A transaction that stays open until the test ends it, with the store inside it. */
 export async function openTransaction({ driver, orm, clock }: TestJobs) {
   const em = orm.em.fork();
-  await em.begin(driver === 'postgresql' ? { isolationLevel: IsolationLevel.READ_COMMITTED } : {});
+  await em.begin(driver !== 'sqlite' ? { isolationLevel: IsolationLevel.READ_COMMITTED } : {});
   const store = new MikroOrmJobStore({
     session: new TransactionSession(em, preparedStatementsOf(em, sqlDialectOf(em), clock)),
     dialect: sqlDialectOf(em),
@@ -75,12 +77,6 @@ export async function openTransaction({ driver, orm, clock }: TestJobs) {
   });
 
   return { em, store, commit: () => em.commit(), rollback: () => em.rollback() };
-}
-
-/** Resolves when the given number of statements wait for a lock in this PostgreSQL database. */
-export async function untilBlocked(orm: TestOrm, count = 1): Promise<void> {
-  const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
-  while ((await orm.em.fork().execute(waiting)).length < count) await nextTurn();
 }
 
 /** A store that runs `change` after its first read of jobs for a transition. */

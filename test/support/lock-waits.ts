@@ -1,0 +1,22 @@
+import { databaseOf } from '../../src/entities/database-of.ts';
+import type { TestOrm } from './orm.ts';
+import { until } from './until.ts';
+
+/** Resolves when the given number of sessions wait for a lock in this database. Not for SQLite. */
+export function untilBlocked(orm: TestOrm, sessions = 1): Promise<void> {
+  const em = orm.em.fork({ disableContextResolution: true });
+
+  const onPostgresql = (): Promise<unknown[]> =>
+    em.execute(`select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`);
+  // `information_schema.innodb_trx` is a cache that isn't refreshed while anybody polls it.
+  const onMysql = async () => {
+    const own = await em.execute('select id from information_schema.processlist where db = database()');
+    const [report] = await em.execute('show engine innodb status');
+    const transactions = (report!.Status as string).split('---TRANSACTION').slice(1);
+
+    return own.filter(({ id }) => transactions.some(text => /^LOCK WAIT/m.test(text) && text.includes(` thread id ${id},`)));
+  };
+  const waiting = databaseOf(em.getPlatform()) === 'mysql' ? onMysql : onPostgresql;
+
+  return until(async () => (await waiting()).length >= sessions);
+}
