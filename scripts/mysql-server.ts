@@ -25,7 +25,8 @@ export class MysqlServer {
       bind_address: '127.0.0.1',
       socket: path.join(folder, 'socket'),
       pid_file: path.join(folder, 'pid'),
-      ...(flavor === 'mysql' && { mysqlx: 'off' }),
+      // Any other server that starts would delete MariaDB's temporary tables in a shared folder.
+      ...(flavor === 'mysql' ? { mysqlx: 'off' } : { tmpdir: folder }),
       ...settings,
     };
     this.url = `mysql://root@127.0.0.1:${port}`;

@@ -118,6 +118,7 @@ forEachServer(server => {
     test.each([
       ['its id', IsolationLevel.REPEATABLE_READ, aJob('a', { uniqueKey: 'k' })],
       ['its unique key', IsolationLevel.READ_COMMITTED, aJob('b', { uniqueKey: 'k' })],
+      ['its unique key', IsolationLevel.REPEATABLE_READ, aJob('b', { uniqueKey: 'k' })],
       ['a child', IsolationLevel.REPEATABLE_READ, aJob('b', { after: [keyOf('a')] })],
     ])("isn't locked by a submission with %s at %s", async (_, isolationLevel, submission) => {
       await aRunningJob(on, { scope, id: 'a', uniqueKey: 'k' });

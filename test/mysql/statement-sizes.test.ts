@@ -18,8 +18,26 @@ forEachServer(server => {
     return rows.map(({ value }) => value as string);
   };
 
+  test('a payload of 1 MB with emoji, quotes and backslashes is stored unchanged', async () => {
+    await on.jobs.submit(aJob('large', {}, large));
+
+    expect((await column('payload')).map(payload => JSON.parse(payload) === large)).toEqual([true]);
+  });
+
+  // MySQL accepts statements of 64 MiB.
+  if (server !== 'mariadb') return;
+
   test.each([
-    ['stage()', () => forkOf(on).transactional(em => on.jobs.stage(em, many(9, n => aJob(`job-${n}`, {}, large))))],
+    [
+      'stage()',
+      () =>
+        forkOf(on).transactional(em =>
+          on.jobs.stage(
+            em,
+            many(9, n => aJob(`job-${n}`, {}, large)),
+          ),
+        ),
+    ],
     ['concurrent calls of submit()', () => Promise.all(many(9, () => on.jobs.submit(aJob(undefined, {}, large))))],
   ])('%s stores payloads that together exceed 16 MiB once escaped', async (_, store) => {
     await store();

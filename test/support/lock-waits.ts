@@ -14,7 +14,9 @@ export function untilBlocked(orm: TestOrm, sessions = 1): Promise<void> {
     const [report] = await em.execute('show engine innodb status');
     const transactions = (report!.Status as string).split('---TRANSACTION').slice(1);
 
-    return own.filter(({ id }) => transactions.some(text => /^LOCK WAIT/m.test(text) && text.includes(` thread id ${id},`)));
+    return own.filter(({ id }) =>
+      transactions.some(text => /^LOCK WAIT/m.test(text) && text.includes(` thread id ${id},`)),
+    );
   };
   const waiting = databaseOf(em.getPlatform()) === 'mysql' ? onMysql : onPostgresql;
 

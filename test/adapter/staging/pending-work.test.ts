@@ -1,19 +1,21 @@
 import { describe, expect, test } from '@jest/globals';
 import { FlushMode, type EntityManager } from '@mikro-orm/core';
 import { Job } from '../../../src/entities/index.ts';
-import { aSubmission, someSubmissions } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { aSubmission, sendMail, someSubmissions } from '../../support/builders.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { jobIds, sentDuring, useHost, type Host } from './host.ts';
 import { Order, anOrder } from './order.ts';
 
 forEachDriver(driver => {
   const host = useHost(driver);
+  // MySQL looks an explicit id up before it inserts.
+  const aNewJob = () => (isMysql(driver) ? sendMail.create({}) : aSubmission());
 
   test('stage() of one job sends one statement', async () => {
     await host.orm.em.fork().transactional(async em => {
       // A process's first stage also queries the backend process id.
       await host.jobs.stage(em, aSubmission());
-      const sent = await sentDuring(host, () => host.jobs.stage(em, aSubmission()));
+      const sent = await sentDuring(host, () => host.jobs.stage(em, aNewJob()));
 
       expect(sent).toEqual([expect.stringMatching(/^\[query\]\s+insert into .*durable_job/)]);
     });
@@ -21,7 +23,7 @@ forEachDriver(driver => {
 
   test('stage() of many jobs sends one statement', async () => {
     await host.orm.em.fork().transactional(async em => {
-      const sent = await sentDuring(host, () => host.jobs.stage(em, someSubmissions(200)));
+      const sent = await sentDuring(host, () => host.jobs.stage(em, Array.from({ length: 200 }, aNewJob)));
 
       expect(sent).toEqual([expect.stringMatching(/^\[query\]\s+insert into .*durable_job/)]);
     });
@@ -30,9 +32,7 @@ forEachDriver(driver => {
   });
 
   test("a caller's transaction with one job is one begin, one insert and one commit", async () => {
-    const sent = await sentDuring(host, () =>
-      host.orm.em.fork().transactional(em => host.jobs.stage(em, aSubmission())),
-    );
+    const sent = await sentDuring(host, () => host.orm.em.fork().transactional(em => host.jobs.stage(em, aNewJob())));
 
     expect(sent.map(statement => statement.replace(/^\[query\]\s+(\w+)[^]*$/, '$1'))).toEqual([
       'begin',
@@ -48,7 +48,11 @@ forEachDriver(driver => {
     await host.orm.em.fork().transactional(async em => {
       const sent = await sentDuring(host, () => host.jobs.stage(em, submission));
 
-      expect(sent).toEqual([expect.stringContaining('insert into'), expect.stringMatching(/with wanted.*\s+select/)]);
+      expect(sent).toEqual(
+        isMysql(driver)
+          ? [expect.stringMatching(/^\[query\]\s+select/)]
+          : [expect.stringContaining('insert into'), expect.stringMatching(/with wanted.*\s+select/)],
+      );
     });
   });
 
@@ -68,7 +72,7 @@ forEachDriver(driver => {
 
         const sent = await sentDuring(host, () => host.jobs.stage(em, aSubmission({ id: 'job-1' })));
 
-        expect(sent).toHaveLength(1);
+        expect(sent).toHaveLength(isMysql(driver) ? 2 : 1);
         expect(pendingIn(em)).toEqual(before);
         expect(await notesIn(em)).toEqual({ changed: null, removed: null });
       });

@@ -38,50 +38,49 @@ const guarded = () => aSubmission({ id: 'guarded', queue: 'guarded' });
 
 forEachDriver(driver => {
   describe('when the database silently skips an insert', () => {
-// MySQL's triggers can't skip a row.
-if (!isMysql(driver)) {
-    test('submit() fails with an error that names the job, and stores nothing of its batch', async () => {
-      const host = await hostWith(driver, skipping[driver]);
-      const refused = {
-        code: 'INSERT_REFUSED',
-        key: { scope: '', id: 'guarded' },
-        message: expect.stringContaining('Check for a trigger'),
-      };
-
-      await expect(host.jobs.submit(guarded())).rejects.toMatchObject(refused);
-      await expect(host.jobs.submit([aSubmission(), guarded()])).rejects.toMatchObject(refused);
-
-      expect(await jobIds(host)).toEqual([]);
-      await dropOrm(host.orm);
-    });
-
-    test('a large batch of similar jobs with explicit ids fails too, and stores nothing', async () => {
-      const skippingOne = skipping[driver].map(ddl => ddl.replace('new.queue', 'new.id'));
-      const host = await hostWith(driver, skippingOne);
-      const batch = Array.from({ length: 100 }, (_, n) => aSubmission({ id: n === 50 ? 'guarded' : `job-${n}` }));
-
-      await expect(host.jobs.submit(batch)).rejects.toMatchObject({ code: 'INSERT_REFUSED', key: { id: 'guarded' } });
-
-      expect(await jobIds(host)).toEqual([]);
-      await dropOrm(host.orm);
-    });
-
-    test('stage() undoes its batch and leaves the transaction usable', async () => {
-      const host = await hostWith(driver, skipping[driver]);
-
-      await host.orm.em.fork().transactional(async em => {
-        await expect(host.jobs.stage(em, [aSubmission({ id: 'beside' }), guarded()])).rejects.toMatchObject({
+    // MySQL's triggers can't skip a row.
+    if (!isMysql(driver)) {
+      test('submit() fails with an error that names the job, and stores nothing of its batch', async () => {
+        const host = await hostWith(driver, skipping[driver]);
+        const refused = {
           code: 'INSERT_REFUSED',
-        });
-        await host.jobs.stage(em, aSubmission({ id: 'after' }));
-        em.persist(anOrder('order-1'));
+          key: { scope: '', id: 'guarded' },
+          message: expect.stringContaining('Check for a trigger'),
+        };
+
+        await expect(host.jobs.submit(guarded())).rejects.toMatchObject(refused);
+        await expect(host.jobs.submit([aSubmission(), guarded()])).rejects.toMatchObject(refused);
+
+        expect(await jobIds(host)).toEqual([]);
+        await dropOrm(host.orm);
       });
 
-      expect([await jobIds(host), await orderIds(host)]).toEqual([['after'], ['order-1']]);
-      await dropOrm(host.orm);
-    });
+      test('a large batch of similar jobs with explicit ids fails too, and stores nothing', async () => {
+        const skippingOne = skipping[driver].map(ddl => ddl.replace('new.queue', 'new.id'));
+        const host = await hostWith(driver, skippingOne);
+        const batch = Array.from({ length: 100 }, (_, n) => aSubmission({ id: n === 50 ? 'guarded' : `job-${n}` }));
 
-}
+        await expect(host.jobs.submit(batch)).rejects.toMatchObject({ code: 'INSERT_REFUSED', key: { id: 'guarded' } });
+
+        expect(await jobIds(host)).toEqual([]);
+        await dropOrm(host.orm);
+      });
+
+      test('stage() undoes its batch and leaves the transaction usable', async () => {
+        const host = await hostWith(driver, skipping[driver]);
+
+        await host.orm.em.fork().transactional(async em => {
+          await expect(host.jobs.stage(em, [aSubmission({ id: 'beside' }), guarded()])).rejects.toMatchObject({
+            code: 'INSERT_REFUSED',
+          });
+          await host.jobs.stage(em, aSubmission({ id: 'after' }));
+          em.persist(anOrder('order-1'));
+        });
+
+        expect([await jobIds(host), await orderIds(host)]).toEqual([['after'], ['order-1']]);
+        await dropOrm(host.orm);
+      });
+    }
 
     test("a skip caused by the application's own unique index on the jobs table fails too", async () => {
       const host = await hostWith(driver, ['create unique index one_a_queue on durable_job (queue)']);

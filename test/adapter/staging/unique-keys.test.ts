@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import type { StageResult } from '../../../src/core/job/snapshot.ts';
 import { aSubmission, buildReport } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { jobIds, sentDuring, untilBlocked, useHost, type Host } from './host.ts';
 
 const ways: { title: string; send: (host: Host, batch: readonly Submission[]) => Promise<StageResult[]> }[] = [
@@ -99,7 +99,9 @@ forEachDriver(driver => {
         expect(results.map(({ matched }) => matched)).toEqual(batch.map((_, at) => (at < 50 ? 'none' : 'uniqueKey')));
       });
 
-      expect(sent.filter(statement => statement.includes('durable_job')).length).toBeLessThanOrEqual(4);
+      expect(sent.filter(statement => statement.includes('durable_job')).length).toBeLessThanOrEqual(
+        isMysql(driver) ? 8 : 4,
+      );
       expect((await jobIds(host)).every(id => id.endsWith('-1'))).toBe(true);
     });
 

@@ -3,7 +3,7 @@ import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../../src/core/job/defining/define-job.ts';
 import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
 import { aClaim, anExecutor, aSubmission, someSubmissions, useJobs, type TestJobs } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { storeInterruptedBy, useSeveralJobs } from './contention.ts';
 import { dueJobs, ended, setColumns, stored } from './given.ts';
 import { StatementLog } from './statement-log.ts';
@@ -80,7 +80,7 @@ forEachDriver(driver => {
       await execute('create unique index one_job on durable_job (scope_hash)');
 
       const [settled] = await Promise.allSettled([on.store.settle([ended(attempt, 'failed')])]);
-      await execute('drop index one_job');
+      await execute(`drop index one_job${isMysql(driver) ? ' on durable_job' : ''}`);
 
       expect(settled.status).toBe('rejected');
       expect(await stored(on, attempt)).toEqual(before);

@@ -53,7 +53,9 @@ export async function stepRows({ orm }: Pick<TestJobs, 'orm'>): Promise<{ steps:
   const texts = async (sql: string) => (await orm.em.fork().execute(sql)).map(row => row.text as string).sort();
 
   return {
-    steps: await texts(`select job_id || '/' || name as text from durable_job_step`),
+    steps: (await orm.em.fork().execute('select job_id, name from durable_job_step'))
+      .map(row => `${row.job_id}/${row.name}`)
+      .sort(),
     members: await texts(`select parent_id as text from durable_job_dependency where job_id like 'batch %'`),
   };
 }

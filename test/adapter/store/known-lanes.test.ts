@@ -33,7 +33,7 @@ forEachDriver(driver => {
     await dueJobs(on, sixJobs());
     await claimTwo();
 
-    const isLooked = async () => (await log.of(claimTwo)).some(statement => statement.startsWith('with recursive'));
+    const isLooked = async () => (await log.of(claimTwo)).some(statement => statement.includes('with recursive'));
 
     on.clock.advance(windowMs - 1);
     expect(await isLooked()).toBe(false);
@@ -59,7 +59,7 @@ forEachDriver(driver => {
     const second = await claimTwo();
     const third = await claimTwo();
 
-    expect([...second, ...third]).toEqual(driver === 'postgresql' ? ['c', 'a'] : ['a', 'c']);
+    expect([...second, ...third]).toEqual(driver !== 'sqlite' ? ['c', 'a'] : ['a', 'c']);
   });
 
   test('a job that sorts before the claim cursor is claimed after 50 ms, however long the backlog', async () => {

@@ -23,9 +23,9 @@ forEachDriver(driver => {
     const first = await log.of(() => claim4());
     const next = await log.of(() => claim4());
 
-    expect(first[0]).toMatch(/^with recursive/);
+    expect(first[0]).toMatch(/\bwith recursive/);
     expect(queuesIn(first)).toBe(4);
-    expect(next[0]).not.toMatch(/^with recursive/);
+    expect(next[0]).not.toMatch(/\bwith recursive/);
     expect(queuesIn(next)).toBe(8);
   });
 
@@ -126,7 +126,7 @@ forEachDriver(driver => {
   ])('an executor of %j in the queues %j starts exactly those jobs', async (served, queues) => {
     const name = `substr('aBcDe', i % 5 + 1, 1)`;
     await insertMany(on.orm, 'job', 120, { queue: `'q' || (i % 4)`, name, priority: 'i / 60' });
-    await on.orm.em.fork().execute(`update durable_job set version = cast(created_at % 3 + 1 as text)`);
+    await on.orm.em.fork().execute(`update durable_job set version = cast(created_at % 3 + 1 as char(1))`);
     const definitions = served.map(each => ({ name: each.split('@')[0]!, version: each.split('@')[1]! }));
 
     const ids = await drain({ definitions, queues, limit: 10 });

@@ -1,14 +1,16 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
+import { mysqlCollation } from '../../../src/entities/mysql-schema.ts';
 import { scopeHash } from '../../../src/core/job/scope.ts';
 import { aSubmission, openJobs, useJobs } from '../../support/builders.ts';
-import { closeOrm, forEachDriver } from '../../support/orm.ts';
+import { closeOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aDueJob, aJobIn, ended, keyOf, setColumns, start, succeeded } from './given.ts';
 
 const keepsNothing = { succeeded: 9e15, failed: 9e15, cancelled: 9e15, interrupted: 9e15 } as const;
 const everything = { finishedBefore: keepsNothing, executorsBefore: 0, limit: 1000 };
 
 forEachDriver(driver => {
+  const collation = isMysql(driver) ? mysqlCollation : '';
   const on = useJobs(driver);
   const undo: string[] = [];
   afterEach(async () => {
@@ -42,7 +44,8 @@ forEachDriver(driver => {
     for (const [index, job] of jobs.entries()) await setColumns(on.orm, job, { finished_at: Math.floor(index / 2) });
     await em.execute(`
       create table invoice (
-        scope_hash varchar(64), job_id varchar(128), foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
+        scope_hash varchar(64) ${collation}, job_id varchar(128) ${collation},
+        foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
     undo.push('drop table invoice');
     const isReferred = [true, true, true, true, false, true, false, false, false];
     for (const { scope, id } of jobs.filter((_, index) => isReferred[index])) {
@@ -69,7 +72,8 @@ forEachDriver(driver => {
     await on.store.submit([aSubmission({ after: [parent, other] })]);
     await em.execute(`
       create table invoice (
-        scope_hash varchar(64), job_id varchar(128), foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
+        scope_hash varchar(64) ${collation}, job_id varchar(128) ${collation},
+        foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
     undo.push('drop table invoice');
     await em.execute('insert into invoice values (?, ?)', [scopeHash(referred.scope), referred.id]);
 
@@ -90,20 +94,23 @@ forEachDriver(driver => {
     expect(await counts()).toEqual({ jobs: 0, attempts: 0, dependencies: 0 });
   });
 
-  test('a child committed while its parent is being deleted is resolved immediately', async () => {
-    const parent = await aJobIn(on, 'interrupted');
-    const child = aSubmission({ after: [parent] });
-    await on.store.submit([child]);
-    await setColumns(on.orm, child, { state: 'running', attempt_token: 't', executor_id: 'e' });
-    await appearsWithTheDeletion(child);
+  // A trigger on MySQL can't change its own table.
+  if (!isMysql(driver)) {
+    test('a child committed while its parent is being deleted is resolved immediately', async () => {
+      const parent = await aJobIn(on, 'interrupted');
+      const child = aSubmission({ after: [parent] });
+      await on.store.submit([child]);
+      await setColumns(on.orm, child, { state: 'running', attempt_token: 't', executor_id: 'e' });
+      await appearsWithTheDeletion(child);
 
-    expect(await on.store.purge([parent], ['interrupted'])).toBe(1);
+      expect(await on.store.purge([parent], ['interrupted'])).toBe(1);
 
-    expect(await on.store.get(keyOf(child))).toMatchObject({
-      state: 'cancelled',
-      failureReason: 'cancelled_by_parent',
+      expect(await on.store.get(keyOf(child))).toMatchObject({
+        state: 'cancelled',
+        failureReason: 'cancelled_by_parent',
+      });
     });
-  });
+  }
 
   if (driver === 'postgresql') {
     test('a locked job is skipped without waiting', async () => {

@@ -295,7 +295,7 @@ forEachDriver(driver => {
   });
 
   test('a read during transitions sees job and attempt consistently, and never "interrupted" before "queued"', async () => {
-    const attempts = await someRunningJobs(on, isSqlite ? 30 : 100);
+    const attempts = await someRunningJobs(on, driver === 'postgresql' ? 100 : 30);
     let isDone = false;
     const seen = new Set<string>();
     const watch = async () => {

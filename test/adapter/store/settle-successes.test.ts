@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { scopeHash } from '../../../src/core/job/scope.ts';
 import { useJobs } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import {
   aDueJob,
   aRunningJob,
@@ -171,7 +171,8 @@ forEachDriver(driver => {
       on.store.settle(others.map(attempt => succeeded(attempt, { resultRef: attempt.id }))),
     );
 
-    expect(statements).toHaveLength(plainStatements.length);
+    // MySQL looks for children of every job that has changed since its start.
+    expect(statements).toHaveLength(plainStatements.length + (isMysql(driver) ? 1 : 0));
     for (const attempt of others) {
       const written = { state: 'succeeded', result_ref: attempt.id };
       expect(await stored(on, attempt)).toMatchObject({ job: written, attempts: [written] });

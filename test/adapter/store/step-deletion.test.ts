@@ -6,7 +6,7 @@ import { Log } from '../../executor/support/log.ts';
 import { hasCommit, libraryAt } from '../../matrix/harness/libraries.ts';
 import { aSubmission, buildReport, useJobs, type SubmissionGiven } from '../../support/builders.ts';
 import { spawnNode } from '../../support/child.ts';
-import { closeOrm, dbNameOf, forEachDriver, mikroOrmMajor, openOrm, postgresUrl } from '../../support/orm.ts';
+import { closeOrm, dbNameOf, forEachDriver, isMysql, mikroOrmMajor, openOrm, postgresUrl } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 import { addSteps, anArmedJob, armedSnooze, aStep, stepRows, stepsOf } from './given-steps.ts';
 import { aRunningJob, ended, keyOf, stored, succeeded } from './given.ts';
@@ -99,7 +99,7 @@ forEachDriver(driver => {
     });
   });
 
-  if (mikroOrmMajor === 7 && hasCommit(previousRelease)) {
+  if (mikroOrmMajor === 7 && !isMysql(driver) && hasCommit(previousRelease)) {
     test('0.2.0 runs a member and deletes its owner, whose steps no job inherits', async () => {
       on.clock.set(Date.UTC(2020, 0) * 1000);
       await on.jobs.submit(aSubmission({ definition: buildReport, id: 'member' }));

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { defineJob, Jobs } from '../../../src/index.ts';
 import { aClaim, useJobs } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { openTransaction, storeInterruptedBy, untilBlocked } from './contention.ts';
 import { anArmedJob, approval, armedSnooze, aStep, aWaitingJob, deadline, openWait, stepsOf } from './given-steps.ts';
 import { aRunningJob, ended, rescheduled, stored, succeeded } from './given.ts';
@@ -17,14 +17,17 @@ forEachDriver(driver => {
   const claimedIds = async () => (await on.store.claim(aClaim())).attempts.map(({ id }) => id);
 
   describe('a checkpoint', () => {
-    test('is one statement', async () => {
-      const attempt = await aRunningJob(on);
+    // MySQL has no `returning`.
+    if (!isMysql(driver)) {
+      test('is one statement', async () => {
+        const attempt = await aRunningJob(on);
 
-      const statements = await log.of(() => stepsOf(on).checkpoint(attempt, aStep()));
+        const statements = await log.of(() => stepsOf(on).checkpoint(attempt, aStep()));
 
-      // SQLite writes in a transaction.
-      expect(driver === 'sqlite' ? statements.filter(text => text.includes('durable_')) : statements).toHaveLength(1);
-    });
+        // SQLite writes in a transaction.
+        expect(driver === 'sqlite' ? statements.filter(text => text.includes('durable_')) : statements).toHaveLength(1);
+      });
+    }
 
     test('in a transaction is refused if the step is stored, even with the same value', async () => {
       const attempt = await aRunningJob(on);

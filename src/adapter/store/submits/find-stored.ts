@@ -40,11 +40,9 @@ export async function findDuplicates(from: Source, items: readonly Item[]): Prom
 }
 
 /**
- * Finds repeated submissions before the insert, where that would lock the stored job until the commit. It takes no
- * locks, except to confirm that the holder of a unique key in an old snapshot hasn't finished since.
+ * Finds repeated submissions before the insert, where that would lock the stored job until the commit.
  */
 export async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
-  const { currentRead } = from.run;
   const holders = await read(from, hashesOf(items));
   const held = new Set(holders.map(job => job.unique_hash));
   const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
@@ -52,8 +50,20 @@ export async function findRepeated(from: Source, items: readonly Item[]): Promis
 
   const wanted = new Set<unknown>(hashesOf(items.filter(isPending)).hashes);
   const needed = holders.filter(job => wanted.has(job.unique_hash));
+  const isCurrent = from.run.currentRead === undefined || needed.length === 0;
+  matchUniqueKeys(items, isCurrent ? needed : await confirmed(from, needed));
+}
+
+/** Checks the holders of unique keys in an old snapshot, which may have finished since. */
+async function confirmed(from: Source, holders: readonly JobKeyRow[]): Promise<JobKeyRow[]> {
+  const { dialect, tables, run } = from;
+  const committed = ((await run.readCommitted?.(dialect.readStored!(tables, keysOf(holders)))) ?? []) as JobKeyRow[];
+  const hashes = new Map(committed.map(job => [rowKey(job), job.unique_hash]));
+  const isHolder = (job: JobKeyRow) => hashes.get(rowKey(job)) === job.unique_hash;
+
   // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
-  matchUniqueKeys(items, currentRead === undefined ? needed : await read(from, keysOf(needed), currentRead));
+  const others = await read(from, keysOf(holders.filter(job => !isHolder(job))), run.currentRead);
+  return [...holders.filter(isHolder), ...others];
 }
 
 /** @throws JobIdentityConflictError */
