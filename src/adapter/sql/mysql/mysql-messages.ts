@@ -37,8 +37,7 @@ export const mysqlMessages: MessageStatements = {
 function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
   const newestOf = (key: string) => sql`(
     select ordering_key as "key", created_at as "createdAt" from ${outbox} force index (durable_outbox_message_key)
-    where finished_at is null and ordering_key = ${key} and created_at >= 0
-    order by finished_at desc, ordering_key desc, created_at desc limit 1
+    where finished_at is null and ordering_key = ${key} order by created_at desc limit 1
   )`;
 
   return joined(keys.map(newestOf), ' union all ');
