@@ -31,7 +31,11 @@ function send(command: (tables: Tables, dialect: SqlDialect) => Command): Call {
 const calls: ReadonlyArray<readonly [name: string, rows: number, call: Call]> = [
   ['claiming', 10, (s, d) => d.claimMessages(s, { ...mark, of: 'unordered', from: 0, limit: 10 })],
   ['claiming by id', 2, (s, d) => d.claimMessages(s, { ...mark, of: 'ids', ids: ['hot-1', 'single-1'] })],
-  ['settling', 1, (s, d) => d.settleMessages(s, 'held', [{ id: 'held-900', new_state: 'sent', failures: 0, unsent: 0 }])],
+  [
+    'settling',
+    1,
+    (s, d) => d.settleMessages(s, 'held', [{ id: 'held-900', new_state: 'sent', failures: 0, unsent: 0 }]),
+  ],
   ['finding due messages', 10, send((t, d) => d.dueMessageIds(t, now, 10))],
   ['finding the first of each key', 10, send((t, d) => d.firstOfKeys(t, '', 10, now))],
   ['finding the newest of a key', 1, (s, d) => d.newestOfKeys(s, ['a-hot', 'a-new'])],
@@ -49,7 +53,11 @@ const calls: ReadonlyArray<readonly [name: string, rows: number, call: Call]> = 
   ['pruning idempotency keys', 10, send(t => pruneKeys(t, 10, now))],
   ['listing dead letters', 10, send(t => listDeadLettered(t, {}, null, 10))],
   ['listing older dead letters', 10, send(t => listDeadLettered(t, {}, position, 10))],
-  ['finding stuck receipts', 0, send((t, d) => stuckReceipts(d.recentReceipts(t), { dueFrom: 0, failures: 1, overdueBefore: 0 }, 10))],
+  [
+    'finding stuck receipts',
+    0,
+    send((t, d) => stuckReceipts(d.recentReceipts(t), { dueFrom: 0, failures: 1, overdueBefore: 0 }, 10)),
+  ],
 ];
 
 forEachServer(server => {

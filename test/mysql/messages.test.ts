@@ -20,12 +20,12 @@ forEachServer(server => {
     host.jobs.unitOfWork.execute(async ({ outbox }) => messages.forEach(message => outbox.add(message, { key })));
 
   /** Runs `work` in a REPEATABLE READ transaction whose snapshot is older than what `meanwhile` commits. */
-  function inOldSnapshot(meanwhile: () => Promise<void>, work: (em: EntityManager) => Promise<void>, on = host) {
-    return forkOf(on).transactional(async em => {
-      await em.execute('select count(*) from durable_outbox_message');
-      await meanwhile();
-      await work(em);
-    });
+  async function inOldSnapshot(meanwhile: () => Promise<void>, work: (em: EntityManager) => Promise<void>, on = host) {
+    const em = forkOf(on);
+    await em.begin();
+    await em.execute('select count(*) from durable_outbox_message');
+    await meanwhile();
+    await work(em).finally(() => em.commit());
   }
 
   async function relayed(): Promise<Receiver> {
@@ -82,18 +82,21 @@ forEachServer(server => {
     });
 
     test("doesn't wait for an open transaction with neighbouring ids and keys", async () => {
+      const own = await openHost(host);
       const addTo = (em: EntityManager, id: string) =>
-        impatiently(em, () => host.jobs.outbox.add(em, aMessage({ id }), { key: id[0]! }));
+        impatiently(em, () => own.jobs.outbox.add(em, aMessage({ id }), { key: id[0]! }));
 
-      await withRival(host, async rival => {
-        await addTo(rival, 'b1');
-        await forkOf(host).transactional(async em => {
+      await withRival(own, rival =>
+        withRival(own, async em => {
+          await addTo(rival, 'b1');
           for (const id of ['a1', 'b2', 'c1']) await addTo(em, id);
           for (const id of ['a2', 'd1']) await addTo(rival, id);
-        });
-      });
 
-      expect(await messageIds()).toEqual(['a1', 'b2', 'c1']);
+          const added = await em.execute('select id from durable_outbox_message order by id');
+          expect(added).toEqual([{ id: 'a1' }, { id: 'b2' }, { id: 'c1' }]);
+        }),
+      );
+      await closeOrm(own.orm);
     });
   });
 
@@ -105,10 +108,10 @@ forEachServer(server => {
   });
 
   test('documents that exceed the size of a statement together arrive unchanged', async () => {
-    const content = `${'"'.repeat(1_000_000)}😀`;
-    await add(ids(5).map(({ id }) => aMessage({ id, content })));
+    const content = `${'x'.repeat(1_000_000)}"'😀`;
+    await add(ids(17).map(({ id }) => aMessage({ id, content })));
 
-    expect((await relayed()).taken.map(message => message.content === content)).toEqual(Array(5).fill(true));
+    expect((await relayed()).taken.map(message => message.content === content)).toEqual(Array(17).fill(true));
   });
 
   test('a document of more than 4 MiB is rejected before any SQL', async () => {
@@ -116,7 +119,9 @@ forEachServer(server => {
     const refusal = { code: 'INVALID_MESSAGE', message: expect.stringContaining('4194304 bytes') };
 
     await withRival(host, async em => {
-      const sent = await sentDuring(host, () => expect(host.jobs.outbox.add(em, message)).rejects.toMatchObject(refusal));
+      const sent = await sentDuring(host, () =>
+        expect(host.jobs.outbox.add(em, message)).rejects.toMatchObject(refusal),
+      );
       expect(sent).toEqual([]);
     });
     await expect(add([message])).rejects.toMatchObject(refusal);

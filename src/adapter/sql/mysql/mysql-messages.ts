@@ -8,14 +8,14 @@ import {
   type MessageClaim,
   type MessageOutcomeRow,
 } from '../outbox/outbox-claims.ts';
-import { list, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { list, sql, type Raw, type Row, type Run, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey } from './by-key.ts';
 import { jsonRecords } from './json-table.ts';
+import { readLatest } from './read-latest.ts';
+import { slicesBySize } from './slices-by-size.ts';
 
-/** Each outcome may have 8 KiB of text, which escaping can make seven times as long. */
-const outcomesPerStatement = 250;
 /** Reading this many index entries takes about as long as a round trip. */
 const keyPageSize = 250;
 
@@ -27,17 +27,17 @@ export const mysqlMessages: MessageStatements = {
     select * from ${inbox} force index (durable_inbox_message_finished)
     where state in ('processing', 'failed') and finished_at is null limit 20000
   `,
-  newestOfKeys: ({ write, tables }, keys) => write(newestOfKeys(tables, keys)),
+  newestOfKeys: ({ write, tables }, keys) => write(readLatest(lock => newestOfKeys(tables, keys, lock))),
   firstOfKeys: (tables, after, limit, now) => run => firstOfKeys(run, tables, after, limit, now),
   dueMessageIds: (tables, now, limit) => dueMessageIds(tables, { from: 0, now, limit }, sql``),
   claimMessages: ({ write, tables }, claim) => write(run => claimMessages(run, tables, claim)),
   settleMessages: ({ write, tables }, token, rows) => write(run => settleMessages(run, tables, token, rows)),
 };
 
-function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
+function newestOfKeys({ outbox }: Tables, keys: readonly string[], lock: Raw): Statement {
   const newestOf = (key: string) => sql`(
     select ordering_key as "key", created_at as "createdAt" from ${outbox} force index (durable_outbox_message_key)
-    where finished_at is null and ordering_key = ${key} order by created_at desc limit 1
+    where finished_at is null and ordering_key = ${key} order by created_at desc limit 1 ${lock}
   )`;
 
   return joined(keys.map(newestOf), ' union all ');
@@ -118,13 +118,13 @@ async function settleMessages(run: Run, t: Tables, token: string, rows: readonly
   const outcomes = rows.filter(({ id }) => heldIds.has(id));
 
   // It writes even without outcomes, because that is how a relay tests whether the database accepts writes.
-  do {
+  for (const slice of outcomes.length === 0 ? [[]] : slicesBySize(outcomes)) {
     await run(sql`
-      update ${jsonRecords(outcomes.splice(0, outcomesPerStatement), outcomeColumns)} as o
+      update ${jsonRecords(slice, outcomeColumns)} as o
       straight_join ${t.outbox} m ${byPrimaryKey} on m.id = o.id
       set ${outcomeAssignments}
     `);
-  } while (outcomes.length > 0);
+  }
 
   return held;
 }

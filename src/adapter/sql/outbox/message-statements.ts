@@ -10,11 +10,11 @@ type Writer = Pick<Session, 'tables' | 'write'>;
 export interface MessageStatements {
   /** Set if an insert locks the stored row whose key it repeats, until its transaction ends. */
   readonly locksDuplicates?: true;
-  /** The most that the documents of one insert may hold together, and therefore each one. @default no limit */
+  /** The size of the largest document that the database can store. @default no limit */
   readonly maxDocumentBytes?: number;
   /** Tens of thousands of inbox rows at most, among which to find stuck messages. */
   recentReceipts(tables: Tables): Statement;
-  /** The creation time of the newest unfinished message of each ordering key. The result may include other keys. */
+  /** Rows with `key` and `createdAt`, among them that of the newest unfinished message of each ordering key. */
   newestOfKeys(session: Writer, keys: readonly string[]): Promise<Row[]>;
   /**
    * The oldest unfinished message (`key`, `id`, `isDue`) of each of up to `limit` ordering keys after `after`, in the

@@ -37,8 +37,8 @@ export async function writeMessages(session: Sending, messages: readonly Pending
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
-  for (const batch of batchesOf(placed, session.dialect)) {
-    await write(session, batch);
+  for (let start = 0; start < placed.length; start += batchSize) {
+    await write(session, placed.slice(start, start + batchSize));
   }
 }
 
@@ -75,7 +75,7 @@ async function orderAfterStored(
   for (let start = 0; start < keys.length; start += batchSize) {
     const some = keys.slice(start, start + batchSize);
     for (const { key, createdAt } of await session.dialect.newestOfKeys(session, some)) {
-      newest.set(key as string, Number(createdAt));
+      newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
     }
   }
 
@@ -90,23 +90,6 @@ async function orderAfterStored(
     // nothing would wake the outbox relay (`jobs.relay()`) when the message became due.
     return { ...message, createdAt, nextSendAt: Math.min(added, now) };
   });
-}
-
-function batchesOf(messages: readonly NewMessage[], { maxDocumentBytes: max }: SendingDialect): NewMessage[][] {
-  const batches: NewMessage[][] = [];
-  let bytes = 0;
-
-  for (const message of messages) {
-    const size = max === undefined ? 0 : Buffer.byteLength(message.document);
-    if (batches.length === 0 || batches.at(-1)!.length === batchSize || bytes + size > (max ?? 0)) {
-      batches.push([]);
-      bytes = 0;
-    }
-    batches.at(-1)!.push(message);
-    bytes += size;
-  }
-
-  return batches;
 }
 
 /**
