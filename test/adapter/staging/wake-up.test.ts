@@ -161,7 +161,7 @@ forEachDriver(driver => {
       jobsOptions: { notifications: false, logger: silent },
       onQuery: (sql: string) => {
         // The first one is in the transaction.
-        if (sql.includes("then 'dead'") && ++looks > 1) throw new Error('the connection is lost');
+        if (/verdicts|having parents/.test(sql) && ++looks > 1) throw new Error('the connection is lost');
         return sql;
       },
     } as HostOptions);
