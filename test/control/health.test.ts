@@ -10,7 +10,16 @@ import { StatementLog } from '../adapter/store/statement-log.ts';
 import { latch } from '../executor/support/latch.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { World } from '../executor/support/world.ts';
-import { closeOrm, createOrm, dbNameOf, dropOrm, forEachDriver, openOrm, postgresUrl } from '../support/orm.ts';
+import {
+  closeOrm,
+  createOrm,
+  dbNameOf,
+  dropOrm,
+  forEachDriver,
+  isMysql,
+  openOrm,
+  postgresUrl,
+} from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
 const work = defineJob<object>()({ name: 'work' });
@@ -260,9 +269,13 @@ forEachDriver(driver => {
     await Promise.all([world.jobs.health(), world.jobs.health()]);
     // The transaction holds the lock, or the only connection.
     const holding = world.orm.em.fork().transactional(async em => {
-      await em.execute(driver === 'sqlite' ? 'select 1' : 'lock table durable_job in access exclusive mode');
+      const lock = isMysql(driver)
+        ? 'lock tables durable_job write'
+        : 'lock table durable_job in access exclusive mode';
+      await em.execute(driver === 'sqlite' ? 'select 1' : lock);
       begun.open();
       await gate.opened;
+      if (isMysql(driver)) await em.execute('unlock tables');
     });
     await begun.opened;
 

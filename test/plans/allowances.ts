@@ -1,3 +1,5 @@
+import { isMysql, type Driver } from '../support/orm.ts';
+
 interface Allowance {
   /** Matches `<step>: <statement>`. */
   readonly statement: RegExp;
@@ -35,6 +37,18 @@ const allowances: readonly Allowance[] = [
   { statement: /: select consumer from \( ?select \* from durable_inbox_message where/, rows: () => 20_000 },
 ];
 
-export function allowedRows(statement: string, size: number): number {
-  return allowances.find(allowance => allowance.statement.test(statement))?.rows(size) ?? 0;
+/** MySQL's counters include the rows of temporary tables, and the lookup of each running job's executor. */
+const mysqlAllowances: readonly Allowance[] = [
+  { statement: /from durable_job j where j.state = awaiting\)/, rows: size => 9 * runningOrAwaiting(size) },
+  { statement: /from durable_job j where j.state = running/, rows: size => 3 * runningOrAwaiting(size) },
+  { statement: /: select \? as queue, .* as counted/, rows: () => 60_000 },
+  { statement: /^bulk calls: select .* as few_jobs/, rows: () => 20_000 },
+];
+
+export function allowedRows(driver: Driver, statement: string, size: number): number {
+  return (
+    [...(isMysql(driver) ? mysqlAllowances : []), ...allowances]
+      .find(allowance => allowance.statement.test(statement))
+      ?.rows(size) ?? 0
+  );
 }

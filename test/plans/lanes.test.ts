@@ -3,18 +3,14 @@ import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, ManualClock } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import type { Database, Reading } from './database.ts';
+import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
+import type { Reading } from './database.ts';
+import { databases } from './databases/index.ts';
 import { addJobs } from './rows.ts';
 
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
-
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+  // MySQL's counters include the rows of temporary tables.
+  const factor = isMysql(driver) ? 2 : 1;
   let orm: TestOrm;
   let readings: Reading[];
   beforeEach(async () => {
@@ -45,11 +41,11 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     const { ids, poll } = await claim({ limit: 2 });
 
     expect(ids).toEqual(['due-1', 'due-2']);
-    expect(poll).toBeLessThan(400);
+    expect(poll).toBeLessThan(400 * factor);
   });
 
   test.each(['never', 'before the backlog', 'freshly'])(
-    'analyzed %s: a claim of 10 jobs from 200 lanes costs less than five times as much as from one',
+    'analyzed %s: a claim of 10 jobs from 200 lanes costs a few times as much as from one',
     async when => {
       await addJobs(orm, 'cancelled', 2000, { state: `'cancelled'`, finished_at: 1 });
       if (when === 'before the backlog') await database.analyze(orm);
@@ -61,8 +57,9 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       const spread = await claim({ limit: 10, definitions: definitions(200) });
 
       expect(spread.ids).toHaveLength(10);
-      expect(spread.claim).toBeLessThan(5 * alone.claim);
-      expect(spread.poll).toBeLessThan(10 * 200);
+      // MySQL merges the first 20 index entries of each of the 10 lanes that are due first.
+      expect(spread.claim).toBeLessThan(5 * alone.claim + (isMysql(driver) ? 10 * 20 * factor : 0));
+      expect(spread.poll).toBeLessThan(10 * 200 * factor);
     },
   );
 
@@ -140,7 +137,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     return {
       ids: attempts.map(({ id }) => id),
       poll: costOf(/with recursive/),
-      claim: costOf(/set state = 'running'/),
+      claim: costOf(isMysql(driver) ? /^(?![^]*with recursive)/ : /set state = 'running'/),
     };
   }
 });

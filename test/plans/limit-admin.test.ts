@@ -6,19 +6,12 @@ import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
 import { keyed } from '../limits/keyed-queue.ts';
 import { anExecutor } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import type { Database } from './database.ts';
+import { dropOrm, type TestOrm } from '../support/orm.ts';
+import { databases } from './databases/index.ts';
 import { addJobs, insert } from './rows.ts';
 
 const hour = 3_600_000_000;
 const definitions = [keyed({ concurrency: 2, rate: { max: 3, per: '1h' } }), keyed({ ordered: true }, 'post')];
-
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   const stale = driver === 'postgresql' ? ['while empty', 'with history and nothing queued'] : [];

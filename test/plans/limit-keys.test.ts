@@ -6,8 +6,9 @@ import { Jobs } from '../../src/jobs.ts';
 import { succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { anExecutor, ManualClock } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import type { Database, Reading } from './database.ts';
+import { dropOrm, type TestOrm } from '../support/orm.ts';
+import type { Reading } from './database.ts';
+import { databases } from './databases/index.ts';
 import { addAttempts, addJobs } from './rows.ts';
 
 const backlog = 10_000;
@@ -16,13 +17,6 @@ const one: Limit = { concurrency: 1, rate: null, ordered: false };
 const rated: Limit = { concurrency: 1, rate: { max: 2, perMs: 1000 }, ordered: false };
 const ordered: Limit = { concurrency: 1, rate: null, ordered: true };
 const isSweep = ({ statement }: Reading) => /\) swept/.test(statement);
-
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   let orm: TestOrm;

@@ -3,14 +3,15 @@ import { Jobs } from '../../src/jobs.ts';
 import { ended, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, sendMail } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { allowedRows } from './allowances.ts';
 import type { Database, Reading } from './database.ts';
+import { databases } from './databases/index.ts';
 import { addBacklog, addHistory, addJobs, addMessages, addOthersJobs, addReceipts } from './rows.ts';
 import { workload } from './workload.ts';
 
-const [small, large] = [1000, 10_000];
+const small = 1000;
 const timeoutMs = 300_000;
 
 type Step = (orm: TestOrm, size: number, database: Database) => Promise<unknown>;
@@ -23,23 +24,20 @@ const statistics: Record<string, readonly Step[]> = {
   'freshly analyzed': [addHistory, addBacklog, analyze],
 };
 
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
-
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
-  test.each(Object.keys(statistics))(
-    '%s: no statement of the workload reads more with ten times the backlog and history',
+  // InnoDB is slower to fill, so it gets fewer rows, and only the stalest and the freshest statistics.
+  const large = isMysql(driver) ? 5000 : 10_000;
+  const states = isMysql(driver) ? ['analyzed while empty', 'freshly analyzed'] : Object.keys(statistics);
+
+  test.each(states)(
+    `%s: no statement of the workload reads more with ${large / small} times the backlog and history`,
     async state => {
       const before = await costliestReadings(database, statistics[state]!, small);
       const after = await costliestReadings(database, statistics[state]!, large);
 
       const grown = [...after].flatMap(([key, { cost, rows = cost, plan }]) => {
         const base = before.get(key)?.cost ?? 0;
-        const allowed = allowedRows(key, large);
+        const allowed = allowedRows(driver, key, large);
         const isBounded = cost <= 2 * base + database.slack || (allowed > 0 && rows <= allowed + database.slack);
         return isBounded ? [] : [`${base} -> ${cost} in ${key} [${plan ?? ''}]`];
       });
@@ -49,27 +47,30 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     timeoutMs,
   );
 
-  test('health() reads no more of an inbox of 200,000 receipts than of 50,000', async () => {
-    const costBeside = async (receipts: number) => {
-      const orm = await database.create();
-      try {
-        await addReceipts(orm, receipts);
-        let cost = 0;
-        await database.measure(orm, reading => {
-          if (reading.statement.includes('durable_inbox_message')) cost += reading.cost;
-        });
-        await new Jobs({ orm, logger: new Log(), notifications: false }).health({ timeout: '1m' });
-        return cost;
-      } finally {
-        await dropOrm(orm);
-      }
-    };
+  // MySQL has the unfinished receipts in an index, which the workload covers.
+  if (!isMysql(driver)) {
+    test('health() reads no more of an inbox of 200,000 receipts than of 50,000', async () => {
+      const costBeside = async (receipts: number) => {
+        const orm = await database.create();
+        try {
+          await addReceipts(orm, receipts);
+          let cost = 0;
+          await database.measure(orm, reading => {
+            if (reading.statement.includes('durable_inbox_message')) cost += reading.cost;
+          });
+          await new Jobs({ orm, logger: new Log(), notifications: false }).health({ timeout: '1m' });
+          return cost;
+        } finally {
+          await dropOrm(orm);
+        }
+      };
 
-    const base = await costBeside(50_000);
+      const base = await costBeside(50_000);
 
-    expect(base).toBeGreaterThan(0);
-    expect(await costBeside(200_000)).toBeLessThanOrEqual(1.5 * base);
-  });
+      expect(base).toBeGreaterThan(0);
+      expect(await costBeside(200_000)).toBeLessThanOrEqual(1.5 * base);
+    });
+  }
 
   if (driver === 'postgresql') {
     test.each([500, 4000])('a relay does not compare each outcome with each held message, of %i', async count => {

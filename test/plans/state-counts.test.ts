@@ -2,16 +2,10 @@ import { describe, expect, test } from '@jest/globals';
 import { createDashboard } from '../../src/dashboard/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
-import { drivers, dropOrm } from '../support/orm.ts';
+import { dropOrm } from '../support/orm.ts';
 import type { Database } from './database.ts';
+import { databases } from './databases/index.ts';
 import { addJobs } from './rows.ts';
-
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
 
 const pages = ['view=scheduled', 'view=retrying', 'view=failed&queue=default', 'view=failed&unscoped=yes'];
 

@@ -6,18 +6,11 @@ import { addSteps, approval, aStep, deadline, openWait, stepsOf } from '../adapt
 import { ended, keyOf } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, someSubmissions } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import type { Database } from './database.ts';
+import { dropOrm, type TestOrm } from '../support/orm.ts';
+import { databases } from './databases/index.ts';
 import { addJobs, insert } from './rows.ts';
 
 const hash = `'${scopeHash('')}'`;
-
-const databases = await Promise.all(
-  drivers.map(async driver => {
-    const { database } = (await import(`./databases/${driver}.ts`)) as { database: Database };
-    return { driver, database };
-  }),
-);
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   const stale = driver === 'postgresql' ? ['while empty', 'with only deleted rows', 'without steps'] : [];

@@ -59,7 +59,12 @@ export async function deleteSteps(run: Run, t: Tables, jobs: readonly Row[]): Pr
 }
 
 /** Reads first, because a `delete` of a range waits for the lock of the row after it, and may lock the gap. */
-export function deleteDependencies(run: Run, t: Tables, children: readonly RowKey[], parents: readonly RowKey[] = []): Promise<Row[]> {
+export function deleteDependencies(
+  run: Run,
+  t: Tables,
+  children: readonly RowKey[],
+  parents: readonly RowKey[] = [],
+): Promise<Row[]> {
   const edges = sql`select scope_hash, job_id, parent_id from ${t.dependency}`;
   // With an `or`, the server may scan the table.
   const chosen = sql`
