@@ -5,6 +5,7 @@ import { sql, type Row, type Run, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { dependenciesBy } from './dependencies.ts';
+import { jsonRecords } from './json-table.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 
 /**
@@ -31,13 +32,16 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
     return jobs;
   }
 
-  const isOfJobs = hasKey(['scope_hash', 'job_id'], jobKeysOf(jobs));
   const succeeded = jobKeysOf(jobs.filter(({ state }) => state === 'succeeded'));
   if (!prunable.ignoresSteps) {
     await deleteSteps(run, t, jobs);
   }
   await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))));
-  await run(deleteByKey(t.attempt, isOfJobs));
+  // Given a list of ids and stale statistics, MySQL would read all attempts of the scope.
+  await run(sql`
+    delete a from ${jsonRecords(jobs, ['scope_hash', 'id'])} as o
+    straight_join ${t.attempt} a ${byPrimaryKey} on a.scope_hash = o.scope_hash and a.job_id = o.id
+  `);
   await deleteDependencies(run, t, jobKeysOf(jobs), succeeded);
 
   return jobs;
