@@ -9,7 +9,7 @@ import { sqlDialectOf } from '../../src/adapter/sql/sql-dialect-of.ts';
 import { sql } from '../../src/adapter/sql/statement.ts';
 import { ConnectionTimeoutError } from '../../src/core/basics/errors.ts';
 import { jobEntities } from '../../src/entities/index.ts';
-import { createOrm, dropOrm, forEachDriver, type OrmOptions, type TestOrm } from '../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver, isMysql, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { StatementLog } from './store/statement-log.ts';
 
 forEachDriver(driver => {
@@ -86,23 +86,23 @@ forEachDriver(driver => {
   });
 
   const again = {
-    sqlite: [
-      'SQLITE_BUSY',
-      'SQLITE_BUSY_SNAPSHOT',
-      'SQLITE_BUSY_RECOVERY',
-      'SQLITE_LOCKED',
-      'SQLITE_LOCKED_SHAREDCACHE',
+    sqlite: ['BUSY', 'BUSY_SNAPSHOT', 'BUSY_RECOVERY', 'LOCKED', 'LOCKED_SHAREDCACHE'].map(name => ({
+      code: `SQLITE_${name}`,
+    })),
+    postgresql: [{ code: '40001' }, { code: '40P01' }],
+    mysql: [
+      { errno: 1213, sqlState: '40001' },
+      { errno: 1020, sqlState: 'HY000' },
     ],
-    postgresql: ['40001', '40P01'],
   };
 
-  test.each(again[driver as 'postgresql' | 'sqlite'])(
-    'a retryable error (%s) is retried, and nothing is duplicated or lost',
-    async code => {
+  test.each<object>(again[isMysql(driver) ? 'mysql' : driver])(
+    'a retryable error (%j) is retried, and nothing is duplicated or lost',
+    async fields => {
       let tries = 0;
       const busy = async (run: Run) => {
         await pause('busy')(run);
-        if (++tries < 3) throw Object.assign(new Error('again'), { code });
+        if (++tries < 3) throw Object.assign(new Error('again'), fields);
       };
 
       await Promise.all([

@@ -2,7 +2,7 @@ import pg from 'pg';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { Settlement } from '../../src/core/contracts/attempt.ts';
-import { dbNameOf, forEachDriver, postgresUrl } from '../support/orm.ts';
+import { dbNameOf, forEachDriver, isMysql, postgresUrl } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aborted, latch, turns } from './support/latch.ts';
 import { World } from './support/world.ts';
@@ -444,6 +444,12 @@ async function refuse(world: World, id: string): Promise<void> {
     await em.execute(
       `create trigger refuse_end before update on durable_job when old.id = '${id}' and new.state = 'succeeded'
        begin select raise(abort, 'the host refuses'); end`,
+    );
+  } else if (isMysql(world.driver)) {
+    await em.execute('drop trigger if exists refuse_end');
+    await em.execute(
+      `create trigger refuse_end before update on durable_job for each row
+       if old.id = '${id}' and new.state = 'succeeded' then signal sqlstate '45000' set message_text = 'the host refuses'; end if`,
     );
   } else {
     await em.execute(

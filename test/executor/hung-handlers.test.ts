@@ -133,7 +133,7 @@ forEachDriver(driver => {
     });
 
     test('keeps no connection that it was still waiting for', async () => {
-      const small = await World.open(driver, driver === 'postgresql' ? { pool: { min: 0, max: 1 } } : {});
+      const small = await World.open(driver, driver === 'sqlite' ? {} : { pool: { min: 0, max: 1 } });
       await small.jobs.submit(many(3, id => hasty.create({}, { id, timeout: 200 })));
       const handler = small.jobs.handler(hasty, job => job.transactional(never));
 

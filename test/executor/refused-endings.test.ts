@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
 import { defineJob, PermanentError } from '../../src/index.ts';
 import { anExecutor } from '../support/builders.ts';
-import { forEachDriver } from '../support/orm.ts';
+import { forEachDriver, isMysql } from '../support/orm.ts';
 import { World } from './support/world.ts';
 
 const alert = defineJob<unknown>()({ name: 'alert' });
@@ -31,9 +31,10 @@ forEachDriver(driver => {
       return () => execute('alter table durable_job drop constraint refusal');
     }
 
-    await execute(
-      `create trigger refusal before ${write} on durable_job when new.${condition} begin select raise(abort, 'refusal'); end`,
-    );
+    const body = isMysql(driver)
+      ? `for each row if new.${condition} then signal sqlstate '45000' set message_text = 'refusal'; end if`
+      : `when new.${condition} begin select raise(abort, 'refusal'); end`;
+    await execute(`create trigger refusal before ${write} on durable_job ${body}`);
     return () => execute('drop trigger refusal');
   }
 

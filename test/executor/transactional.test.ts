@@ -99,7 +99,7 @@ forEachDriver(driver => {
       });
     });
 
-    const isCommitted = driver === 'sqlite';
+    const isCommitted = driver !== 'postgresql';
     expect(await world.notes()).toEqual(isCommitted ? ['n'] : []);
     expect((await world.job('a')).state).toBe(isCommitted ? 'succeeded' : 'queued');
   });

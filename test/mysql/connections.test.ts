@@ -63,6 +63,22 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
       expect({ own, next }).toEqual({ own: true, next: false });
     });
 
+    test('consecutive transactions commit or roll back separately, and then return the connection as it was', async () => {
+      const [before, own] = [await current(), session()];
+      const ids = Array.from({ length: 60 }, (_, n) => String(n + 10));
+
+      for (const id of ids) {
+        const insert = own.atomically(async run => {
+          await run(sql`insert into note (id, text) values (${id}, '')`);
+          if (id.endsWith('5')) throw new Error('failed');
+        });
+        await (id.endsWith('5') ? expect(insert).rejects.toThrow('failed') : insert);
+      }
+
+      expect(await current()).toEqual(before);
+      expect(await world.notes()).toEqual(ids.filter(id => !id.endsWith('5')));
+    });
+
     test('the server rolls back an own transaction whose process stops responding, and the pool recovers', async () => {
       const other = await world.another();
       await world.orm.em.execute('set wait_timeout = 2');

@@ -21,7 +21,7 @@ afterEach(async () => {
 
 /** An application whose handlers and callbacks each hold a connection until `gate` opens. */
 async function open(driver: Driver, max = 10, options: Pick<JobsOptions<never>, 'connectionTimeout'> = {}) {
-  const orm = await createOrm(driver, entities, driver === 'postgresql' ? { pool: { min: 0, max } } : {});
+  const orm = await createOrm(driver, entities, driver === 'sqlite' ? {} : { pool: { min: 0, max } });
   cleanups.push(() => dropOrm(orm));
   const log = new Log();
   const another = () => new Jobs({ orm, logger: log, notifications: false, ...options });
@@ -124,7 +124,7 @@ forEachDriver(driver => {
     expect(await app.orm.isConnected()).toBe(false);
   });
 
-  if (driver !== 'postgresql') return;
+  if (driver === 'sqlite') return;
 
   test.each([
     { title: 'callbacks first', isCallbacksFirst: true, expected: { handlers: 2, callbacks: 6 } },

@@ -74,7 +74,7 @@ forEachDriver(driver => {
     await executor.start();
     await eventually(() => ran.includes('inner') && ran.includes('submitted'));
     await executor.stop();
-    const warned = driver === 'postgresql' ? [{ connections: 1, needed: 5 }] : [];
+    const warned = driver === 'sqlite' ? [] : [{ connections: 1, needed: 5 }];
     expect(log.of('pool_too_small').slice(0, 1)).toMatchObject(warned);
     expect(log.entries.filter(({ level }) => level === 'error')).toEqual([]);
     await dropOrm(orm);

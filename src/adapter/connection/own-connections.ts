@@ -3,8 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { freeLostConnections } from './free-lost-connections.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
-import { inSessionTransaction } from './pools/session-transaction.ts';
-import { withConnection } from './pools/with-connection.ts';
+import { SessionTransactions } from './pools/session-transaction.ts';
 import { runOn, runWithAcquireHook } from './run.ts';
 import type { Row, Run } from '../sql/session.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
@@ -36,6 +35,7 @@ export class OwnConnections {
   /** Schema-qualified table names. Keyed by client, because a new client may have a different `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
   #setup: DatabaseSetup | undefined;
+  #sessionTransactions: SessionTransactions | undefined;
 
   constructor(em: EntityManager, dialect: SqlDialect, prepared: PreparedStatements | null, logger?: Logger) {
     this.em = em;
@@ -79,19 +79,17 @@ export class OwnConnections {
     return run(statement);
   }
 
-  transaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired: () => void = () => {}): Promise<T> {
+  transaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
     return this.dialect.hasOneWriter
-      ? this.#groupCommit(setup).run(work, onAcquired)
+      ? this.#groupCommit(setup).run(work, onAcquired ?? (() => {}))
       : this.#singleTransaction(work, setup, onAcquired);
   }
 
   #singleTransaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
     const { sessionTransaction } = setup;
     if (sessionTransaction !== undefined) {
-      return withConnection(this.em, async connection => {
-        onAcquired?.();
-        return inSessionTransaction(runOn(this.em, connection, this.prepared), sessionTransaction, work);
-      });
+      this.#sessionTransactions ??= new SessionTransactions(this.em, sessionTransaction);
+      return this.#sessionTransactions.run(work, onAcquired);
     }
 
     return this.#connections.transactional(

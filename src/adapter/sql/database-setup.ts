@@ -19,7 +19,7 @@ export interface DatabaseSetup {
 
 /** For a database whose timeouts are session variables, which outlast a transaction. */
 export interface SessionTransaction {
-  /** Begins a READ COMMITTED transaction that the server aborts if the process stops responding for 15 s. */
+  /** Makes the next statements READ COMMITTED transactions, aborted if the process stops responding for 15 s. */
   readonly begin: Statement;
   /** Undoes the settings of `begin`, after the commit or rollback. */
   readonly restore: Statement;

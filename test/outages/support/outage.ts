@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { World } from '../../executor/support/world.ts';
-import { dbNameOf, postgresUrl, type Driver } from '../../support/orm.ts';
+import { dbNameOf, postgresUrl, serverUrl, type Driver } from '../../support/orm.ts';
 import { PostgresProxy } from './postgres-proxy.ts';
 
 /** A temporary database outage, as one process sees it. */
@@ -20,11 +20,12 @@ export interface OutageKind {
 }
 
 export function outagesOf(driver: Driver): OutageKind[] {
-  return driver === 'postgresql'
+  return driver !== 'sqlite'
     ? [
-        { title: 'refuses connections', open: onStatement => behindProxy('goAway', onStatement) },
-        { title: 'stops responding', open: onStatement => behindProxy('fallSilent', onStatement), hangs: true },
-        { title: 'comes back read-only', open: readOnly },
+        { title: 'refuses connections', open: onStatement => behindProxy(driver, 'goAway', onStatement) },
+        { title: 'stops responding', open: onStatement => behindProxy(driver, 'fallSilent', onStatement), hangs: true },
+        // Only PostgreSQL can make the new connections to a single database read-only.
+        ...(driver === 'postgresql' ? [{ title: 'comes back read-only', open: readOnly }] : []),
       ]
     : [
         { title: 'is locked by another process', open: onStatement => locked('wal', onStatement) },
@@ -36,9 +37,13 @@ export function outagesOf(driver: Driver): OutageKind[] {
       ];
 }
 
-async function behindProxy(away: 'goAway' | 'fallSilent', onStatement?: () => void): Promise<Outage> {
-  const proxy = await PostgresProxy.start();
-  const world = await World.open('postgresql', { ...told(onStatement), port: proxy.port });
+async function behindProxy(
+  driver: Exclude<Driver, 'sqlite'>,
+  away: 'goAway' | 'fallSilent',
+  onStatement?: () => void,
+): Promise<Outage> {
+  const proxy = await PostgresProxy.start(serverUrl(driver));
+  const world = await World.open(driver, { ...told(onStatement), port: proxy.port });
 
   return {
     world,

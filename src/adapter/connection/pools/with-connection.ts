@@ -31,3 +31,12 @@ export async function withConnection<T>(em: EntityManager, work: (connection: un
     await client.releaseConnection(connection);
   }
 }
+
+/** Like `withConnection`, for a connection that outlives the call. */
+export function checkOut(em: EntityManager): Promise<{ connection: unknown; release: () => Promise<void> }> {
+  return new Promise((resolve, reject) => {
+    const released: Promise<void> = withConnection(em, connection => {
+      return new Promise<void>(done => resolve({ connection, release: () => (done(), released) }));
+    }).catch(reject);
+  });
+}

@@ -10,26 +10,28 @@ const settings = sql`
 
 /** After these times the server closes a connection whose client has stopped, and so frees its locks. */
 const timeouts = ['wait_timeout', 'net_read_timeout', 'net_write_timeout'];
-const shorten = timeouts
-  .map(name => `@durable_job_${name} = @@${name}, ${name} = cast(least(@@${name}, 15) as unsigned)`)
-  .join(', ');
-const restore = timeouts.map(name => `${name} = @durable_job_${name}, @durable_job_${name} = null`).join(', ');
 
 /** @throws UnsupportedDatabaseError */
 export async function setup(run: Run): Promise<DatabaseSetup> {
   const [row] = await run(settings);
   assertSupported(row!);
   const isolation = /mariadb/i.test(String(row!.version)) && isBefore(row!, 11, 1) ? 'tx' : 'transaction';
+  const changes = [
+    [`${isolation}_isolation`, `'READ-COMMITTED'`],
+    ...timeouts.map(name => [name, `cast(least(@@${name}, 15) as unsigned)`]),
+  ];
+  const change = changes.map(([name, value]) => `@durable_job_${name} = @@${name}, @@session.${name} = ${value}`);
+  const restore = changes.map(([name]) => `@@session.${name} = @durable_job_${name}, @durable_job_${name} = null`);
 
   return {
     // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
     needsTransaction: true,
     hasWaitingCommit: false,
     hasWaitingRead: false,
-    // With `@@`, the isolation level applies only to the next transaction. Without autocommit, it needs no `begin`.
+    // Without autocommit, a transaction needs no `begin`.
     sessionTransaction: {
-      begin: sql`set @@${new Raw(isolation)}_isolation = 'READ-COMMITTED', ${new Raw(shorten)}, autocommit = 0`,
-      restore: sql`set ${new Raw(restore)}, autocommit = 1`,
+      begin: sql`set ${new Raw(change.join(', '))}, autocommit = 0`,
+      restore: sql`set ${new Raw(restore.join(', '))}, autocommit = 1`,
       disconnect: sql`kill connection_id()`,
     },
   };
