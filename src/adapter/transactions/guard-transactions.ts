@@ -1,5 +1,4 @@
 import { DriverException, IsolationLevel, type EntityManager } from '@mikro-orm/core';
-import { isUniqueViolation } from '../sql/database-errors.ts';
 import { markEnded, rootOf, type DriverTransaction } from './open-transaction.ts';
 import { pendingCalls } from './serialize.ts';
 import { TransactionGuard, type Send } from './transaction-guard.ts';
@@ -172,4 +171,9 @@ function activeGuard({ latest }: Tap): TransactionGuard | undefined {
   return transaction?.isCommitted || transaction?.isRolledBack || transaction?.isCompleted?.()
     ? undefined
     : latest?.guard;
+}
+
+/** The library handles these itself, by looking up the stored row. */
+function isUniqueViolation(error: unknown): boolean {
+  return (error as { readonly errno?: unknown }).errno === 1062;
 }
