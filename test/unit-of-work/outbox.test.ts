@@ -108,7 +108,7 @@ forEachDriver(driver => {
         expect(world.queries.filter(query => query.includes('durable_outbox_message'))).toEqual([]);
       });
 
-      expect(world.queries.filter(query => /^\s*insert into .durable_outbox_message/.test(query))).toHaveLength(1);
+      expect(world.queries.filter(query => /^\s*insert into \S*durable_outbox_message/.test(query))).toHaveLength(1);
     });
 
     test('is ordered after those added before it, whatever the ids', async () => {
