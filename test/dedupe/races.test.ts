@@ -1,16 +1,21 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import type { Run, Session } from '../../src/adapter/sql/session.ts';
-import { sql } from '../../src/adapter/sql/statement.ts';
+import { runnerOf, sql } from '../../src/adapter/sql/statement.ts';
 import { Merges } from '../../src/adapter/store/dedupe/merges.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
+import { scopeHash } from '../../src/core/job/scope.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { NotificationChannel } from '../../src/core/stores/notification-channel.ts';
+import { jobEntities } from '../../src/entities/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { succeeded } from '../adapter/store/given.ts';
 import { latch } from '../executor/support/latch.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
+import { forEachConcurrentDriver } from '../support/concurrent-drivers.ts';
+import { countLockWaits } from '../support/lock-waits.ts';
+import { closeOrm, dbNameOf, isMysql, openOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { active, change, Queue, replacing, waiting } from './queue.ts';
 import { commitUnmerged } from './unmerged.ts';
@@ -18,14 +23,14 @@ import { commitUnmerged } from './unmerged.ts';
 /** The statements of a merge, in order. */
 const steps = {
   readAwaiting: /j\.dedupe_hash in \(/,
+  lockByKey: /as row_version from .* force index/,
   readHolder: /j\.unique_hash in \(/,
-  delete: /delete from/,
-  write: /with unchanged as materialized/,
+  delete: /delete from|as is_parent.*j\.revision = /s,
+  write: /with unchanged as materialized|update json_table/,
 };
 
-// SQLite has one writer, so nothing happens beside a merge.
-describe('on postgresql', () => {
-  const on = useJobs('postgresql');
+forEachConcurrentDriver(driver => {
+  const on = useJobs(driver);
   let q: Queue<Jobs>;
   beforeEach(async () => void (q = await Queue.on(on.orm)));
 
@@ -35,13 +40,13 @@ describe('on postgresql', () => {
     const { dialect, session: own } = adapterOf(on.orm.em as EntityManager, q.clock);
     const [paused, resumed] = [latch<Run>(), latch()];
     const pausing = (run: Run): Run => {
-      return async statement => {
-        if (typeof statement !== 'function' && before.test(statement.sql)) {
+      return runnerOf(async statement => {
+        if (before.test(statement.sql)) {
           paused.open(run);
           await resumed.opened;
         }
         return run(statement);
-      };
+      });
     };
     const session: Session = {
       tables: own.tables,
@@ -63,11 +68,6 @@ describe('on postgresql', () => {
     return { run: await paused.opened, resume: () => (resumed.open(), merged) };
   }
 
-  async function isSomeoneBlocked(): Promise<boolean> {
-    const blocked = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
-    return (await on.orm.em.fork().execute(blocked)).length > 0;
-  }
-
   test('a holder that starts during a merge is not replaced', async () => {
     const id = await q.submit(1, replacing);
     const merge = await pausedMerge(change(2, replacing), steps.delete);
@@ -86,8 +86,9 @@ describe('on postgresql', () => {
     await on.orm.em
       .fork()
       .execute(
-        `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1 where id = ?`,
-        [id],
+        `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1
+         where scope_hash = ? and id = ?`,
+        [scopeHash(''), id],
       );
     await merge.resume();
 
@@ -101,7 +102,7 @@ describe('on postgresql', () => {
 
     let isAnswered = false;
     const cancelled = q.jobs.cancel(submission.id).finally(() => (isAnswered = true));
-    await until(async () => isAnswered || (await isSomeoneBlocked()));
+    await until(async () => isAnswered || (await countLockWaits(on.orm)) > 0);
     await merge.resume();
 
     expect(await cancelled).toBe('cancelled');
@@ -109,7 +110,8 @@ describe('on postgresql', () => {
     expect(q.log.troubles).toEqual([]);
   });
 
-  test.each(['readAwaiting', 'readHolder'] as const)(
+  // MySQL has no lock for a key, so a merge holds none before it has read the jobs.
+  test.each<keyof typeof steps>(isMysql(driver) ? ['readHolder'] : ['readAwaiting', 'readHolder'])(
     'merges of a key run one at a time, and one that is frozen before %s delays no commit for long',
     async step => {
       const frozen = await pausedMerge(change(1, waiting), steps[step]);
@@ -120,14 +122,54 @@ describe('on postgresql', () => {
 
       expect([await q.ofKey(), await q.ofKey('page-2')]).toEqual([['awaiting:1', 'awaiting:2'], ['queued:1']]);
       expect(q.log.troubles).toEqual(['merge_failed']);
-      const timeout = await frozen.run(sql`select current_setting('idle_in_transaction_session_timeout') as timeout`);
-      expect(timeout).toEqual([{ timeout: '15s' }]);
+      if (driver === 'postgresql') {
+        const timeout = await frozen.run(sql`select current_setting('idle_in_transaction_session_timeout') as timeout`);
+        expect(timeout).toEqual([{ timeout: '15s' }]);
+      }
 
       await frozen.resume();
       await q.sweep();
       expect(await q.ofKey()).toEqual(['queued:1']);
     },
   );
+
+  if (isMysql(driver)) {
+    test('a merge leaves alone the jobs that another has queued since it read them', async () => {
+      const late = await pausedMerge(change(1, waiting), steps.lockByKey);
+
+      await q.submit(2, waiting);
+      await late.resume();
+
+      expect([await q.ofKey(), q.log.troubles]).toEqual([['queued:1'], []]);
+    });
+
+    test("a merge restores its connection's lock timeout, also when it fails", async () => {
+      const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(on.orm), pool: { min: 1, max: 1 } });
+      await orm.em.execute('set innodb_lock_wait_timeout = 77');
+      const { jobs, log } = await Queue.on(orm);
+      const frozen = await pausedMerge(change(1, waiting), steps.readHolder);
+
+      await jobs.submit(change(2, waiting));
+      await frozen.resume();
+
+      expect(log.troubles).toEqual(['merge_failed']);
+      expect(await orm.em.execute(`select concat(@@innodb_lock_wait_timeout) as s`)).toEqual([{ s: '77' }]);
+      await closeOrm(orm);
+    });
+  }
+
+  test("a merge gives up on a key that an open transaction has taken with while: 'active'", async () => {
+    const em = on.orm.em.fork();
+    await em.begin();
+    await q.jobs.stage(em, change(1, active));
+
+    await q.submit(2, waiting);
+    await em.rollback();
+    expect([await q.ofKey(), q.log.troubles]).toEqual([['awaiting:2'], ['merge_failed']]);
+
+    await q.sweep();
+    expect(await q.ofKey()).toEqual(['queued:2']);
+  });
 
   test('a holder is settled although the merge after it fails, and the sweep queues the next job', async () => {
     const attempt = await q.running(1, waiting);

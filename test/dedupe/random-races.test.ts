@@ -1,11 +1,14 @@
 import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
+import { isLockTimeout, isTransient } from '../../src/adapter/sql/database-errors.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
+import { forEachConcurrentDriver } from '../support/concurrent-drivers.ts';
+import type { Driver } from '../support/orm.ts';
 import { randomNumbers } from '../support/random.ts';
 import { until } from '../support/until.ts';
 
@@ -13,17 +16,23 @@ const reindex = defineJob<{ key: string }>()({ name: 'page.reindex', maxAttempts
 const keys = Array.from({ length: 25 }, (_, index) => `page-${index}`);
 const rollback = new Error('roll back');
 
-test.each([
-  [IsolationLevel.READ_COMMITTED, 1],
-  [IsolationLevel.REPEATABLE_READ, 2],
-  [IsolationLevel.SERIALIZABLE, 3],
-])('at %s, no committed change is missed and runs of a key never overlap (seed %i)', async (isolationLevel, seed) => {
-  const first = await World.open('postgresql');
+forEachConcurrentDriver(driver => {
+  test.each([
+    [IsolationLevel.READ_COMMITTED, 1],
+    [IsolationLevel.REPEATABLE_READ, 2],
+    [IsolationLevel.SERIALIZABLE, 3],
+  ])('at %s, no committed change is missed and runs of a key never overlap (seed %i)', (isolationLevel, seed) =>
+    changeAtRandom(driver, isolationLevel, seed),
+  );
+});
+
+async function changeAtRandom(driver: Driver, isolationLevel: IsolationLevel, seed: number): Promise<void> {
+  const first = await World.open(driver);
   const worlds = [first, await first.another()];
   const random = randomNumbers(seed);
   const execute = (statement: string, values: unknown[] = []) => first.orm.em.fork().execute(statement, values);
-  const changesOf = async (key: string) => (await execute('select 1 from change where key = ?', [key])).length;
-  await execute('create table change (key text not null)');
+  const changesOf = async (key: string) => (await execute('select 1 from edit where page = ?', [key])).length;
+  await execute('create table edit (page text not null)');
 
   const running = new Set<string>();
   const overlaps: string[] = [];
@@ -55,15 +64,15 @@ test.each([
 
     const committed = orm.em.fork().transactional(
       async em => {
-        await em.execute('insert into change (key) values (?)', [key]);
+        await em.execute('insert into edit (page) values (?)', [key]);
         await jobs.stage(em, reindex.create({ key }, { dedupe, keep }));
         if (isRolledBack) throw rollback;
       },
       { isolationLevel },
     );
-    await committed.catch((error: { readonly code?: string }) => {
+    await committed.catch((error: unknown) => {
       // At this level, any concurrent stage() may fail to serialize, which is one more rollback.
-      const mayFail = isolationLevel === IsolationLevel.SERIALIZABLE && error.code === '40001';
+      const mayFail = isolationLevel === IsolationLevel.SERIALIZABLE && isTransient(error);
       if (error !== rollback && !mayFail) throw error;
     });
   };
@@ -86,11 +95,9 @@ test.each([
     expect(overlaps).toEqual([]);
     const logged = worlds.flatMap(({ log }) => log.entries);
     expect(logged.filter(({ event }) => event === 'attempt_lost')).toEqual([]);
-    expect(
-      logged.filter(({ event, error }) => event === 'merge_failed' && !/lock timeout/.test(String(error))),
-    ).toEqual([]);
+    expect(logged.filter(({ event, error }) => event === 'merge_failed' && !isLockTimeout(error))).toEqual([]);
   } finally {
     await Promise.all(executors.map(executor => executor.stop()));
     await first.close();
   }
-});
+}

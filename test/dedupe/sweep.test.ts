@@ -1,4 +1,5 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
+import { IsolationLevel } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
@@ -8,7 +9,8 @@ import { MergeSweep } from '../../src/executor/maintenance/merge-sweep.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { setColumns } from '../adapter/store/given.ts';
 import { sendMail, useJobs } from '../support/builders.ts';
-import { closeOrm, dbNameOf, forEachDriver, openOrm, postgresUrl } from '../support/orm.ts';
+import { forEachConcurrentDriver } from '../support/concurrent-drivers.ts';
+import { closeOrm, dbNameOf, forEachDriver, isMysql, openOrm, serverUrl } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { change, Queue, waiting } from './queue.ts';
 import { commitUnmerged } from './unmerged.ts';
@@ -39,6 +41,11 @@ forEachDriver(driver => {
       await execute(
         `create trigger pin before delete on durable_job when old.id = '${id}' begin select raise(abort, 'pinned'); end`,
       );
+      return () => execute('drop trigger if exists pin');
+    }
+    if (isMysql(driver)) {
+      await execute(`create trigger pin before delete on durable_job for each row
+        if old.id = '${id}' then signal sqlstate '45000' set message_text = 'pinned'; end if`);
       return () => execute('drop trigger if exists pin');
     }
 
@@ -104,29 +111,33 @@ forEachDriver(driver => {
   });
 });
 
-describe('on postgresql', () => {
-  const on = useJobs('postgresql');
+forEachConcurrentDriver(driver => {
+  const on = useJobs(driver);
   const execute = (statement: string) => on.orm.em.fork().execute(statement);
   let q: Queue<Jobs>;
   beforeEach(async () => void (q = await Queue.on(on.orm)));
 
-  test('a job whose `dedupe_hash` was edited holds up no other key', async () => {
-    const jobs = changes(3);
-    await commitUnmerged(on.orm, q.clock, jobs);
-    await setColumns(on.orm, jobs[0]!, { dedupe_hash: 'edited' });
+  // Only an advisory lock needs the hash as a number.
+  if (driver === 'postgresql') {
+    test('a job whose `dedupe_hash` was edited holds up no other key', async () => {
+      const jobs = changes(3);
+      await commitUnmerged(on.orm, q.clock, jobs);
+      await setColumns(on.orm, jobs[0]!, { dedupe_hash: 'edited' });
 
-    await expect(q.sweep()).rejects.toThrow('hexadecimal');
+      await expect(q.sweep()).rejects.toThrow('hexadecimal');
 
-    expect(await countsOf(q)).toMatchObject({ queued: 2, awaiting: 1 });
-  });
+      expect(await countsOf(q)).toMatchObject({ queued: 2, awaiting: 1 });
+    });
+  }
 
   test('a role without `delete` commits its jobs, and queues the keys that have no duplicate', async () => {
     const role = `limited_${randomUUID().slice(0, 8)}`;
-    await execute(`create role ${role} login password 'secret'`);
-    await execute(`grant select, insert, update on all tables in schema public to ${role}`);
-    const url = new URL(postgresUrl());
+    const tables = isMysql(driver) ? `${dbNameOf(on.orm)}.*` : 'all tables in schema public';
+    await execute(`create user ${role} ${isMysql(driver) ? 'identified by' : 'password'} 'secret'`);
+    await execute(`grant select, insert, update on ${tables} to ${role}`);
+    const url = new URL(serverUrl(driver));
     [url.username, url.password] = [role, 'secret'];
-    const orm = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(on.orm), clientUrl: url.href } as never);
+    const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(on.orm), clientUrl: url.href } as never);
 
     try {
       const limited = await Queue.on(orm);
@@ -137,8 +148,8 @@ describe('on postgresql', () => {
       expect(limited.log.troubles).toEqual(['merge_failed']);
     } finally {
       await closeOrm(orm);
-      await execute(`drop owned by ${role}`);
-      await execute(`drop role ${role}`);
+      if (driver === 'postgresql') await execute(`drop owned by ${role}`);
+      await execute(`drop user ${role}`);
     }
   });
 
@@ -147,8 +158,8 @@ describe('on postgresql', () => {
     const locked = jobs.slice(0, 6);
     await commitUnmerged(on.orm, q.clock, locked);
     const em = on.orm.em.fork();
-    await em.begin();
-    await em.execute('select 1 from durable_job for update');
+    await em.begin({ isolationLevel: IsolationLevel.READ_COMMITTED });
+    await em.execute('select id, payload from durable_job for update');
 
     await q.jobs.submit(jobs.map(again));
     await em.commit();
@@ -159,7 +170,7 @@ describe('on postgresql', () => {
   });
 
   test('transactions that share the only connection of a pool are merged', async () => {
-    const orm = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(on.orm), pool: { min: 1, max: 1 } });
+    const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(on.orm), pool: { min: 1, max: 1 } });
 
     try {
       const { jobs, log } = await Queue.on(orm);

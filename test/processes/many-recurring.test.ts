@@ -76,7 +76,7 @@ forEachDriver(driver => {
       await first().jobs.recurring.replaceAll(named(40, daily));
       await touch(`update durable_recurring_job set max_attempts = 0 where id = 'r-17'`);
       // SQLite has rules of its own.
-      if (driver === 'postgresql') await touch('alter table durable_job add check (max_attempts > 0)');
+      if (driver !== 'sqlite') await touch('alter table durable_job add check (max_attempts > 0)');
       clock.advance((day / 24) * 9);
 
       const errors = await fireAllDue(first().recurring);

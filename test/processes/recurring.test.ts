@@ -10,7 +10,7 @@ import { dateOf, microsOf } from '../../src/core/basics/time.ts';
 import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
 import { Scheduler } from '../../src/executor/maintenance/scheduler.ts';
 import { spawnNode } from '../support/child.ts';
-import { dbNameOf, forEachDriver } from '../support/orm.ts';
+import { dbNameOf, forEachDriver, isMysql } from '../support/orm.ts';
 import { useSeveral, type Host } from './support/several.ts';
 import { eventually } from './support/wait.ts';
 
@@ -37,7 +37,7 @@ forEachDriver(driver => {
 
   const first = () => hosts[0]!;
   const recurring = () => first().jobs.recurring;
-  const rounds = driver === 'postgresql' ? 80 : 15;
+  const rounds = driver === 'sqlite' ? 15 : 80;
 
   describe('firing', () => {
     test('of an occurrence is won by one of four concurrent callers, and creates one job', async () => {
@@ -534,6 +534,11 @@ async function refuseInserts({ driver, orm }: Host, recurringId: string): Promis
     await em.execute(
       `create trigger refuse before insert on durable_job when new.recurring_id = '${recurringId}' begin select raise(abort, 'refused'); end`,
     );
+    return async () => void (await em.execute('drop trigger refuse'));
+  }
+  if (isMysql(driver)) {
+    await em.execute(`create trigger refuse before insert on durable_job for each row
+      if new.recurring_id = '${recurringId}' then signal sqlstate '45000' set message_text = 'refused'; end if`);
     return async () => void (await em.execute('drop trigger refuse'));
   }
 

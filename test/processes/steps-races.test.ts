@@ -17,8 +17,8 @@ const numbers = Array.from({ length: 60 }, (_, n) => n);
 forEachDriver(driver => {
   const { hosts } = useSeveral(driver, 2, { clock: systemClock });
   const worker = () => hosts[0]!;
-  // SQLite has no notifications, so there only a sender in the executor's process can wake it.
-  const sender = () => hosts[driver === 'sqlite' ? 0 : 1]!;
+  // Without notifications, only a sender in the executor's process can wake it.
+  const sender = () => hosts[driver === 'postgresql' ? 1 : 0]!;
   // Handlers call it, whose request context belongs to the other ORM.
   const send = AsyncResource.bind(signal);
   let stop = async () => {};

@@ -108,7 +108,7 @@ forEachDriver(driver => {
     expect([before.includes('recurring'), after.includes('recurring')]).toEqual([false, true]);
   });
 
-  if (driver === 'postgresql') {
+  if (driver !== 'sqlite') {
     const scheduler = () => {
       return new Scheduler({ store: host().recurring, clock, events: new EventStream(host().log), intervalMs: dayMs });
     };

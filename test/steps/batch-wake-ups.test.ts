@@ -1,9 +1,11 @@
 import { beforeEach, expect, test } from '@jest/globals';
+import { scopeHash } from '../../src/core/job/scope.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { openTransaction } from '../adapter/store/contention.ts';
 import { rescheduled, setColumns, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { useJobs } from '../support/builders.ts';
+import { countLockWaits } from '../support/lock-waits.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { addAwaitedBatches, BatchQueue } from './batch-queue.ts';
@@ -90,15 +92,14 @@ forEachDriver(driver => {
     expect(await queue.isDue()).toBe(true);
   });
 
-  if (driver !== 'postgresql') return;
+  if (driver === 'sqlite') return;
 
   async function untilBlockedOr(call: Promise<unknown>): Promise<void> {
-    const waiting = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
     let hasEnded = false;
     const end = () => (hasEnded = true);
     call.then(end, end);
 
-    await until(async () => hasEnded || (await on.orm.em.fork().execute(waiting)).length > 0);
+    await until(async () => hasEnded || (await countLockWaits(on.orm)) > 0);
   }
 
   test("two last members that end without seeing each other don't both miss the wake-up", async () => {
@@ -139,7 +140,9 @@ forEachDriver(driver => {
     await queue.waitingFor(['member'], 'locked');
     await queue.waitingFor(['member'], 'free');
     const holder = await openTransaction(on);
-    await holder.em.execute(`select 1 from durable_job where id = 'locked' for update`);
+    await holder.em.execute(
+      `select 1 from durable_job where scope_hash = '${scopeHash('')}' and id = 'locked' for update`,
+    );
 
     await queue.end('member');
     await holder.commit();

@@ -197,13 +197,13 @@ forEachDatabase(
     });
 
     // On SQLite a lone write has a `begin` and `commit` too, and a transaction first takes the write lock.
+    // MySQL locks the job in a statement of its own, and a lone write ends by restoring the session.
+    const [plain, transactional] = { postgresql: [1, 3], sqlite: [3, 4], mysql: [5, 4], mariadb: [5, 4] }[
+      world.driver!
+    ];
     test.each<[string, number, (job: Flow, name: `a:${number}`) => Promise<unknown>]>([
-      ['step', world.driver === 'sqlite' ? 3 : 1, (job, name) => job.step(name, ignore)],
-      [
-        'transactional step',
-        world.driver === 'sqlite' ? 4 : 3,
-        (job, name) => job.transactionalStep(name, async () => {}),
-      ],
+      ['step', plain!, (job, name) => job.step(name, ignore)],
+      ['transactional step', transactional!, (job, name) => job.transactionalStep(name, async () => {})],
     ])('each %s takes %d statement(s)', async (_, each, step) => {
       const statements: string[] = [];
       const logger = world.orm.config.getLogger();
@@ -240,7 +240,7 @@ forEachDatabase(
         expect(await world.drain(handler).finally(() => closeOrm(other))).toEqual({ succeeded: 1, failed: 0 });
         expect(refusal).toMatchObject({ message: expect.stringContaining('database is locked') });
       });
-    } else {
+    } else if (world.driver === 'postgresql') {
       test("a step whose statement has aborted a test's transaction fails, and is not retried forever", async () => {
         const handlers = [await given(world, job => job.step('a', () => job.em.execute('select 1 / 0').catch(ignore)))];
 

@@ -4,6 +4,10 @@ import { until } from './until.ts';
 
 /** Resolves when the given number of sessions wait for a lock in this database. Not for SQLite. */
 export function untilBlocked(orm: TestOrm, sessions = 1): Promise<void> {
+  return until(async () => (await countLockWaits(orm)) >= sessions);
+}
+
+export async function countLockWaits(orm: TestOrm): Promise<number> {
   const em = orm.em.fork({ disableContextResolution: true });
 
   const onPostgresql = (): Promise<unknown[]> =>
@@ -20,5 +24,5 @@ export function untilBlocked(orm: TestOrm, sessions = 1): Promise<void> {
   };
   const waiting = databaseOf(em.getPlatform()) === 'mysql' ? onMysql : onPostgresql;
 
-  return until(async () => (await waiting()).length >= sessions);
+  return (await waiting()).length;
 }

@@ -19,6 +19,8 @@ export interface Syntax {
   indexPrefix(condition: string): Raw;
   /** An equality with a column of an enclosing query, in the form that makes the database seek in the column's index. */
   seek(column: string, value: Raw | Statement): Statement;
+  /** A correlated scalar subquery, which `query` builds from the condition that a column has one of some literals. */
+  seekAny(column: string, literals: readonly string[], query: (condition: Raw) => Statement): Statement;
   /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
   inIndexOrder(columns: string): Raw;
   /** Whether a correlated `select 1` has a row, in the form that the database evaluates by one lookup. */
@@ -145,6 +147,7 @@ export const standardSyntax: Syntax = {
   indexPrefix: () => new Raw(''),
   // With `=`, PostgreSQL would drop the column from the order, and could use any index.
   seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
+  seekAny: (column, literals, query) => query(new Raw(`${column} in (${literals.join(', ')})`)),
   inIndexOrder: columns => new Raw(`order by ${columns}`),
   exists: query => sql`exists (${query})`,
   compare: (columns, operator, row) => sql`(${names(columns)}) ${new Raw(operator)} ${tuple(row)}`,

@@ -39,7 +39,10 @@ export function awaitedKeys(t: Tables, hashes: readonly string[]): Statement {
 
 /** The jobs that hold these keys. */
 export function holdersOfKeys(t: Tables, hashes: readonly string[]): Statement {
-  return sql`select ${mergedColumns}, j.unique_hash from ${t.job} j where j.unique_hash in (${list(hashes)})`;
+  return sql`
+    select ${mergedColumns}, j.unique_hash from ${t.job} j ${t.syntax.useIndex('durable_job_unique')}
+    where j.unique_hash in (${list(hashes)})
+  `;
 }
 
 /**

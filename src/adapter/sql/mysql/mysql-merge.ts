@@ -1,15 +1,20 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
+import { compareTexts } from '../../../core/basics/text.ts';
 import { awaitingOfKeys, isAwaitingKey, mergedColumns } from '../dedupe/jobs-of-keys.ts';
 import type { MergeStatements } from '../dedupe/merge-statements.ts';
 import { isParent } from '../dependencies/is-parent.ts';
-import { runnerOf, sql } from '../statement.ts';
+import { runnerOf, sql, type Row } from '../statement.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 import { rowVersion } from './patch-jobs.ts';
 import { lockWithin } from './time-limit.ts';
 
+/** Jobs per locking read, whose time limit also counts the reading. */
+const jobsPerLock = 500;
+
 /**
  * The locks of a key's awaiting jobs take the place of an advisory lock: of two merges, the one that reads later finds
- * every job that the other holds. Each locks its jobs in one statement, in the order of the primary key.
+ * every job that the other holds. Each locks its jobs in the order of the primary key.
  */
 export const mysqlMerge: MergeStatements = {
   // A write can wait too, for the unique key of a job that an application has staged. Its timeout counts whole seconds.
@@ -26,12 +31,14 @@ export const mysqlMerge: MergeStatements = {
 
   lockAwaiting: (t, hashes) => async run => {
     const found = await run(sql`select j.scope_hash, j.id ${awaitingOfKeys(t, hashes)}`);
-    const lock = sql`
-      select ${mergedColumns}, ${rowVersion} from ${t.job} j ${byPrimaryKey}
-      where ${isOneOfJobs(jobKeysOf(found))} and ${isAwaitingKey} for update
-    `;
+    const keys = jobKeysOf(found).sort((a, b) => compareTexts(a.join(''), b.join('')));
+    const locked: Row[][] = [];
+    for (const some of slicesOf(keys, jobsPerLock)) {
+      const read = sql`select ${mergedColumns}, ${rowVersion} from ${t.job} j ${byPrimaryKey}`;
+      locked.push(await run(sql`${read} where ${isOneOfJobs(some)} and ${isAwaitingKey} for update`));
+    }
 
-    return found.length === 0 ? found : run(lock);
+    return locked.flat();
   },
 
   deleteUnchanged: (t, jobs) => async run => {

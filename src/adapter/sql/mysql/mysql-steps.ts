@@ -11,6 +11,7 @@ import { byPrimaryKey, hasKey } from './by-key.ts';
 
 export const mysqlSteps: StepStatements = {
   writeCheckpoint: (t, write) => run => writeCheckpoint(run, t, write),
+  delete: (t, where) => sql`delete s from ${t.step} s ${byPrimaryKey} where ${where}`,
 
   // A correlated subquery would read and sort all members, so each batch gets its own query.
   probe: (t, batches) => async run => {

@@ -19,6 +19,10 @@ export const mysqlSyntax: Syntax = {
   useIndex,
   indexPrefix: condition => new Raw(`and ${condition}`),
   seek: (column, value) => sql`${new Raw(column)} = ${value}`,
+  seekAny: (column, literals, query) => {
+    const queries = literals.map(each => query(new Raw(`${column} = ${each}`)));
+    return sql`coalesce(${joined(queries, ', ')})`;
+  },
   // A correlated query would sort all its rows, although the index is in order.
   inIndexOrder: () => new Raw(''),
   // MariaDB may turn `exists` into a semi-join that reads all rows of the subquery.

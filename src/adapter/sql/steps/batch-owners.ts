@@ -24,8 +24,9 @@ export function hasOwner(
   member: Parameters<DependenciesBy>[2],
   condition: Statement,
 ): Statement {
-  // One subquery for each state, because MySQL seeks only by equalities in a correlated query.
-  const [ofOpen, ofDone] = [sql`s.state = 'open'`, sql`s.state = 'done'`].map(
+  const ofBatch = t.syntax.seekAny(
+    's.state',
+    [`'open'`, `'done'`],
     hasState => sql`(
       select ${ofOwner(t, condition)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
       where ${hasState} and s.batch_id = d.job_id limit 1
@@ -34,7 +35,7 @@ export function hasOwner(
 
   return sql`(
     select 1 ${dependenciesBy(t, 'parent_id', member)}
-      and ${isBatch('d.job_id')} and coalesce(${ofOpen!}, ${ofDone!})
+      and ${isBatch('d.job_id')} and ${ofBatch}
     limit 1
   ) is not null`;
 }
@@ -43,6 +44,6 @@ export function hasOwner(
 export function anyBatch(t: Tables): Statement {
   return sql`
     select batch_id from ${t.step} ${t.syntax.useIndex('durable_job_step_batch')}
-    where state in ('open', 'done') and batch_id is not null order by state, batch_id limit 1
+    where batch_id is not null ${t.syntax.indexPrefix(`state in ('open', 'done')`)} order by state, batch_id limit 1
   `;
 }

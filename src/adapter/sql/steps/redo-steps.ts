@@ -5,18 +5,13 @@ import type { Tables } from '../tables.ts';
 import { isStepOf, stepKeyColumns } from './step-row.ts';
 
 /** @param currentRead see `Run.currentRead` */
-export function readStepKeys(t: Tables, job: RowKey, currentRead = new Raw('')): Statement {
-  return sql`select s.job_created_at, s.name from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
+export function readStepNames(t: Tables, job: RowKey, currentRead = new Raw('')): Statement {
+  return sql`select s.name from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
 }
 
-/** Deletes the named steps, except batches. */
-export function forgetSteps(t: Tables, job: RowKey, createdAt: Micros, names: readonly string[]): Command {
-  return t.syntax.delete({
-    table: t.step,
-    key: stepKeyColumns,
-    chosen: t.syntax.rows(names.map(name => [...job, createdAt, name])),
-    where: sql`kind <> 'batch'`,
-  });
+/** The condition that the step `s` is one of the named steps that a redo deletes: all but batches. */
+export function isForgotten(t: Tables, job: RowKey, names: readonly string[]): Statement {
+  return sql`${isStepOf(t, job)} and s.name in (${list(names)}) and s.kind <> 'batch'`;
 }
 
 /** Returns the named batches to their state before the wait. They keep their members. */

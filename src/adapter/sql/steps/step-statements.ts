@@ -11,6 +11,8 @@ export interface StepStatements {
   probe(tables: Tables, batches: Statement): Command;
   /** Stores where the next probe begins. It only saves work, so it doesn't wait for a lock. */
   savePosition(tables: Tables, batchId: string, memberId: string): Command;
+  /** Deletes the steps `s` that meet a condition on their primary key. */
+  delete(tables: Tables, where: Statement): Statement;
 }
 
 /** The statements of PostgreSQL and SQLite. @param rowLock see `SqlDialect.rowLock` */
@@ -20,6 +22,7 @@ export function standardSteps(rowLock: Raw): StepStatements {
   return {
     writeCheckpoint: (t, write) => writeCheckpoint(t, write, rowLock),
     probe: withPendingMembers,
+    delete: (t, where) => sql`delete from ${t.step} as s where ${where}`,
     savePosition: (t, batchId, memberId) => sql`
       update ${t.step} set value = ${memberId}
       where ${isOpenBatch(batchId)} and exists (select 1 from ${t.step} where ${isOpenBatch(batchId)} ${skipLocked})
