@@ -125,12 +125,36 @@ const ofMajor = [
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
 const onMysql = {
   7: {
-    mysql: ['test/conformance/mikro-orm.test.ts', 'test/mysql/'],
-    mariadb: ['test/mysql/', 'test/cli/doctor.test.ts', 'test/entities/values.test.ts'],
+    mysql: [
+      'test/conformance/mikro-orm.test.ts',
+      'test/mysql/',
+      'test/dedupe/races.test.ts',
+      'test/limits/concurrency.test.ts',
+      'test/limits/rate.test.ts',
+      'test/relay/faults.test.ts',
+      'test/unit-of-work/outbox.test.ts',
+    ],
+    mariadb: [
+      'test/mysql/',
+      'test/cli/doctor.test.ts',
+      'test/cli/read-commands.test.ts',
+      'test/limits/ordered.test.ts',
+      'test/limits/turns.test.ts',
+      'test/relay/outbox-store.test.ts',
+      'test/steps/store-contract.test.ts',
+      'test/unit-of-work/consume.test.ts',
+    ],
   },
   6: {
-    mysql: ['test/mysql/migration.test.ts'],
-    mariadb: ['test/conformance/mikro-orm.test.ts', 'test/mysql/cli.test.ts'],
+    mysql: ['test/mysql/aborted-transactions.test.ts', 'test/mysql/migration.test.ts', 'test/entities/values.test.ts'],
+    // With MikroORM 6, MariaDB has a client package of its own.
+    mariadb: [
+      'test/conformance/mikro-orm.test.ts',
+      'test/mysql/aborted-transactions.test.ts',
+      'test/mysql/cli.test.ts',
+      'test/mysql/connections.test.ts',
+      'test/entities/values.test.ts',
+    ],
   },
 };
 

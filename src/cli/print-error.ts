@@ -4,6 +4,7 @@ import {
   InvalidSubmissionError,
   JobsError,
   SchemaMissingError,
+  UnsupportedDatabaseError,
 } from '../index.ts';
 import { CliError, exitCodes, type ExitCode } from './cli-error.ts';
 import { databaseErrorMessage } from './orm/database-error-message.ts';
@@ -42,7 +43,7 @@ function describe(error: unknown): Pick<CliError, 'code' | 'message' | 'exitCode
 }
 
 function exitCodeOf(error: JobsError): ExitCode {
-  if (error instanceof SchemaMissingError || error instanceof ConnectionTimeoutError) {
+  if ([SchemaMissingError, ConnectionTimeoutError, UnsupportedDatabaseError].some(type => error instanceof type)) {
     return exitCodes.unreachable;
   }
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { MariaDbDriver } from '@mikro-orm/mariadb';
 import { MySqlDriver } from '@mikro-orm/mysql';
 import type { Invocation } from '../../src/cli/commands/command.ts';
-import { mysqlPrivileges, mysqlTables, storage } from '../../src/cli/doctor/mysql.ts';
+import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../../src/cli/doctor/mysql.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { connectWith, ofClient } from '../cli/support/connect-with.ts';
 import { aSubmission } from '../support/builders.ts';
@@ -64,6 +64,15 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
     });
   });
 
+  test('doctor reports a setting that the library refuses', async () => {
+    const invocation = await invocationWith(ofClient({ bigNumberStrings: true }));
+
+    expect(await supportedServer.run(await invocationWith({}))).toEqual([]);
+    expect(await supportedServer.run(invocation)).toEqual([
+      { level: 'broken', problem: expect.stringContaining('Remove `bigNumberStrings`') },
+    ]);
+  });
+
   test('doctor prints the grants that a user lacks, and finds nothing after them', async () => {
     const withheld: Record<string, string> = { durable_job: 'select, insert, update', durable_job_key: 'delete' };
     const user = await createUser(
@@ -98,6 +107,6 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
       'Table durable_job uses the collation utf8mb4_general_ci, so different ids and names can be equal.',
     ]);
     expect(await storage.run(invocation)).toEqual([]);
-    await expect(new Jobs({ orm: tenant }).health()).resolves.toHaveProperty('status');
+    expect((await new Jobs({ orm: tenant }).health()).checks.schema.status).toBe('ok');
   });
 });

@@ -39,6 +39,14 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
     await executor.stop();
   }
 
+  test('a statement whose index is missing asks for the migrations', async () => {
+    await orm.em.execute('drop index durable_job_claim on durable_job');
+
+    const { checks } = await new Jobs({ orm }).health();
+
+    expect(checks.schema).toEqual({ status: 'down', problem: expect.stringContaining('SchemaMissingError') });
+  });
+
   describe('start()', () => {
     test('names the missing tables and columns', async () => {
       await orm.em.execute('drop table durable_job_step');

@@ -3,7 +3,7 @@ import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
 import { staleReceipts } from '../doctor/inbox.ts';
 import { duplicatePackages } from '../doctor/installation.ts';
-import { mysqlPrivileges, mysqlTables, storage } from '../doctor/mysql.ts';
+import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
 import { pooler } from '../doctor/pooler.ts';
 import { clock, connections, settings, standby } from '../doctor/server.ts';
 import { journal, integrity } from '../doctor/sqlite.ts';
@@ -19,8 +19,9 @@ import type { Invocation, Command } from './command.ts';
 import { rejectExtraArgs } from './positional-args.ts';
 
 const checks: readonly Check[] = [
-  duplicatePackages, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity, standby, clock, settings,
-  connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases, staleReceipts, journal, integrity,
+  duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,
+  standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
+  staleReceipts, journal, integrity,
 ]; // prettier-ignore
 
 export const doctor: Command = {

@@ -1,4 +1,5 @@
 import { mysqlCollations } from '../../entities/mysql-schema.ts';
+import { UnsupportedDatabaseError } from '../../index.ts';
 import type { Invocation } from '../commands/command.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 import { libraryEntities, lackingPrivileges, outdatedSchema, privileges, tables } from './tables.ts';
@@ -11,6 +12,18 @@ interface Table {
   readonly columns: readonly string[];
   readonly indexes: readonly string[];
 }
+
+/** The library checks the version and the settings before its first statement. */
+export const supportedServer: Check = {
+  name: 'version and settings of the server',
+  on: 'mysql',
+  run: async ({ jobs }) => {
+    // The other checks report other errors, such as missing tables.
+    const error: unknown = await jobs.admin.executors().catch((thrown: unknown) => thrown);
+
+    return error instanceof UnsupportedDatabaseError ? [{ level: 'broken', problem: error.message }] : [];
+  },
+};
 
 /** Reads the catalog, because MikroORM's schema diff sees only the connection's database, whatever `schema` is. */
 export const mysqlTables: Check = {

@@ -8,6 +8,7 @@ const equivalents: Readonly<Record<number, string>> = {
   1143: '42501',
   1146: '42P01',
   1153: '54000', // larger than `max_allowed_packet`
+  1176: '42703', // an index that a hint names is missing
   1205: '55P03',
   1213: '40P01',
   1290: '25006',
