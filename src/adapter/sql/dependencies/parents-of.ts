@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import type { DependenciesBy } from '../dialect.ts';
+import type { DependenciesBy } from './dependencies-by.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 /**
