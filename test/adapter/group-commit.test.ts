@@ -97,7 +97,7 @@ forEachDriver(driver => {
   };
 
   test.each<object>(again[isMysql(driver) ? 'mysql' : driver])(
-    'a retryable error (%j) is retried, and nothing is duplicated or lost',
+    'a retryable error (%s) is retried, and nothing is duplicated or lost',
     async fields => {
       let tries = 0;
       const busy = async (run: Run) => {
