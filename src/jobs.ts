@@ -83,7 +83,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   /**
    * @throws InvalidOptionError for an invalid option
    * @throws EntitiesNotRegisteredError if `jobEntities` are missing in the ORM's configuration
-   * @throws UnsupportedDriverError for a driver other than SQLite and PostgreSQL
+   * @throws UnsupportedDriverError for a driver other than PostgreSQL, MySQL, MariaDB and SQLite
    * @throws EntityManagerMismatchError if the ORM comes from another copy of MikroORM than the library's
    */
   constructor(options: JobsOptions<Em>) {

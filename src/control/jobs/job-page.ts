@@ -27,8 +27,7 @@ export interface PageOptions {
    * them, possibly none; `searchedTo` and `next` say where to continue. Filters by state, scope or time alone rarely
    * need it.
    *
-   * @default all; with an `order`, or one of `text`, `metadata`, `ids` and `idPrefix`: 10,000 on PostgreSQL, 2,000 on
-   *   SQLite
+   * @default all; with an `order`, or one of `text`, `metadata`, `ids` and `idPrefix`: 10,000, or 2,000 on SQLite
    */
   readonly examine?: number;
 }
