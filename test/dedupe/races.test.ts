@@ -159,16 +159,18 @@ forEachConcurrentDriver(driver => {
   }
 
   test("a merge gives up on a key that an open transaction has taken with while: 'active'", async () => {
+    // On MySQL, reusing an earlier test's key would lock a gap of the unique index, and block the submit.
+    const key = 'unused';
     const em = on.orm.em.fork();
     await em.begin();
-    await q.jobs.stage(em, change(1, active));
+    await q.jobs.stage(em, change(1, { key }));
 
-    await q.submit(2, waiting);
+    await q.submit(2, { ...waiting, key });
     await em.rollback();
-    expect([await q.ofKey(), q.log.troubles]).toEqual([['awaiting:2'], ['merge_failed']]);
+    expect([await q.ofKey(key), q.log.troubles]).toEqual([['awaiting:2'], ['merge_failed']]);
 
     await q.sweep();
-    expect(await q.ofKey()).toEqual(['queued:2']);
+    expect(await q.ofKey(key)).toEqual(['queued:2']);
   });
 
   test('a holder is settled although the merge after it fails, and the sweep queues the next job', async () => {
