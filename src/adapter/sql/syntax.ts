@@ -25,6 +25,8 @@ export interface Syntax {
   inIndexOrder(columns: string): Raw;
   /** Whether a correlated `select 1` has a row, in the form that the database evaluates by one lookup. */
   exists(query: Statement): Statement;
+  /** Whether a query with `limit 1`, which can only select `value`, has a row. */
+  isFirst(value: Raw, query: Statement): Statement;
   /** A row comparison, in the form that the database reads as an index range. */
   compare(columns: readonly string[], operator: Comparison, row: ReadonlyArray<Value | Raw | Statement>): Statement;
   /**
@@ -150,6 +152,7 @@ export const standardSyntax: Syntax = {
   seekAny: (column, literals, query) => query(new Raw(`${column} in (${literals.join(', ')})`)),
   inIndexOrder: columns => new Raw(`order by ${columns}`),
   exists: query => sql`exists (${query})`,
+  isFirst: (value, query) => sql`${value} in (${query})`,
   compare: (columns, operator, row) => sql`(${names(columns)}) ${new Raw(operator)} ${tuple(row)}`,
 
   selectForEach: (name, rows, select) => {

@@ -19,11 +19,13 @@ export function isParent(
 ): Statement {
   const [scopeHash, id] = [new Raw(row.scopeHash), new Raw(row.id)];
 
-  return sql`((
+  const first = sql`
     select d.parent_id from ${t.dependency} d ${t.syntax.useIndex('durable_job_dependency_resolve')}
     where d.scope_hash = ${scopeHash} and ${t.syntax.seek('d.parent_id', id)}${condition}
     ${t.syntax.inIndexOrder('d.parent_id')} limit 1
-  ) is not null)`;
+  `;
+
+  return t.syntax.isFirst(id, first);
 }
 
 /** Those of the jobs that have children. */

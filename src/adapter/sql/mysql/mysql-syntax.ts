@@ -27,6 +27,7 @@ export const mysqlSyntax: Syntax = {
   inIndexOrder: () => new Raw(''),
   // MariaDB may turn `exists` into a semi-join that reads all rows of the subquery.
   exists: query => sql`(${query} limit 1) is not null`,
+  isFirst: (_, query) => sql`((${query}) is not null)`,
   compare: (columns, operator, row) => {
     const term = (index: number, sign: string) => sql`${new Raw(`${columns[index]} ${sign}`)} ${row[index]!}`;
     const from = (index: number): Statement =>
