@@ -1,5 +1,5 @@
 import type { Lane, LanePosition } from '../../claims/lane.ts';
-import { andUnkeyed, queueMayStart } from '../../claims/may-start.ts';
+import { andUnkeyed, executorMayStart, queueMayStart } from '../../claims/may-start.ts';
 import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
 import type { Claim, JobKeyRow } from '../../dialect.ts';
 import { rowKey } from '../../job-row.ts';
@@ -33,10 +33,12 @@ async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
   const { lanes, limit } = claim;
   const tried = new Set<string>();
   const jobs: Row[] = [];
+  // Otherwise an executor that has lost its lease would try to lock every due job.
+  const isActive = sql`and ${executorMayStart(t, claim.executorId)}`;
 
   for (let depth = 2 * limit; ; depth *= 4) {
     const heads = lanes.map(lane => {
-      const due = dueInLane(t, lane, lane.first, claim);
+      const due = dueInLane(t, lane, lane.first, claim, isActive);
       return sql`(select j.scope_hash, j.id, j.priority, j.next_run_at, j.created_at ${due} limit ${depth})`;
     });
     const found = await run(
@@ -62,7 +64,7 @@ async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
 }
 
 /** The rest of a query for a lane's due jobs, in index order. */
-function dueInLane(t: Tables, lane: Lane, from: LanePosition | undefined, claim: Claim, also = sql``): Statement {
+function dueInLane(t: Tables, lane: Lane, from: LanePosition | undefined, claim: Claim, also: Statement): Statement {
   const { nextRunAt, createdAt } = from ?? { nextRunAt: 0, createdAt: 0 };
 
   return sql`
