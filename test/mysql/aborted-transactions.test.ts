@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { Jobs, TransactionEndedError } from '../../src/index.ts';
 import { jobEntities } from '../../src/entities/index.ts';
-import { jobIds, orderIds, sentDuring, useHost } from '../adapter/staging/host.ts';
+import { jobIds, openHost, orderIds, sentDuring, untilBlocked, useHost } from '../adapter/staging/host.ts';
 import { orderSchema } from '../adapter/staging/order.ts';
 import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { aJob, deadlock, forEachServer, forkOf, impatiently, insertOrder, keyOf, withRival } from './staging-world.ts';
@@ -11,6 +11,10 @@ import { aJob, deadlock, forEachServer, forkOf, impatiently, insertOrder, keyOf,
 interface Builders {
   (table: string): { insert(row: object): Promise<unknown> };
   insertInto(table: string): { values(row: object): { execute(): Promise<unknown> } };
+}
+
+interface Kysely {
+  transaction(): { execute(work: (transaction: object) => Promise<unknown>): Promise<unknown> };
 }
 
 const caught = (call: Promise<unknown>) => call.catch((error: unknown) => error);
@@ -122,6 +126,56 @@ forEachServer(server => {
     expect(outcome).toBeInstanceOf(TransactionEndedError);
     expect(await committed()).toEqual([]);
   });
+
+  if (mikroOrmMajor === 6) {
+    test("a rollback that knex has stopped waiting for precedes the statements of the connection's next user", async () => {
+      const single = await openHost(host, { pool: { min: 0, max: 1 } });
+
+      const { next } = await withRival(host, async rival => {
+        await insertOrder(rival, 'locked');
+        const failing = forkOf(single).transactional(async em => {
+          await insertOrder(em, 'failed');
+          void caught(insertOrder(em, 'locked'));
+          await untilBlocked(host);
+          throw new Error('Out of stock');
+        });
+        await expect(failing).rejects.toThrow('Out of stock');
+
+        return { next: forkOf(single).transactional(em => single.jobs.stage(em, aJob('next'))) };
+      });
+      await next;
+      await closeOrm(single.orm);
+
+      expect(await committed()).toEqual(['next']);
+    });
+  } else {
+    test("the connection is usable again after a deadlock in a transaction that Kysely's callback API began", async () => {
+      const single = await openHost(host, { pool: { min: 0, max: 1 } });
+      await single.orm.connect();
+      const kysely = (single.orm.em.getConnection() as unknown as { getClient(): Kysely }).getClient();
+
+      const outcome = await caught(
+        kysely.transaction().execute(async context => {
+          const em = forkOf(single);
+          em.setTransactionContext(context);
+          await single.jobs.stage(em, aJob('before'));
+          await deadlock(host, em);
+        }),
+      );
+      await insertOrder(forkOf(single), 'next');
+      await closeOrm(single.orm);
+
+      expect(outcome).toBeInstanceOf(TransactionEndedError);
+      expect(await committed()).toEqual(['next']);
+    });
+
+    test('a transaction that gets no connection, because the password function fails, rejects with that error', async () => {
+      const { orm, jobs } = await openHost(host, { password: () => Promise.reject(new Error('No token')) });
+
+      await expect(jobs.submit([aJob('a'), aJob('b')])).rejects.toThrow('No token');
+      await closeOrm(orm);
+    });
+  }
 
   test('a lock timeout in the middle of a call keeps the transaction from committing', async () => {
     let error: unknown;

@@ -96,10 +96,11 @@ async function watchApplicationSqlite(
   connection: Connection,
   transaction: Kysely | undefined,
 ): Promise<void> {
-  // MikroORM 6 has no `getClient`, and gets here only if the ORM is closed.
-  const client = connection.getClient?.();
+  // MikroORM 6 has no `getClient`, and gets here only if the ORM is closed. With another database, `getClient` may start
+  // to connect in the background, and a failure would be an unhandled rejection.
+  const client = sqlDialectOf(em).hasOneWriter ? connection.getClient?.() : undefined;
 
-  if (client !== undefined && !watched.has(client) && sqlDialectOf(em).hasOneWriter) {
+  if (client !== undefined && !watched.has(client)) {
     watched.add(client);
     registerDatabase(em, await WatchedTransactions.of(connection as Required<Connection>, transaction));
   }

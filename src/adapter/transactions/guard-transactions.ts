@@ -32,7 +32,14 @@ type Callback = (error: unknown, ...results: unknown[]) => void;
 /** A pooled connection, and the transaction that it has or had last. */
 interface Tap {
   readonly send: Send;
-  latest?: { readonly transaction: DriverTransaction; readonly guard: TransactionGuard };
+  latest?: Guarded;
+}
+
+interface Guarded {
+  readonly transaction: DriverTransaction;
+  readonly guard: TransactionGuard;
+  /** The guard didn't see it begin. It may be an object that doesn't know of its end, as with Kysely's callback API. */
+  readonly isAdopted: boolean;
 }
 
 /** By transaction or savepoint. */
@@ -58,7 +65,8 @@ export function guardTransactions(em: EntityManager, mayEndTransaction: MayEndTr
     outer?.assertNotAborted();
     const transaction = await begin(options);
     if (!options?.ctx) {
-      await addGuard(transaction, mayEndTransaction, options?.isolationLevel !== IsolationLevel.READ_COMMITTED);
+      const hasSnapshot = options?.isolationLevel !== IsolationLevel.READ_COMMITTED;
+      await addGuard(transaction, mayEndTransaction, { hasSnapshot, isAdopted: false });
     } else if (outer) {
       guards.set(transaction, outer);
     }
@@ -98,7 +106,7 @@ export async function guardCall<T>(
   call: () => Promise<T>,
 ): Promise<T> {
   if (guardOf(transaction) === undefined) {
-    await (await addGuard(rootOf(transaction), mayEndTransaction, true)).verify();
+    await (await addGuard(rootOf(transaction), mayEndTransaction, { hasSnapshot: true, isAdopted: true })).verify();
   }
 
   const guard = guardOf(transaction)!;
@@ -117,13 +125,13 @@ export async function guardCall<T>(
 async function addGuard(
   transaction: Transaction,
   mayEndTransaction: MayEndTransaction,
-  hasSnapshot: boolean,
+  { hasSnapshot, isAdopted }: { readonly hasSnapshot: boolean; readonly isAdopted: boolean },
 ): Promise<TransactionGuard> {
   const tap = await (transaction.getExecutor
     ? transaction.getExecutor().provideConnection(async connection => tapOf(connection, tapKysely))
     : transaction.client!.acquireConnection().then(connection => tapOf(connection, tapCallbacks)));
   const guard = new TransactionGuard(tap.send, mayEndTransaction, hasSnapshot);
-  tap.latest = { transaction, guard };
+  tap.latest = { transaction, guard, isAdopted };
   guards.set(transaction, guard);
 
   return guard;
@@ -137,9 +145,7 @@ function tapKysely(connection: KyselyConnection): Tap {
   const executeQuery = connection.executeQuery.bind(connection);
   const tap: Tap = { send: sql => executeQuery({ sql, parameters: [] }) };
 
-  connection.executeQuery = (query, options) => {
-    return activeGuard(tap)?.run(query.sql, () => executeQuery(query, options)) ?? executeQuery(query, options);
-  };
+  connection.executeQuery = (query, options) => intercept(tap, query.sql, () => executeQuery(query, options));
   return tap;
 }
 
@@ -153,24 +159,29 @@ function tapCallbacks(connection: CallbackConnection): Tap {
 
   connection.query = (...args) => {
     const [query, values, callback] = args;
-    const guard = activeGuard(tap);
-    if (guard === undefined || callback === undefined) {
+    if (callback === undefined) {
       return original(...args);
     }
 
-    return void guard
-      .run(typeof query === 'string' ? query : query.sql, () => execute(query, values))
-      .then(results => callback(null, ...results), callback);
+    const sql = typeof query === 'string' ? query : query.sql;
+    return void intercept(tap, sql, () => execute(query, values)).then(results => callback(null, ...results), callback);
   };
   return tap;
 }
 
-function activeGuard({ latest }: Tap): TransactionGuard | undefined {
-  const { transaction } = latest ?? {};
+function intercept<T>({ latest }: Tap, sql: string, execute: () => Promise<T>): Promise<T> {
+  if (latest === undefined) {
+    return execute();
+  }
 
-  return transaction?.isCommitted || transaction?.isRolledBack || transaction?.isCompleted?.()
-    ? undefined
-    : latest?.guard;
+  const { transaction, guard, isAdopted } = latest;
+  const hasEnded =
+    transaction.isCommitted ||
+    transaction.isRolledBack ||
+    transaction.isCompleted?.() ||
+    (isAdopted && guard.hasSeenEnd);
+
+  return hasEnded ? guard.runAfterEnd(execute) : guard.run(sql, execute);
 }
 
 /** The library handles these itself, by looking up the stored row. */

@@ -5,6 +5,7 @@ export type Send = (sql: string) => Promise<unknown>;
 
 const commit = /^\s*commit\b/i;
 const rollback = /^\s*rollback\b/i;
+const end = /^\s*(commit|rollback)[\s;]*$/i;
 const rollbackToSavepoint = /^\s*rollback\s+(work\s+)?to\b/i;
 
 /**
@@ -17,10 +18,13 @@ export class TransactionGuard {
   readonly hasSnapshot: boolean;
   /** The latest error of any statement. */
   lastError: unknown;
+  /** Whether a `commit` or `rollback` has succeeded. */
+  hasSeenEnd = false;
   readonly #send: Send;
   readonly #mayEndTransaction: (error: unknown) => boolean;
   #abort: { readonly cause: unknown; readonly isRolledBack: boolean } | null = null;
   #last: Promise<unknown> = Promise.resolve();
+  #pending = 0;
 
   constructor(send: Send, mayEndTransaction: (error: unknown) => boolean, hasSnapshot: boolean) {
     this.#send = send;
@@ -30,7 +34,19 @@ export class TransactionGuard {
 
   /** Sends one statement at a time: one that the driver had queued behind a deadlock would autocommit. */
   run<T>(sql: string, execute: () => Promise<T>): Promise<T> {
-    return this.#inTurn(() => (this.#abort === null ? this.#watch(execute) : this.#whileAborted(sql, execute)));
+    return this.#inTurn(async () => {
+      const result = await (this.#abort === null ? this.#watch(execute) : this.#whileAborted(sql, execute));
+      this.hasSeenEnd ||= end.test(sql);
+      return result;
+    });
+  }
+
+  /**
+   * Sends a statement of the connection's next user. knex returns a connection to the pool if its rollback takes five
+   * seconds, and a `begin` that overtook the rollback would commit the transaction.
+   */
+  runAfterEnd<T>(execute: () => Promise<T>): Promise<T> {
+    return this.#pending === 0 ? execute() : this.#inTurn(execute);
   }
 
   /** Refuses statements until the transaction, or a savepoint that is open now, is rolled back. */
@@ -51,8 +67,10 @@ export class TransactionGuard {
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work, work);
-    this.#last = result;
+    const result = this.#last.then(work);
+    const leave = () => void this.#pending--;
+    this.#pending++;
+    this.#last = result.then(leave, leave);
 
     return result;
   }
