@@ -83,13 +83,11 @@ forEachConcurrentDriver(driver => {
     const id = await q.submit(1, replacing);
     const merge = await pausedMerge(change(2, replacing), steps.delete);
 
-    await on.orm.em
-      .fork()
-      .execute(
-        `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1
+    await on.orm.em.fork().execute(
+      `update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null, revision = revision + 1
          where scope_hash = ? and id = ?`,
-        [scopeHash(''), id],
-      );
+      [scopeHash(''), id],
+    );
     await merge.resume();
 
     expect(await q.ofKey()).toEqual(['queued:2']);

@@ -33,7 +33,11 @@ export function countLanesBefore(
   const { syntax } = t;
   const rows = lanes.map(lane => {
     const end = lane.priority > position.priority ? { nextRunAt: now + 1, createdAt: 0 } : position;
-    return { ...laneRow(t, lane), end_run_at: syntax.cast(end.nextRunAt, 'bigint'), end_created_at: syntax.cast(end.createdAt, 'bigint') };
+    return {
+      ...laneRow(t, lane),
+      end_run_at: syntax.cast(end.nextRunAt, 'bigint'),
+      end_created_at: syntax.cast(end.createdAt, 'bigint'),
+    };
   });
 
   return syntax.selectForEach('lanes', rows, lane => {

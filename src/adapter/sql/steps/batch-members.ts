@@ -62,6 +62,7 @@ export function batchesAmong(children: Statement): Statement {
  * order too, and without statistics PostgreSQL may read the whole scope through it.
  */
 function isInBatch(t: Tables, { scopeHash, id }: BatchKey, from?: Statement): Statement {
-  const isBelowEnd = from === undefined ? sql`d.job_id <= ${id}` : t.syntax.compare(['d.job_id', 'd.parent_id'], '<=', [id, from]);
+  const isBelowEnd =
+    from === undefined ? sql`d.job_id <= ${id}` : t.syntax.compare(['d.job_id', 'd.parent_id'], '<=', [id, from]);
   return sql`d.scope_hash = ${scopeHash} and d.job_id >= ${id} and ${isBelowEnd}`;
 }

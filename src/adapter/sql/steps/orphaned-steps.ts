@@ -15,7 +15,11 @@ export interface StepOwner extends Row {
  * this page and whether it `is_deleted`.
  */
 export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): Statement {
-  const isAfter = t.syntax.compare(['scope_hash', 'job_id', 'job_created_at'], '>', [after.scope_hash, after.id, after.created_at]);
+  const isAfter = t.syntax.compare(['scope_hash', 'job_id', 'job_created_at'], '>', [
+    after.scope_hash,
+    after.id,
+    after.created_at,
+  ]);
 
   return sql`
     select p.scope_hash, p.job_id as id, p.job_created_at as created_at, count(*) as steps,

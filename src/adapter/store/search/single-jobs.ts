@@ -17,7 +17,11 @@ const scopeBatchSize = 500;
 const idBatchSize = 100;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
-export async function findJobs({ read, tables }: Session, statements: SearchStatements, id: string): Promise<JobSnapshot[]> {
+export async function findJobs(
+  { read, tables }: Session,
+  statements: SearchStatements,
+  id: string,
+): Promise<JobSnapshot[]> {
   const rows: Row[] = [];
 
   for (let last = '', isMore = true; isMore;) {

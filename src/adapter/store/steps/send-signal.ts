@@ -73,7 +73,13 @@ export async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): 
  *
  * @returns null if the step has changed since it was read, or may have
  */
-async function trySignal(deps: StoreDeps, run: Run, reader: RecipientReader, key: JobKey, signal: Signal): Promise<Outcome | null> {
+async function trySignal(
+  deps: StoreDeps,
+  run: Run,
+  reader: RecipientReader,
+  key: JobKey,
+  signal: Signal,
+): Promise<Outcome | null> {
   const { tables } = deps.session;
   const [scopeHash, jobId] = hashedKey(key);
   const job = await reader.read([scopeHash, jobId], signal.name);
