@@ -170,7 +170,7 @@ forEachServer(server => {
     });
 
     test('a transaction that gets no connection, because the password function fails, rejects with that error', async () => {
-      const { orm, jobs } = await openHost(host, { password: () => Promise.reject(new Error('No token')) });
+      const { orm, jobs } = await openHost(host, { password: () => Promise.reject<string>(new Error('No token')) });
 
       await expect(jobs.submit([aJob('a'), aJob('b')])).rejects.toThrow('No token');
       await closeOrm(orm);
