@@ -28,7 +28,11 @@ const allowances: readonly Allowance[] = [
   { statement: /: select \? as position, looked_at, matches from/, rows: () => 50_000 },
   { statement: /: select state, is_later, has_failed,/, rows: () => 20_000 },
   // For the pruner's default batch, a scan of tables this small is the cheapest plan. The last step checks that pruning scales.
-  { statement: /^an executor: with (prunable|old\(id\)|results) as /, rows: size => 3 * size },
+  {
+    statement:
+      /^an executor: with (prunable as |chosen\(key_hash\)|chosen\(id\) as \(select id from durable_job_audit )/,
+    rows: size => 3 * size,
+  },
   // Setting jobs aside reads the first 1,000 of their lane, and each of them again to update it.
   { statement: /: with head as materialized/, rows: () => 2000 },
   // No index has the newest jobs of a state: they are searched 10,000 at a time, after a count of up to 5,000.
