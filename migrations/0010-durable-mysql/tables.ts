@@ -59,8 +59,9 @@ export const tables: Readonly<Record<string, string>> = {
     index durable_job_key_claim (state, queue, name, version, priority, limit_key, next_run_at, created_at),
     index durable_job_key_order (state, limit_key, created_at),
     index durable_job_recurring (recurring_id, scope_hash, created_at desc),
-    unique index durable_job_unique (unique_hash),
-    index durable_job_dedupe (finished_at, unique_hash, dedupe_hash, recurring_id, scope_hash),
+    unique index durable_job_unique_key (unique_key desc, scope_hash, unique_hash),
+    unique index durable_job_unique_dedupe (dedupe_hash desc, unique_hash),
+    index durable_job_dedupe (unique_hash, finished_at, dedupe_hash, recurring_id, scope_hash),
     index durable_job_finished (state, finished_at),
     index durable_job_listing (created_at)`,
   durable_job_attempt: `

@@ -44,8 +44,11 @@ function statements(kind: string, name: string, definition: string): Index {
   };
 }
 
-/** The index with other columns and in MySQL's syntax. */
-export function createMysqlIndex({ name, kind }: Index, columns: string): Pick<Index, 'name' | 'expression'> {
+/** Defines an index in MySQL's syntax. */
+export function createMysqlIndex(
+  { name, kind }: Pick<Index, 'name' | 'kind'>,
+  columns: string,
+): Pick<Index, 'name' | 'expression'> {
   return {
     name,
     expression: (first, second) => {

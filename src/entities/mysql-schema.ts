@@ -29,8 +29,7 @@ const indexColumns: Readonly<Record<string, string | null>> = {
   durable_job_recurring: 'recurring_id, scope_hash, created_at desc',
   durable_job_recurring_active: null,
   durable_recurring_job_due: 'paused, next_fire_at',
-  durable_job_unique: 'unique_hash',
-  durable_job_dedupe: 'finished_at, unique_hash, dedupe_hash, recurring_id, scope_hash',
+  durable_job_dedupe: 'unique_hash, finished_at, dedupe_hash, recurring_id, scope_hash',
 
   durable_job_finished: 'state, finished_at',
   durable_job_listing: 'created_at',
@@ -52,16 +51,29 @@ const indexColumns: Readonly<Record<string, string | null>> = {
 };
 
 /**
+ * These replace `durable_job_unique`. If a key is reused before its old index entry is purged, InnoDB locks the gaps on
+ * both sides of that entry until the commit. Here the key's finished jobs are on one side, and lesser keys on the other,
+ * where neither jobs without a key nor ascending keys are inserted.
+ */
+const uniqueIndexColumns = {
+  durable_job_unique_key: 'unique_key desc, scope_hash, unique_hash',
+  durable_job_unique_dedupe: 'dedupe_hash desc, unique_hash',
+};
+
+/**
  * Adapts an entity to MySQL. Its CHECK constraints are omitted, because each server rewrites their text in its own way
  * and MikroORM would report a permanent schema diff. Indexes and constraints that the application added are unchanged.
  */
 export function useMysqlSchema(meta: EntityMetadata): void {
   meta.checks = meta.checks.filter(check => !('onPostgreSql' in check));
-  meta.indexes = meta.indexes.flatMap(index => {
-    const columns = 'onSqlite' in index ? indexColumns[index.name!] : undefined;
-    if (columns === undefined) return index;
+  meta.indexes = meta.indexes.flatMap((index): EntityMetadata['indexes'] => {
+    if (!('onSqlite' in index)) return [index];
 
-    return columns === null ? [] : createMysqlIndex(index as unknown as Index, columns);
+    const { name, kind } = index as unknown as Index;
+    const replacements = name === 'durable_job_unique' ? uniqueIndexColumns : { [name]: indexColumns[name] };
+    return Object.entries(replacements).flatMap(([each, columns]): EntityMetadata['indexes'] =>
+      columns === undefined ? [index] : columns === null ? [] : [createMysqlIndex({ name: each, kind }, columns)],
+    );
   });
 
   for (const property of Object.values(meta.properties)) {

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { defineJob, type Submission } from '../../src/index.ts';
 import { countJobs } from '../adapter/store/given.ts';
 import { useJobs } from '../support/builders.ts';
-import { aJob, forEachServer, forkOf, impatiently, keyOf } from './staging-world.ts';
+import { aJob, forEachServer, forkOf, impatiently, keyOf, withRival } from './staging-world.ts';
 
 const limited = defineJob<string>()({ name: 'limited', limit: { key: key => key, concurrency: 1 } });
 const ordered = defineJob<string>()({ name: 'ordered', limit: { key: key => key, ordered: true } });
@@ -36,28 +36,60 @@ forEachServer(server => {
   test.each([IsolationLevel.REPEATABLE_READ, IsolationLevel.READ_COMMITTED])(
     'four transactions that stage different jobs never wait for each other at %s',
     async isolationLevel => {
-      // InnoDB locks gaps when a unique key is reused before its old index entry is purged, so each round has its own.
       for (const round of [randomUUID(), randomUUID()]) {
-        const forks = clients.map(() => forkOf(on));
-        const calls = clients.map(client => callsOf(client, round));
-        for (const fork of forks) {
-          await fork.begin({ isolationLevel });
-          await impatiently(fork, () => fork.execute('select count(*) from durable_job'));
-        }
-
-        try {
-          await on.jobs.submit(clients.map(client => aJob(`late-${round}-${client}`)));
-          for (const step of calls[0]!.keys()) {
-            await Promise.all(clients.map(client => on.jobs.stage(forks[client]!, calls[client]![step]!)));
-          }
-        } finally {
-          await Promise.allSettled(forks.map(fork => fork.commit().catch(() => fork.rollback())));
-        }
+        const submitParents = () => on.jobs.submit(clients.map(client => aJob(`late-${round}-${client}`)));
+        await stageSideBySide(isolationLevel, client => callsOf(client, round), submitParents);
       }
 
       expect(await countJobs(on)).toBe(2 * clients.length * jobsPerTransaction);
     },
   );
+
+  test.each([IsolationLevel.REPEATABLE_READ, IsolationLevel.READ_COMMITTED])(
+    'four transactions that reuse the keys of finished jobs never wait for each other at %s',
+    async isolationLevel => {
+      const prefix = randomUUID();
+      const keyed = (client: number) => [
+        aJob(undefined, { uniqueKey: `${prefix}-${client}` }),
+        aJob(undefined, { dedupe: { key: `${prefix}-${client}` } }),
+      ];
+      await on.jobs.submit(aJob());
+
+      await withRival(on, async reader => {
+        // The snapshot keeps InnoDB from purging the index entries of the keys' former holders.
+        await reader.execute('select count(*) from durable_job');
+        for (const { job } of await on.jobs.submit(clients.flatMap(keyed)))
+          await on.jobs.scope(job.scope).cancel(job.id);
+
+        await stageSideBySide(isolationLevel, client => [...keyed(client).map(job => [job]), [aJob()]]);
+      });
+
+      expect(await countJobs(on)).toBe(1 + 5 * clients.length);
+    },
+  );
+
+  /** Any wait for a lock fails. `meanwhile` runs after the transactions have taken their snapshots. */
+  async function stageSideBySide(
+    isolationLevel: IsolationLevel,
+    callsOfClient: (client: number) => Submission[][],
+    meanwhile?: () => Promise<unknown>,
+  ): Promise<void> {
+    const forks = clients.map(() => forkOf(on));
+    const calls = clients.map(callsOfClient);
+    for (const fork of forks) {
+      await fork.begin({ isolationLevel });
+      await impatiently(fork, () => fork.execute('select count(*) from durable_job'));
+    }
+
+    try {
+      await meanwhile?.();
+      for (const step of calls[0]!.keys()) {
+        await Promise.all(clients.map(client => on.jobs.stage(forks[client]!, calls[client]![step]!)));
+      }
+    } finally {
+      await Promise.allSettled(forks.map(fork => fork.commit().catch(() => fork.rollback())));
+    }
+  }
 });
 
 // Another ORM, because those connections keep their short lock timeout.

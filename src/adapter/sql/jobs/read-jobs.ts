@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import { snapshotColumns } from '../job-columns.ts';
+import { snapshotColumns, type NewJobRow } from '../job-columns.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 export function readJob(t: Tables, scopeHash: string, id: string): Statement {
@@ -7,13 +7,14 @@ export function readJob(t: Tables, scopeHash: string, id: string): Statement {
 }
 
 export type WantedJobs =
-  { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> } | { readonly hashes: readonly string[] };
+  | { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> }
+  | { readonly holdersOf: readonly NewJobRow[] };
 
-/** Reads jobs by primary key or by the hash of their unique key. `lock` is a `Run.currentRead`. */
+/** Reads jobs by primary key, or those that hold the unique keys of new jobs. `lock` is a `Run.currentRead`. */
 export type ReadStored = (t: Tables, wanted: WantedJobs, lock?: Raw) => Statement;
 
 export const readStored: ReadStored = (t, wanted) =>
-  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.hashes);
+  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.holdersOf);
 
 /** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
 function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
@@ -37,9 +38,9 @@ export function readResults(t: Tables, scopeHash: string, ids: readonly string[]
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */
-function readByUniqueHash(t: Tables, hashes: readonly string[]): Statement {
+function readByUniqueHash(t: Tables, rows: readonly NewJobRow[]): Statement {
   return sql`
-    with wanted(unique_hash) as (${t.syntax.rows(hashes.map(hash => [hash]))})
+    with wanted(unique_hash) as (${t.syntax.rows(rows.map(row => [row.unique_hash]))})
     select j.unique_hash, ${snapshotColumns('j')}
     from wanted join ${t.job} j on j.unique_hash = wanted.unique_hash
   `;

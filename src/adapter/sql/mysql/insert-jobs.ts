@@ -2,9 +2,9 @@ import type { JobKeyRow } from '../dialect.ts';
 import { insertedColumns, insertedValues, snapshotColumns, type NewJobRow } from '../job-columns.ts';
 import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
 import type { ReadStored } from '../jobs/read-jobs.ts';
-import { list, sql, values, type Row, type Run } from '../statement.ts';
+import { sql, values, type Row, type Run, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { slicesBySize } from './slices-by-size.ts';
 
 /** See `SqlDialect.insertJobs`. A skipped job's duplicate stays locked until the transaction ends. */
@@ -40,11 +40,21 @@ async function insertMissing(run: Run, t: Tables, rows: readonly NewJobRow[]): P
 
 export const readStored: ReadStored = (t, wanted, lock) => {
   const columns = sql`j.scope_hash, j.unique_hash, ${snapshotColumns('j')}`;
+  const from = (index: string, key: readonly string[], keys: ReadonlyArray<readonly Value[]>) =>
+    sql`from ${t.job} j ${t.syntax.useIndex(index)} where ${hasKey(key, keys)} ${lock ?? sql``}`;
+  if ('keys' in wanted) {
+    return sql`select ${columns}, j.payload ${from('primary', ['j.scope_hash', 'j.id'], wanted.keys)}`;
+  }
 
-  return 'keys' in wanted
-    ? sql`select ${columns}, j.payload from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(wanted.keys)} ${lock ?? sql``}`
-    : sql`
-        select ${columns} from ${t.job} j force index (durable_job_unique)
-        where j.unique_hash in (${list(wanted.hashes)}) ${lock ?? sql``}
-      `;
+  // Only a lookup by a whole unique key locks no gap.
+  const { holdersOf: rows } = wanted;
+  const keys = rows
+    .filter(row => row.unique_key !== null)
+    .map(row => [row.unique_key, row.scope_hash, row.unique_hash]);
+  const hashes = rows.filter(row => row.unique_key === null).map(row => [row.dedupe_hash, row.unique_hash]);
+  return sql`
+    (select ${columns} ${from('durable_job_unique_key', ['j.unique_key', 'j.scope_hash', 'j.unique_hash'], keys)})
+    union all
+    (select ${columns} ${from('durable_job_unique_dedupe', ['j.dedupe_hash', 'j.unique_hash'], hashes)})
+  `;
 };

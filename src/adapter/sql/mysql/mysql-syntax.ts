@@ -116,7 +116,8 @@ export function deleteByKey(table: Raw, where: Statement): Statement {
 }
 
 function useIndex(name: string): Raw {
-  return new Raw(`force index (${name})`);
+  // The only index that begins with `unique_hash`.
+  return new Raw(`force index (${name === 'durable_job_unique' ? 'durable_job_dedupe' : name})`);
 }
 
 function hasKeyOf(key: readonly string[], rows: readonly Row[]): Statement {

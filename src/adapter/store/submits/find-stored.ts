@@ -36,19 +36,19 @@ export async function findDuplicates(from: Source, items: readonly Item[]): Prom
   const { currentRead } = from.run;
 
   matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
-  matchUniqueKeys(items, await read(from, hashesOf(items.filter(isPending)), currentRead));
+  matchUniqueKeys(items, await read(from, holdersOf(items.filter(isPending)), currentRead));
 }
 
 /**
  * Finds repeated submissions before the insert, where that would lock the stored job until the commit.
  */
 export async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
-  const holders = await read(from, hashesOf(items));
+  const holders = await read(from, holdersOf(items));
   const held = new Set(holders.map(job => job.unique_hash));
   const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
   matchIds(items, await read(from, keysOf(suspects.map(({ row }) => row))));
 
-  const wanted = new Set<unknown>(hashesOf(items.filter(isPending)).hashes);
+  const wanted = new Set<unknown>(items.filter(isPending).map(({ row }) => row.unique_hash));
   const needed = holders.filter(job => wanted.has(job.unique_hash));
   const isCurrent = from.run.currentRead === undefined || needed.length === 0;
   matchUniqueKeys(items, isCurrent ? needed : await confirmed(from, needed));
@@ -75,7 +75,7 @@ export function checkSameRequest(stored: RequestFields & JobKey, submitted: Subm
 }
 
 export async function read({ dialect, tables, run }: Source, wanted: WantedJobs, lock?: Raw): Promise<JobKeyRow[]> {
-  const isEmpty = ('keys' in wanted ? wanted.keys : wanted.hashes).length === 0;
+  const isEmpty = ('keys' in wanted ? wanted.keys : wanted.holdersOf).length === 0;
 
   return isEmpty ? [] : ((await run((dialect.readStored ?? readStored)(tables, wanted, lock))) as JobKeyRow[]);
 }
@@ -84,8 +84,8 @@ export function keysOf(rows: readonly JobKeyRow[]): WantedJobs {
   return { keys: rows.map(row => [row.scope_hash, row.id]) };
 }
 
-function hashesOf(items: readonly Item[]): { readonly hashes: string[] } {
-  return { hashes: items.map(({ row }) => row.unique_hash).filter(hash => hash !== null) };
+function holdersOf(items: readonly Item[]): WantedJobs {
+  return { holdersOf: items.map(({ row }) => row).filter(row => row.unique_hash !== null) };
 }
 
 function matchIds(items: readonly Item[], stored: readonly JobKeyRow[]): void {
