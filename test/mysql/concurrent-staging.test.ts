@@ -58,8 +58,9 @@ forEachServer(server => {
       await withRival(on, async reader => {
         // The snapshot keeps InnoDB from purging the index entries of the keys' former holders.
         await reader.execute('select count(*) from durable_job');
-        for (const { job } of await on.jobs.submit(clients.flatMap(keyed)))
+        for (const { job } of await on.jobs.submit(clients.flatMap(keyed))) {
           await on.jobs.scope(job.scope).cancel(job.id);
+        }
 
         await stageSideBySide(isolationLevel, client => [...keyed(client).map(job => [job]), [aJob()]]);
       });
