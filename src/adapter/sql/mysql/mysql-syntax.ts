@@ -154,9 +154,14 @@ async function insertNew(run: Run, { table, columns, rows, maySkipOthers }: Inse
   return inserted;
 }
 
-/** Reports a duplicate key as the insert id 1, because the count of affected rows depends on the connection's flags. */
+/**
+ * Reports a duplicate key as an insert id other than 0, because the count of affected rows depends on the connection's
+ * flags. That also sets the session's `last_insert_id()`, so it repeats the id that the application may yet read.
+ */
 function orLockDuplicate(insert: Statement, anyColumn: string): Statement {
   const column = new Raw(anyColumn);
+  // MariaDB would compute `if()` as a decimal, which overflows for the highest ids.
+  const report = sql`last_insert_id(last_insert_id() | (last_insert_id() = 0))`;
 
-  return counted(sql`${insert} on duplicate key update ${column} = if(last_insert_id(1), ${column}, ${column})`);
+  return counted(sql`${insert} on duplicate key update ${column} = if(${report}, ${column}, ${column})`);
 }
