@@ -1,7 +1,7 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
-import { watchRollbacks } from '../transactions/watch-rollbacks.ts';
+import { watchSavepoint } from '../transactions/watch-savepoint.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,
@@ -63,7 +63,7 @@ export class CommitWatch implements EventSubscriber {
   afterCommit(em: EntityManager, callback: () => void): void {
     this.watch(em);
     const transaction = em.getTransactionContext() as DriverTransaction;
-    watchRollbacks(transaction);
+    watchSavepoint(transaction);
     const root = rootOf(transaction);
     const all = this.#callbacks.get(root) ?? [];
     all.push({ transaction, callback });

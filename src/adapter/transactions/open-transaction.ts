@@ -8,7 +8,8 @@ export interface DriverTransaction {
   /** Present in knex, on both transactions and savepoints. */
   isCompleted?(): boolean;
   readonly savepointName?: string;
-  /** MikroORM 6 calls this to roll back a savepoint, and emits no event. */
+  /** MikroORM 6 calls these to release or roll back a savepoint, and emits no event. */
+  commit?(value?: unknown): unknown;
   rollback?(error?: unknown): unknown;
   /** The parent of a savepoint. Set by knex only. */
   readonly parentTransaction?: DriverTransaction;

@@ -1,6 +1,6 @@
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { isRolledBack, rootOf, type DriverTransaction } from './open-transaction.ts';
-import { watchRollbacks } from './watch-rollbacks.ts';
+import { watchSavepoint } from './watch-savepoint.ts';
 
 interface Rejection {
   readonly promise: TrackedPromise<unknown>;
@@ -26,8 +26,7 @@ const callsOf = new WeakMap<DriverTransaction, Calls>();
  * rest of the transaction commits, so `throwUnhandled` throws it before the commit instead.
  */
 export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
-  // MikroORM 6 emits no event for a savepoint rollback, so the savepoint must record it.
-  watchRollbacks(transaction);
+  watchSavepoint(transaction);
   const promise = new TrackedPromise<T>(resolve => resolve(call));
   const calls = callsOf.get(rootOf(transaction)) ?? { settled: Promise.resolve(), rejections: [], isCommitting: false };
   const settled = promise.recordRejection(transaction, calls);

@@ -122,6 +122,24 @@ forEachDriver(driver => {
   });
 
   test.each([
+    ['without a handler', () => {}],
+    ['with a catch()', (call: Promise<unknown>) => void call.catch(() => {})],
+  ])('an unawaited stage in a savepoint is committed with the business row, %s', async (_, forget) => {
+    const after = [aSubmission({ id: taken })];
+
+    await host.orm.em.fork().transactional(outer =>
+      outer.transactional(async em => {
+        await em.persist(anOrder('order-1')).flush();
+        // Each call takes several statements, so both outlast the callback.
+        forget(host.jobs.stage(em, [aSubmission({ id: 'a' }), aSubmission({ id: 'b', after })]));
+        forget(host.jobs.stage(em, aSubmission({ id: 'c', after })));
+      }),
+    );
+
+    expect([await orderIds(host), await jobIds(host)]).toEqual([['order-1'], ['a', 'b', 'c', taken]]);
+  });
+
+  test.each([
     ['caught at once', (em: EntityManager) => refusedStage(host, em).catch(() => {})],
     [
       'caught later',
