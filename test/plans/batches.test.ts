@@ -4,10 +4,9 @@ import { succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { addAwaitedBatches, BatchQueue, numbered } from '../steps/batch-queue.ts';
 import { aClaim, ManualClock } from '../support/builders.ts';
-import { dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import type { Reading } from './database.ts';
-import { database as postgresql } from './databases/postgresql.ts';
-import { database as sqlite } from './databases/sqlite.ts';
+import { databases } from './databases/index.ts';
 import { addHistory, analyzeDeletedRows } from './rows.ts';
 
 const timeoutMs = 300_000;
@@ -15,13 +14,13 @@ const others = 6000;
 const large = numbered(6000, 'large');
 const small = numbered(10, 'small');
 
-forEachDriver(driver => {
-  const database = { postgresql, sqlite }[driver as 'postgresql' | 'sqlite'];
-  if (!database.isMeasurable) return;
+describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   /** What a statement about a few jobs may cost. A scan of any table or index takes more. */
-  const few = { postgresql: 1500, sqlite: 250 }[driver as 'postgresql' | 'sqlite'];
+  const few = driver === 'sqlite' ? 250 : 1500;
+  // InnoDB's statistics don't count deleted rows.
+  const stale = isMysql(driver) ? [] : ['analyzed with only deleted rows'];
 
-  describe.each(['never analyzed', 'analyzed with only deleted rows', 'freshly analyzed'])('%s', statistics => {
+  describe.each(['never analyzed', ...stale, 'freshly analyzed'])('%s', statistics => {
     let orm: TestOrm;
     let queue: BatchQueue;
     let readings: Reading[] = [];

@@ -3,36 +3,41 @@ import { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, aSubmission, someSubmissions } from '../support/builders.ts';
-import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import { database } from './databases/postgresql.ts';
+import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
+import type { Database } from './database.ts';
+import { databases } from './databases/index.ts';
 import { addBacklog, addHistory, analyzeDeletedRows } from './rows.ts';
 
 const timeoutMs = 300_000;
-/** Rows, buffers and comparisons for each job of a graph. A scan of all jobs takes more. */
-const costPerJob = 100;
 const count = 200;
 
 const fill = async (orm: TestOrm) => {
   await addHistory(orm, 4000);
   await addBacklog(orm, 4000);
 };
-const statistics: Record<string, ReadonlyArray<(orm: TestOrm) => Promise<unknown>>> = {
+const statistics: Record<string, ReadonlyArray<(orm: TestOrm, database: Database) => Promise<unknown>>> = {
   'never analyzed': [fill],
   'analyzed with only deleted rows': [analyzeDeletedRows, fill],
-  'freshly analyzed': [fill, database.analyze],
+  'freshly analyzed': [fill, (orm, database) => database.analyze(orm)],
 };
 
-if (drivers.includes('postgresql')) {
-  describe.each(Object.keys(statistics))('%s', state => {
+// SQLite reports no rows.
+for (const { driver, database } of databases.filter(each => each.driver !== 'sqlite' && each.database.isMeasurable)) {
+  /** What a statement may cost for each job of a graph. A scan of all jobs, or on MySQL of all dependencies, takes more. */
+  const costPerJob = isMysql(driver) ? 20 : 100;
+  // InnoDB's statistics don't count deleted rows.
+  const states = isMysql(driver) ? ['never analyzed', 'freshly analyzed'] : Object.keys(statistics);
+
+  describe.each(states)(`on ${driver}, %s`, state => {
     test(
       'the cost of each statement follows the size of the graph',
       async () => {
         const orm = await database.create();
         try {
-          for (const prepare of statistics[state]!) await prepare(orm);
+          for (const prepare of statistics[state]!) await prepare(orm, database);
           const costly: string[] = [];
-          await database.measure(orm, ({ statement, cost, rejectedPairs, plan }) => {
-            const total = cost + rejectedPairs!;
+          await database.measure(orm, ({ statement, cost, rejectedPairs = 0, plan = '' }) => {
+            const total = cost + rejectedPairs;
             if (total > costPerJob * count) costly.push(`${total} in ${statement.slice(0, 200)} [${plan}]`);
           });
           const jobs = new Jobs({ orm, logger: new Log(), notifications: false });

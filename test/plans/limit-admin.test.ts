@@ -14,7 +14,10 @@ const hour = 3_600_000_000;
 const definitions = [keyed({ concurrency: 2, rate: { max: 3, per: '1h' } }), keyed({ ordered: true }, 'post')];
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
-  const stale = driver === 'postgresql' ? ['while empty', 'with history and nothing queued'] : [];
+  const stale = [
+    ...(driver === 'postgresql' ? ['while empty'] : []),
+    ...(driver === 'sqlite' ? [] : ['with history and nothing queued']),
+  ];
 
   test.each(['never', ...stale, 'freshly'])(
     'analyzed %s: the admin calls of limit keys read no more with ten times the keys and waiting jobs',

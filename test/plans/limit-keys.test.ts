@@ -6,7 +6,7 @@ import { Jobs } from '../../src/jobs.ts';
 import { succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
 import { anExecutor, ManualClock } from '../support/builders.ts';
-import { dropOrm, type TestOrm } from '../support/orm.ts';
+import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import type { Reading } from './database.ts';
 import { databases } from './databases/index.ts';
 import { addAttempts, addJobs } from './rows.ts';
@@ -16,9 +16,14 @@ const timeoutMs = 120_000;
 const one: Limit = { concurrency: 1, rate: null, ordered: false };
 const rated: Limit = { concurrency: 1, rate: { max: 2, perMs: 1000 }, ordered: false };
 const ordered: Limit = { concurrency: 1, rate: null, ordered: true };
+const isScan = ({ statement }: Reading) => /has_wrapped|with recursive turns as/.test(statement);
 const isSweep = ({ statement }: Reading) => /\) swept/.test(statement);
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+  // MySQL's counters include each pass over a temporary table.
+  const readsPerSweptJob = { sqlite: 1, postgresql: 1, mysql: 4, mariadb: 9 }[driver];
+  // On MySQL, a scan reads the ends of the lanes, the next keys and their states in separate statements.
+  const statementsPerPoll = isMysql(driver) ? 7 : 3;
   let orm: TestOrm;
   let clock: ManualClock;
   let readings: Reading[];
@@ -85,12 +90,13 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       expect([first.attempts, second.attempts, sweeps]).toEqual([[], [], 1]);
       expect(second.limitedDueAt).toBe(clock.now());
       expect(third.attempts.map(({ id }) => id)).toEqual(['needle-1']);
-      expect(readings.filter(({ rows = 0, isCompiled }) => rows > 21_000 || isCompiled)).toEqual([]);
+      const mostRows = (reading: Reading) => 21_000 * (isSweep(reading) ? readsPerSweptJob : 1);
+      expect(readings.filter(reading => (reading.rows ?? 0) > mostRows(reading) || reading.isCompiled)).toEqual([]);
     },
     timeoutMs,
   );
 
-  test('a poll of 300 definitions whose keys are full takes three statements', async () => {
+  test(`a poll of 300 definitions whose keys are full takes ${statementsPerPoll} statements`, async () => {
     const lanes = { name: `'work-' || i`, limit_key: `'key-' || i` };
     await addJobs(orm, 'running', 300, { ...running, ...lanes });
     await addJobs(orm, 'due', 300, lanes);
@@ -100,7 +106,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     readings.length = 0;
 
     expect(await claim()).toMatchObject({ attempts: [], nextDueAt: null, isHeldBack: true });
-    expect(readings.filter(({ statement }) => statement.includes('durable_job'))).toHaveLength(3);
+    expect(readings.filter(({ statement }) => statement.includes('durable_job'))).toHaveLength(statementsPerPoll);
   });
 
   test('one scan serves the next claims of a backlog', async () => {
@@ -111,7 +117,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       expect((await claim()).attempts).toHaveLength(10);
     }
 
-    expect(readings.filter(({ statement }) => statement.includes('has_wrapped'))).toHaveLength(1);
+    expect(readings.filter(isScan)).toHaveLength(1);
   });
 
   async function executor(definitions: LimitedDefinition[]) {

@@ -25,9 +25,9 @@ const statistics: Record<string, readonly Step[]> = {
 };
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
-  // InnoDB is slower to fill, so it gets fewer rows, and only the stalest and the freshest statistics.
+  // InnoDB is slower to fill, so it gets fewer rows. It gives a new table the statistics of an empty one.
   const large = isMysql(driver) ? 5000 : 10_000;
-  const states = isMysql(driver) ? ['analyzed while empty', 'freshly analyzed'] : Object.keys(statistics);
+  const states = Object.keys(statistics).filter(state => !isMysql(driver) || state !== 'never analyzed');
 
   test.each(states)(
     `%s: no statement of the workload reads more with ${large / small} times the backlog and history`,

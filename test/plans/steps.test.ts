@@ -13,7 +13,10 @@ import { addJobs, insert } from './rows.ts';
 const hash = `'${scopeHash('')}'`;
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
-  const stale = driver === 'postgresql' ? ['while empty', 'with only deleted rows', 'without steps'] : [];
+  const stale = [
+    ...(driver === 'postgresql' ? ['while empty', 'with only deleted rows'] : []),
+    ...(driver === 'sqlite' ? [] : ['without steps']),
+  ];
 
   test.each(['never', ...stale, 'freshly'])(
     'analyzed %s: the statements of steps and signals read no more with ten times the jobs and steps',

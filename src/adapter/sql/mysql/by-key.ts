@@ -32,6 +32,18 @@ export function hasKey(columns: readonly string[], keys: ReadonlyArray<readonly 
   return ranges.length === 0 ? sql`1 = 0` : sql`(${joined(ranges, ' or ')})`;
 }
 
+/**
+ * Like `hasKey`, for the leading columns of an index whose next column is the text `next`. From 200 equalities on, the
+ * servers estimate from statistics, and read the whole scope if those are stale. A range makes them look at the index.
+ */
+export function hasKeyPrefix(
+  columns: readonly string[],
+  next: string,
+  keys: ReadonlyArray<readonly Value[]>,
+): Statement {
+  return sql`${hasKey(columns, keys)} ${new Raw(keys.length < 200 ? '' : `and ${next} >= ''`)}`;
+}
+
 /** The condition that the job `j` is one of these. */
 export function isOneOfJobs(keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return hasKey(['j.scope_hash', 'j.id'], keys);

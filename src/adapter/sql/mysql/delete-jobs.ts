@@ -1,11 +1,11 @@
 import type { Prunable } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
-import { sql, type Row, type Run, type Value } from '../statement.ts';
+import { Raw, sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { byPrimaryKey, hasKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { dependenciesBy } from './dependencies.ts';
-import { jsonRecords } from './json-table.ts';
+import { jsonTable } from './json-table.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 
 /**
@@ -37,11 +37,7 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
     await deleteSteps(run, t, jobs);
   }
   await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(jobs))));
-  // Given a list of ids and stale statistics, MySQL would read all attempts of the scope.
-  await run(sql`
-    delete a from ${jsonRecords(jobs, ['scope_hash', 'id'])} as o
-    straight_join ${t.attempt} a ${byPrimaryKey} on a.scope_hash = o.scope_hash and a.job_id = o.id
-  `);
+  await run(deleteByPrefix(t.attempt, ['scope_hash', 'job_id'], jobKeysOf(jobs)));
   await deleteDependencies(run, t, jobKeysOf(jobs), succeeded);
 
   return jobs;
@@ -50,16 +46,23 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
 /** Deletes the steps of these jobs, and the member lists of their batches. Call it in a transaction. */
 export async function deleteSteps(run: Run, t: Tables, jobs: readonly Row[]): Promise<void> {
   const keys = jobs.map(job => [job.scope_hash, job.id, Number(job.created_at)] as Value[]);
-  const isOfJobs = hasKey(['scope_hash', 'job_id', 'job_created_at'], keys);
+  const columns = ['scope_hash', 'job_id', 'job_created_at'];
   const steps = await run(
-    sql`select distinct scope_hash, batch_id as id from ${t.step} ${byPrimaryKey} where ${isOfJobs}`,
+    sql`select distinct scope_hash, batch_id as id from ${t.step} ${byPrimaryKey} where ${hasKeyPrefix(columns, 'name', keys)}`,
   );
 
   if (steps.length > 0) {
     const batches = jobKeysOf(steps.filter(({ id }) => id !== null));
-    await run(deleteByKey(t.dependency, hasKey(['scope_hash', 'job_id'], batches)));
-    await run(deleteByKey(t.step, isOfJobs));
+    if (batches.length > 0) await run(deleteByPrefix(t.dependency, ['scope_hash', 'job_id'], batches));
+    await run(deleteByPrefix(t.step, columns, keys));
   }
+}
+
+/** A join, because given a list of key prefixes and stale statistics, MySQL would read and lock the whole scope. */
+function deleteByPrefix(table: Raw, columns: readonly string[], keys: ReadonlyArray<readonly Value[]>): Statement {
+  const hasPrefix = new Raw(columns.map(column => `a.${column} = o.${column}`).join(' and '));
+
+  return sql`delete a from ${jsonTable(columns, keys)} as o straight_join ${table} a ${byPrimaryKey} on ${hasPrefix}`;
 }
 
 /** Reads first, because a `delete` of a range waits for the lock of the row after it, and may lock the gap. */
@@ -72,8 +75,8 @@ export function deleteDependencies(
   const edges = sql`select scope_hash, job_id, parent_id from ${t.dependency}`;
   // With an `or`, the server may scan the table.
   const chosen = sql`
-    ${edges} ${byPrimaryKey} where ${hasKey(['scope_hash', 'job_id'], children)}
-    union all ${edges} force index (durable_job_dependency_resolve) where ${hasKey(['scope_hash', 'parent_id'], parents)}
+    ${edges} ${byPrimaryKey} where ${hasKeyPrefix(['scope_hash', 'job_id'], 'parent_id', children)}
+    union all ${edges} force index (durable_job_dependency_resolve) where ${hasKeyPrefix(['scope_hash', 'parent_id'], 'job_id', parents)}
   `;
 
   return run(t.syntax.delete({ table: t.dependency, key: ['scope_hash', 'job_id', 'parent_id'], chosen }));

@@ -8,7 +8,7 @@ import type { Candidates, WritingSession } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { lockWithin } from './time-limit.ts';
 
 /** With many more keys in a statement, MySQL gives up on index ranges, and scans and locks the table. */
@@ -22,7 +22,7 @@ export const dependenciesBy: DependenciesBy = (t, by, { scopeHash, id }) => sql`
 export function childrenOf(t: Tables, parents: readonly RowKey[]): Statement {
   return sql`
     select distinct scope_hash, job_id from ${t.dependency} force index (durable_job_dependency_resolve)
-    where ${hasKey(['scope_hash', 'parent_id'], parents)}
+    where ${hasKeyPrefix(['scope_hash', 'parent_id'], 'job_id', parents)}
   `;
 }
 
@@ -98,7 +98,7 @@ export async function touchParents({ write, tables: t }: WritingSession, childre
     const running = await run(sql`
       select distinct j.scope_hash, j.id from ${t.dependency} d ${byPrimaryKey}
       straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = d.scope_hash and j.id = d.parent_id
-      where ${hasKey(['d.scope_hash', 'd.job_id'], children)} and j.state = 'running'
+      where ${hasKeyPrefix(['d.scope_hash', 'd.job_id'], 'd.parent_id', children)} and j.state = 'running'
     `);
     if (running.length === 0) {
       return [];

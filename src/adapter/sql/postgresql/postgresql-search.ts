@@ -41,10 +41,12 @@ export const postgresqlSearch: SearchStatements = {
 
   isInBatchOf: (t, ownerId) => isInBatchOf(t, fromDependencies, ownerId),
   // By row id, because without statistics PostgreSQL compares a list of ids with every job of the scope.
-  isMemberOf: (t, batches) => sql`ctid = any(array(
-    select (select m.ctid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
-    from (${batches}) b cross join lateral (${dependenciesBy(t, 'job_id', { scopeHash: 'b.scope_hash', id: 'b.batch_id' })}) d
-  ))`,
+  membersOf: (t, batches) => ({
+    where: sql`ctid = any(array(
+      select (select m.ctid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
+      from (${batches}) b cross join lateral (${dependenciesBy(t, 'job_id', { scopeHash: 'b.scope_hash', id: 'b.batch_id' })}) d
+    ))`,
+  }),
 
   created: (t, { range, after, matching, limit }) => sql`
     select * from (

@@ -7,8 +7,8 @@ import type { Tables } from '../tables.ts';
 export interface BatchLookups {
   /** The filter as a test of each job, whose columns it names without an alias. */
   isInBatchOf(t: Tables, ownerId: string): Statement;
-  /** A condition on a job that finds the members of `batches` (`scope_hash`, `batch_id`) by primary key. */
-  isMemberOf(t: Tables, batches: Statement): Statement;
+  /** The parts of a `ScannedRange` that finds the members of `batches` (`scope_hash`, `batch_id`) by primary key. */
+  membersOf(t: Tables, batches: Statement): { readonly where: Statement; readonly joinedTo?: Statement };
 }
 
 /** `BatchLookups.isInBatchOf` with a correlated derived table. The columns are renamed, because the subqueries have the same names. */

@@ -26,13 +26,18 @@ export interface IndexRange {
 }
 
 /** One index range. `order` is null if the condition is so selective that the planner picks the index anyway. */
-export type ScannedRange = Pick<IndexRange, 'index' | 'where' | 'isNewestFirst'> & { readonly order: string | null };
+export type ScannedRange = Pick<IndexRange, 'index' | 'where' | 'isNewestFirst'> & {
+  readonly order: string | null;
+  /** A table and a join operator, which precede the job table. */
+  readonly joinedTo?: Statement;
+};
 
 /** The clauses from `from` to `order by` of a query that scans the range. */
-export function fromRange({ job, syntax }: Tables, { index, where, order, isNewestFirst }: ScannedRange): Statement {
+export function fromRange({ job, syntax }: Tables, range: ScannedRange): Statement {
+  const { index, where, order, isNewestFirst, joinedTo = sql`` } = range;
   const inOrder = order === null ? sql`` : isNewestFirst ? new Raw(`order by ${order}`) : syntax.inIndexOrder(order);
 
-  return sql`from ${job} ${syntax.useIndex(index)} where ${where} ${inOrder}`;
+  return sql`from ${joinedTo} ${job} ${syntax.useIndex(index)} where ${where} ${inOrder}`;
 }
 
 /**

@@ -26,7 +26,7 @@ export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }
   `;
 
   return {
-    jobs: [{ index: 'primary', where: lookups.isMemberOf(t, batches), order: null }],
+    jobs: [{ index: 'primary', order: null, ...lookups.membersOf(t, batches) }],
     size: sql`select coalesce(sum(total), 0) as total from (${batches}) batches`,
   };
 }

@@ -32,11 +32,13 @@ export const sqliteSearch: SearchStatements = {
   idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
   scopeHashes,
   isInBatchOf: (t, ownerId) => isInBatchOf(t, dependenciesBy, ownerId),
-  isMemberOf: (t, batches) => sql`rowid in (
-    select (select m.rowid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
-    from (${batches}) b cross join ${t.dependency} d
-    where d.scope_hash = b.scope_hash and d.job_id = b.batch_id
-  )`,
+  membersOf: (t, batches) => ({
+    where: sql`rowid in (
+      select (select m.rowid from ${t.job} m where m.scope_hash = d.scope_hash and m.id = d.parent_id)
+      from (${batches}) b cross join ${t.dependency} d
+      where d.scope_hash = b.scope_hash and d.job_id = b.batch_id
+    )`,
+  }),
 
   created: (t, { range, after, matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()}

@@ -6,11 +6,11 @@ import { jobsWithId } from '../../search/jobs-with-id.ts';
 import { afterCursor, orders } from '../../search/positions.ts';
 import type { SearchStatements } from '../../search/search-statements.ts';
 import { jobsOfSet } from '../../search/small-sets.ts';
-import { list, Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
+import { Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
 import { hasOwner } from '../../steps/batch-owners.ts';
 import { unionAll } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
-import { byPrimaryKey } from '../by-key.ts';
+import { byPrimaryKey, hasKeyPrefix } from '../by-key.ts';
 import { dependenciesBy } from '../dependencies.ts';
 import { firstInRange, rowIdOf } from '../skip-scan.ts';
 import { due, dueTimes } from './due-jobs.ts';
@@ -44,10 +44,14 @@ export const mysqlSearch: SearchStatements = {
     where m.parent_id = id and ${isBatch('m.job_id')}
       and ${hasOwner(t, dependenciesBy, { scopeHash: 'm.scope_hash', id: 'm.parent_id' }, sql`o.id = ${ownerId}`)}
   )) = 1`,
-  isMemberOf: (t, batches) => sql`(scope_hash, id) in (
-    select d.scope_hash, d.parent_id
-    from (${batches}) b join ${t.dependency} d ${byPrimaryKey} on d.scope_hash = b.scope_hash and d.job_id = b.batch_id
-  )`,
+  // Given `in (select …)` and stale statistics, MariaDB tests every job of the scope.
+  membersOf: (t, batches) => ({
+    joinedTo: sql`(
+      select distinct d.scope_hash as member_hash, d.parent_id as member_id
+      from (${batches}) b straight_join ${t.dependency} d ${byPrimaryKey} on d.scope_hash = b.scope_hash and d.job_id = b.batch_id
+    ) as member_keys straight_join`,
+    where: sql`scope_hash = member_hash and id = member_id`,
+  }),
 
   created: (t, { range, after, matching, limit }) => sql`
     select scope_hash, ${snapshotColumns()} from ${t.job} force index (durable_job_listing)
@@ -94,14 +98,15 @@ function containsText(column: Raw, text: string): Statement {
 async function dependencyGraph(run: Run, t: Tables, [scopeHash, id]: RowKey, limit: number): Promise<Row[]> {
   const ids = new Set([id]);
   for (let level = [id]; level.length > 0 && ids.size < limit;) {
+    const keys = level.map(each => [scopeHash, each]);
     const near = await run(sql`
       select * from (
         select distinct parent_id as id from ${t.dependency} ${byPrimaryKey}
-        where scope_hash = ${scopeHash} and job_id in (${list(level)}) limit ${limit}
+        where ${hasKeyPrefix(['scope_hash', 'job_id'], 'parent_id', keys)} limit ${limit}
       ) as parents
       union all (
         select distinct job_id from ${t.dependency} force index (durable_job_dependency_resolve)
-        where scope_hash = ${scopeHash} and parent_id in (${list(level)}) and not ${isBatch('job_id')} limit ${limit}
+        where ${hasKeyPrefix(['scope_hash', 'parent_id'], 'job_id', keys)} and not ${isBatch('job_id')} limit ${limit}
       )
     `);
     level = near.map(row => row.id as string).filter(each => ids.size < ids.add(each).size);
