@@ -46,6 +46,8 @@ forEachServer(server => {
       ...{ scope_hash: hash, job_id: `'fired-' || i`, job_created_at: 'i', name: `'a'`, kind: `'batch'` },
       ...{ state: `'done'`, total: 0, batch_id: `'batch ' || i`, created_at: 1, updated_at: 1 },
     });
+    // The statistics then show that nearly all jobs share one `unique_hash`: null.
+    await orm.em.execute('analyze table durable_job');
     await jobs.recurring.upsert('daily', daily);
     await insert(orm, 'durable_recurring_job', many, {
       ...{ scope_hash: `'0'`, id: `'r-' || i`, scope: `'other'`, cron: `'0 9 * * *'`, time_zone: `'UTC'` },

@@ -53,7 +53,10 @@ export function unmergedKeys(t: Tables, after: string, limit: number): Statement
   return sql`
     select distinct j.dedupe_hash from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
     where j.dedupe_hash > ${after} and ${isAwaitingKey}
-      and coalesce((select h.state = 'queued' and h.attempt_count = 0 from ${t.job} h where h.unique_hash = j.dedupe_hash), true)
+      and coalesce((
+        select h.state = 'queued' and h.attempt_count = 0 from ${t.job} h ${t.syntax.useIndex('durable_job_unique')}
+        where h.unique_hash = j.dedupe_hash
+      ), true)
     order by j.dedupe_hash
     limit ${limit}
   `;
