@@ -26,7 +26,7 @@ const steps = {
   lockByKey: /as row_version from .* force index/,
   readHolder: /j\.unique_hash in \(/,
   delete: /delete from|as is_parent.*j\.revision = /s,
-  write: /with unchanged as materialized|update json_table/,
+  write: /with unchanged as materialized|update json_table|set unique_hash = /,
 };
 
 forEachConcurrentDriver(driver => {

@@ -1,6 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
+import { compareTexts } from '../../src/core/basics/text.ts';
+import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
 import { defineJob, type Submission } from '../../src/index.ts';
 import { countJobs } from '../adapter/store/given.ts';
 import { useJobs } from '../support/builders.ts';
@@ -110,4 +112,20 @@ forEachServer(server => {
       expect(created.map(({ job }) => job.id).sort()).toEqual(batch.map(({ id }) => id).sort());
     },
   );
+
+  test('a merge does not wait for a transaction that has staged the next key in the index', async () => {
+    const debounced = (key: string) => aJob(undefined, { dedupe: { key, replace: true } });
+    const [next, key] = [randomUUID(), randomUUID()].sort((a, b) =>
+      compareTexts(dedupeHashOf(debounced(a))!, dedupeHashOf(debounced(b))!),
+    );
+    await on.jobs.submit(debounced(key!));
+
+    const state = await withRival(on, async rival => {
+      await on.jobs.stage(rival, debounced(next!));
+      const { job } = await on.jobs.submit(debounced(key!));
+      return (await on.jobs.scope(job.scope).get(job.id))?.state;
+    });
+
+    expect(state).toBe('queued');
+  });
 });

@@ -1,4 +1,4 @@
-import type { Command, Run } from '../statement.ts';
+import type { Command, Row, Run } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The statements of a merge (see `Merges`) that differ between databases. */
@@ -12,6 +12,8 @@ export interface MergeStatements {
   lockAwaiting(tables: Tables, hashes: readonly string[]): Command;
   /** Deletes those of the jobs that still have this revision, and returns their `scope_hash`, `id` and `is_parent`. */
   deleteUnchanged(tables: Tables, jobs: readonly JobRevision[]): Command;
+  /** Runs before these locked jobs take their keys. */
+  beforeTakingKeys?(tables: Tables, jobs: readonly Row[]): Command;
 }
 
 export interface MergedKeys {

@@ -53,4 +53,10 @@ export const mysqlMerge: MergeStatements = {
 
     return rows;
   },
+
+  // MariaDB's duplicate check also locks the index entry after the key. If an open transaction has staged that one, the
+  // merge would wait for it or deadlock with it. A new value that sorts after every hash makes it the merge's own entry.
+  beforeTakingKeys: (t, jobs) => sql`
+    update ${t.job} j ${byPrimaryKey} set unique_hash = concat('z', uuid()) where ${isOneOfJobs(jobKeysOf(jobs))}
+  `,
 };

@@ -108,6 +108,10 @@ async function patchSurvivors(
     row,
     job: { ...patch, heldKey: patch!.state === 'queued' ? (row.dedupe_hash as string) : null },
   }));
+  const takers = changes.filter(({ job }) => job.heldKey !== null).map(({ row }) => row);
+  if (takers.length > 0 && dialect.merge.beforeTakingKeys !== undefined) {
+    await run(dialect.merge.beforeTakingKeys(tables, takers));
+  }
   const written = changes.length === 0 ? [] : await dialect.writeJobs(run, tables, patchBatch(changes), true);
 
   return without(
