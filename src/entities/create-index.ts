@@ -45,10 +45,7 @@ function statements(kind: string, name: string, definition: string): Index {
 }
 
 /** Defines an index in MySQL's syntax. */
-export function createMysqlIndex(
-  { name, kind }: Pick<Index, 'name' | 'kind'>,
-  columns: string,
-): Pick<Index, 'name' | 'expression'> {
+export function createMysqlIndex(name: string, kind: string, columns: string): Pick<Index, 'name' | 'expression'> {
   return {
     name,
     expression: (first, second) => {

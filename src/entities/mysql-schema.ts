@@ -70,10 +70,14 @@ export function useMysqlSchema(meta: EntityMetadata): void {
     if (!('onSqlite' in index)) return [index];
 
     const { name, kind } = index as unknown as Index;
-    const replacements = name === 'durable_job_unique' ? uniqueIndexColumns : { [name]: indexColumns[name] };
-    return Object.entries(replacements).flatMap(([each, columns]): EntityMetadata['indexes'] =>
-      columns === undefined ? [index] : columns === null ? [] : [createMysqlIndex({ name: each, kind }, columns)],
-    );
+    if (name === 'durable_job_unique') {
+      return Object.entries(uniqueIndexColumns).map(([each, columns]) => createMysqlIndex(each, kind, columns));
+    }
+
+    const columns = indexColumns[name];
+    if (columns === undefined) return [index];
+
+    return columns === null ? [] : [createMysqlIndex(name, kind, columns)];
   });
 
   for (const property of Object.values(meta.properties)) {

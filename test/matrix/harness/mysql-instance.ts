@@ -17,6 +17,8 @@ const ownSettings = {
   skip_log_bin: '1',
 };
 const app = `app@'127.0.0.1'`;
+/** The server ends an idle transaction of the library after 15 s, and one of a handler much later. */
+const longestIdleSeconds = 20;
 
 interface OwnServer {
   readonly server: MysqlServer;
@@ -26,6 +28,8 @@ interface OwnServer {
 interface Session {
   readonly port: number;
   readonly state: 'idle' | 'busy' | 'waiting for a lock';
+  readonly holdsLocks: boolean;
+  readonly secondsInState: number;
 }
 
 /** A database that workers reach through a proxy. On a server of its own, they connect as the user `app`. */
@@ -82,7 +86,10 @@ export class MysqlInstance implements DatabaseInstance {
   }
 
   async outlastLocks(): Promise<void> {
-    const isLocked = async () => (await this.#sessions()).some(({ state }) => state === 'waiting for a lock');
+    // Statements with `skip locked` never wait, so idle holders count too.
+    const isPending = ({ state, holdsLocks, secondsInState }: Session) =>
+      state === 'waiting for a lock' || (holdsLocks && secondsInState < longestIdleSeconds);
+    const isLocked = async () => (await this.#sessions()).some(isPending);
 
     for (let polls = 0; polls < 240 && (await isLocked()); polls++) await delay(250);
   }
@@ -171,17 +178,21 @@ export class MysqlInstance implements DatabaseInstance {
 
   /** Lock waits come from InnoDB's status, because `innodb_trx` is a cache that frequent reads keep from refreshing. */
   async #sessions(): Promise<Session[]> {
-    const sessions = await this.#sql<{ id: number; host: string; command: string }>(
-      `select id as id, host as host, command as command from information_schema.processlist where db = '${this.#name}'`,
+    const sessions = await this.#sql<{ id: number; host: string; command: string; time: number }>(
+      `select id as id, host as host, command as command, time as time from information_schema.processlist where db = '${this.#name}'`,
     );
     const [innodb] = await this.#sql<{ Status: string }>('show engine innodb status');
     // The status begins with the last deadlock, whose sessions waited, too.
     const transactions = innodb!.Status.split('\n---TRANSACTION ').slice(1);
     const waiters = transactions.map(text => /^LOCK WAIT.*\n\w+ thread id (\d+)/m.exec(text)?.[1]);
 
-    return sessions.map(({ id, host, command }) => ({
+    const holders = transactions.map(text => / [1-9]\d* row lock\(s\).*\n\w+ thread id (\d+)/.exec(text)?.[1]);
+
+    return sessions.map(({ id, host, command, time }) => ({
       port: Number(host.split(':').at(-1)),
       state: command === 'Sleep' ? 'idle' : waiters.includes(String(id)) ? 'waiting for a lock' : 'busy',
+      holdsLocks: holders.includes(String(id)),
+      secondsInState: time,
     }));
   }
 

@@ -116,7 +116,7 @@ export function deleteByKey(table: Raw, where: Statement): Statement {
 }
 
 function useIndex(name: string): Raw {
-  // The only index that begins with `unique_hash`.
+  // `durable_job_unique` doesn't exist here, and only `durable_job_dedupe` begins with `unique_hash`.
   return new Raw(`force index (${name === 'durable_job_unique' ? 'durable_job_dedupe' : name})`);
 }
 
