@@ -135,6 +135,13 @@ forEachStore(queue => {
     expect(await (await queue.worker(ordered)).runInOrder()).toEqual(['a1', occurrence!.id, expect.any(String)]);
   });
 
+  test('a job whose parent is deduplicated to a later job of its ordered key is refused', async () => {
+    const [holder, parent] = ['a2', 'b1'].map(id => aJob(ordered, id, { dedupe: { key: 'k' } }));
+    const child = aJob(ordered, 'a1', { after: [parent!] });
+
+    await expect(queue.jobs.submit([child, holder!, parent!])).rejects.toThrow('list a parent before its children');
+  });
+
   test('a job that would wait for a later job of its ordered key is refused', async () => {
     const parent = aJob(ordered, 'a1');
     const child = aJob(ordered, 'a2', { after: [parent] });

@@ -33,7 +33,7 @@ export function parentsByKey(staged: readonly StagedSubmission[]): ReadonlyMap<S
       return [child, [...new Set(ids)]] as const;
     }),
   );
-  refuseCircle([...parents].map(([{ scope, id }, after]) => ({ scope, id, after })));
+  refuseCircle([...parents].map(([child, after]) => ({ ...child, after })));
 
   return parents;
 }
