@@ -133,6 +133,13 @@ class MemoryBatchStore implements BatchStore {
     return this.#database.atomically(() => ids.filter(id => members.add(batchId, { scope, id })).length);
   }
 
+  async findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined> {
+    return ids.find(id => {
+      const job = this.#database.jobs.get({ scope, id });
+      return job === undefined || job.keep === 'nothing';
+    });
+  }
+
   async count(scope: string, { batchId, total }: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts> {
     const { jobs, members } = this.#database;
     const ids = batchId === null ? [] : members.of(scope, batchId);

@@ -53,6 +53,9 @@ export interface BatchStore {
    * @returns how many of them weren't members yet
    */
   addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number>;
+
+  /** The id of one of these jobs that has `keep: 'nothing'` or is deleted already, if there is one. */
+  findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined>;
   /** Members that retention has deleted count as succeeded. */
   count(scope: string, batch: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;

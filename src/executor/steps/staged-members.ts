@@ -23,6 +23,8 @@ export class StagedMembers {
   readonly #history: StepHistory;
   readonly #parts: Pick<StepParts, 'stage' | 'environment'>;
   readonly #byName = new Map<string, Staged>();
+  /** The stored jobs that members were deduplicated to. Their options may differ from the submitted ones. */
+  readonly #matched = new Set<string>();
   readonly #calls: Array<Promise<unknown>> = [];
 
   constructor(owner: AttemptRef, em: unknown, history: StepHistory, parts: Pick<StepParts, 'stage' | 'environment'>) {
@@ -44,6 +46,7 @@ export class StagedMembers {
     const results = await this.#parts.stage(em, checkedMembers(name, given, this.#owner.scope));
     const ids = results.map(({ job }) => job.id);
     ids.forEach(id => staged.ids.add(id));
+    results.filter(({ created }) => !created).forEach(({ job }) => this.#matched.add(job.id));
 
     return ids;
   }
@@ -59,6 +62,12 @@ export class StagedMembers {
 
   /** Adds the jobs to their batches. @returns the batches to write */
   async add({ batches }: StepStore): Promise<Checkpoint[]> {
+    const unkept = await batches.findUnkept(this.#owner.scope, [...this.#matched]);
+    if (unkept !== undefined) {
+      const rule = `be 'everything' or 'job' for the job that a member of a batch is deduplicated to; "${unkept}" has \`keep: 'nothing'\` or was deleted`;
+      throw new InvalidSubmissionError('keep', rule);
+    }
+
     const changed: Checkpoint[] = [];
     for (const { batch, ids } of this.#byName.values()) {
       const added = ids.size === 0 ? 0 : await batches.addMembers(this.#owner.scope, batch.batchId!, [...ids]);

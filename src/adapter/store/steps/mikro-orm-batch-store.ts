@@ -4,6 +4,7 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import type { JobState } from '../../../core/job/states.ts';
 import { batchCountsOf } from '../../../core/job/steps/step-rules.ts';
 import type { BatchCounts, Checkpoint } from '../../../core/job/steps/step.ts';
+import { missingParents } from '../../sql/dependencies/insert-dependencies.ts';
 import { sql } from '../../sql/statement.ts';
 import { countMembers, insertMembers, pendingMember, type BatchKey } from '../../sql/steps/batch-members.ts';
 import type { TransitionDeps } from '../store-deps.ts';
@@ -26,6 +27,19 @@ export class MikroOrmBatchStore implements BatchStore {
     }
 
     return added;
+  }
+
+  async findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined> {
+    const { read, tables } = this.#deps.session;
+    const hash = scopeHash(scope);
+    for (const some of slicesOf(ids, membersPerInsert)) {
+      const members = some.map(id => [hash, 'batch', id] as const);
+      const flawed = await read(missingParents(tables, members, read.currentRead));
+      const unkept = flawed.find(({ flaw }) => flaw !== 'mergeable');
+      if (unkept !== undefined) return unkept.parent_id as string;
+    }
+
+    return undefined;
   }
 
   async count(scope: string, { batchId, total }: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts> {
