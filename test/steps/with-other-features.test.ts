@@ -256,6 +256,43 @@ forEachStore(queue => {
     });
   });
 
+  test("a member is refused while a job with `keep: 'nothing'` holds its key", async () => {
+    const dedupe = { key: 'k' };
+    const handlers = [owning([plain.create('member', { dedupe })]), running()];
+    await jobs.submit([sleeper.create('owner'), plain.create('holder', { dedupe, keep: 'nothing' })]);
+
+    const { errors } = await drain(handlers[0]!);
+    await drain(...handlers);
+    kit.clock.advance('10m');
+    await drain(...handlers);
+
+    expect(counts).toMatchObject({ total: 1, succeeded: 1 });
+    expect(errors).toMatchObject([{ error: { code: 'INVALID_SUBMISSION', field: 'keep' } }]);
+  });
+
+  test('retention spares the results of its parents and members for 30 days after a job has failed', async () => {
+    const priced = defineJob<null, number>()({ name: 'priced', result: true });
+    const parent = priced.create(null);
+    const failing = jobs.handler(sleeper, async job => {
+      const members = [priced.create(null), plain.create('without a result')];
+      await job.transactionalStep('before', em => job.stageBatch(em, 'members', members));
+      throw new PermanentError('doomed');
+    });
+    const finishedBefore = { succeeded: Number.MAX_SAFE_INTEGER, failed: null, cancelled: null, interrupted: null };
+    const prune = async () => (await jobs.store.prune({ finishedBefore, executorsBefore: 0, limit: 10 })).jobs;
+    await jobs.submit([parent, sleeper.create('owner', { after: [parent] })]);
+    await drain(
+      failing,
+      running(),
+      jobs.handler(priced, () => 1),
+    );
+
+    kit.clock.advance('30d');
+    expect(await prune()).toBe(1);
+    kit.clock.advance('1s');
+    expect(await prune()).toBe(2);
+  });
+
   test.each([
     ['queue', ['tick before', 'tick before']],
     ['skip', ['tick before']],

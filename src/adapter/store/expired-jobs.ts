@@ -91,7 +91,6 @@ export class ExpiredJobs {
         of: 'keys',
         keys,
         states: [state],
-        isRetention: true,
         condition: sql`and (j.finished_at < ${before}) is true ${condition}`,
       });
       return true;

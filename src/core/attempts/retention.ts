@@ -32,6 +32,12 @@ const kinds = [...finishedStates, 'audit'] as const;
  */
 const shortestMs = 60_000;
 
+/**
+ * How long a child or batch owner that ended without success keeps the results that its retry would read. Not as long as
+ * the dead letter itself, which may stay forever: every pruning batch scans past the spared jobs.
+ */
+export const resultGraceMs = 30 * 86_400_000;
+
 /** @param retention `false`: everything is kept forever */
 export function resolveRetention(retention: Retention | false = {}): ResolvedRetention {
   if (retention !== false && (typeof retention !== 'object' || retention === null)) {

@@ -1,6 +1,7 @@
 import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
 import { finishedStates, isFinished } from '../../core/job/states.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import { resultGraceMs } from '../../core/attempts/retention.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { isRealKey } from '../../core/job/limit.ts';
@@ -9,7 +10,7 @@ import { sparedJobs, type SparedJobs } from '../../core/stores/limit-keys.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 
 /**
- * Deletes finished jobs past their retention period, earliest finished first. Spares a result that an active child may
+ * Deletes finished jobs past their retention period, earliest finished first. Spares a result that a child or owner may
  * read, the members of an active job's batches, and the jobs that a limit still needs.
  *
  * @returns how many were deleted
@@ -18,15 +19,18 @@ export function pruneJobs(database: MemoryDatabase, { finishedBefore, limit }: P
   const spared = sparedIn(database, now);
   const kept = finishedStates
     .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, finishedBefore[state])))
-    .filter(job => readersOf(database, job).every(({ state }) => isFinished(state)))
+    .filter(job => database.ownersOf(job).every(({ state }) => isFinished(state)))
+    .filter(job => job.result === undefined || !hasReader(database, job, now))
     .filter(job => !isSpared(job, spared))
     .sort((a, b) => a.finishedAt! - b.finishedAt!);
 
   return deleteFinishedJobs(database, kept, limit, now).length;
 }
 
-function readersOf(database: MemoryDatabase, job: StoredJob): StoredJob[] {
-  return [...(job.result === undefined ? [] : database.jobs.childrenOf(job)), ...database.ownersOf(job)];
+function hasReader(database: MemoryDatabase, job: StoredJob, now: Micros): boolean {
+  return [...database.jobs.childrenOf(job), ...database.ownersOf(job)].some(({ state, finishedAt }) => {
+    return state !== 'succeeded' && !isOver(finishedAt, now - microsOfMs(resultGraceMs));
+  });
 }
 
 function sparedIn({ executors, limitKeys }: MemoryDatabase, now: Micros): SparedJobs {

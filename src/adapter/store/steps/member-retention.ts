@@ -1,19 +1,24 @@
-import { activeStates } from '../../../core/job/states.ts';
-import { list, sql, type Statement } from '../../sql/statement.ts';
+import type { Micros } from '../../../core/basics/time.ts';
+import { mayReadResults } from '../../sql/jobs/prunable-jobs.ts';
+import { sql, type Statement } from '../../sql/statement.ts';
 import { anyBatch, hasOwner } from '../../sql/steps/batch-owners.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { readIfMigrated } from './read-if-migrated.ts';
 
 /**
- * An `and` condition on the job `j` that leaves out the members of an active job's batches, whose states and results it
- * may still read. Empty if there is no batch.
+ * An `and` condition on the job `j` that leaves out the members of an active job's batches, and the results that a
+ * retry of their owner may read. Empty if there is no batch.
  */
-export async function unlessMember({ session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>): Promise<Statement> {
+export async function unlessMember(
+  { session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
+  now: Micros,
+): Promise<Statement> {
   const { tables } = session;
   if ((await readIfMigrated({ session, dialect }, anyBatch(tables))).length === 0) {
     return sql``;
   }
 
   const job = { scopeHash: 'j.scope_hash', id: 'j.id' };
-  return sql`and not (${hasOwner(tables, dialect.dependenciesBy, job, sql`o.state in (${list(activeStates)})`)})`;
+  const isNeeded = sql`(o.finished_at is null or (j.result is not null and ${mayReadResults(sql`o`, now)}))`;
+  return sql`and not (${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)})`;
 }
