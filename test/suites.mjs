@@ -21,6 +21,7 @@ const rest = [
   'test/limits/hidden-jobs.test.ts',
   'test/limits/random-sequences.test.ts',
   'test/steps/random-sequences.test.ts',
+  'test/combinations/',
   'test/steps/store-contract.test.ts',
   'test/adapter/store/', // the conformance tests cover the stores in `npm test`
   'test/migrations/live-upgrade.test.ts',
@@ -76,6 +77,7 @@ const ofMikroOrm = [
   'test/cli/configuration.test.ts',
   'test/cli/doctor.test.ts',
   'test/cli/read-commands.test.ts',
+  'test/combinations/',
   'test/conformance/mikro-orm.test.ts',
   'test/control/',
   'test/dedupe/',
@@ -128,6 +130,7 @@ const onMysql = {
     mysql: [
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/',
+      'test/combinations/',
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
       'test/limits/rate.test.ts',
@@ -136,6 +139,7 @@ const onMysql = {
     ],
     mariadb: [
       'test/mysql/',
+      'test/combinations/',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
       'test/limits/ordered.test.ts',

@@ -12,14 +12,13 @@ import {
   type StoredJob,
 } from '../conformance/sequences/store-runner.ts';
 import { forEachDriver } from '../support/orm.ts';
+import { KeyModel } from './key-model.ts';
 
 // The stores may let keys take turns in different orders, so each is checked against the rules, not against another.
 // `SEQUENCES=500` runs the seeds 1 to 500.
 const seeds = Array.from({ length: Number(process.env.SEQUENCES ?? 2) }, (_, index) => index + 1);
 const stepsPerSequence = 100;
 const types = ['paired', 'metered', 'ordered'] as const;
-
-type LimitedType = (typeof types)[number];
 
 describe('in memory', () => defineTests(async () => memoryHarness()));
 forEachDriver(driver => defineTests(() => mikroOrmHarness(driver)));
@@ -38,7 +37,7 @@ function defineTests(open: () => Promise<OpenHarness>): void {
         const subject = await harness.create();
         const runner = new StoreRunner(subject);
         const generator = new OperationGenerator(seed, [type]);
-        const model = new KeyModel(type);
+        const model = new KeyModel<StoredJob>(() => limitOf(definitions[type])!);
         await runner.start();
 
         for (let step = 1; step <= stepsPerSequence; step++) {
@@ -47,7 +46,7 @@ function defineTests(open: () => Promise<OpenHarness>): void {
           const before = runner.started.length;
           await runner.run(operation, now);
           const started = runner.started.slice(before).map(labelOf);
-          const asked = started.length === 0 ? model.askedBy(operation, now) : [];
+          const asked = started.length === 0 ? askedBy(operation, model.jobs, now) : [];
           const missed = asked.filter(job => model.mayStart(job, now)).map(labelOf);
           const forbidden = started.filter(label => !model.start(label, now));
 
@@ -71,56 +70,11 @@ function defineTests(open: () => Promise<OpenHarness>): void {
   );
 }
 
-/** The rules of a key, written without the stores' code. */
-class KeyModel {
-  /** Newest first. */
-  jobs: readonly StoredJob[] = [];
-  #starts: Array<{ key: string | undefined; label: string; attempt: number; at: Micros }> = [];
-  readonly #limit;
+/** The due jobs that the operation would start if there were no limits. */
+function askedBy(operation: Operation, jobs: readonly StoredJob[], now: Micros): StoredJob[] {
+  const due = jobs.filter(({ state, nextRunAt }) => state === 'queued' && nextRunAt.getTime() * 1000 <= now);
+  if (operation.call === 'tryStart') return due.filter(job => labelOf(job) === labelOf(operation.key));
+  if (operation.call !== 'claim' || operation.request.limit === 0 || operation.request.maxSuspicion) return [];
 
-  constructor(type: LimitedType) {
-    this.#limit = limitOf(definitions[type])!;
-  }
-
-  /** The due jobs that the operation would start if there were no limits. */
-  askedBy(operation: Operation, now: Micros): StoredJob[] {
-    const due = this.jobs.filter(({ state, nextRunAt }) => state === 'queued' && nextRunAt.getTime() * 1000 <= now);
-    if (operation.call === 'tryStart') return due.filter(job => labelOf(job) === labelOf(operation.key));
-    if (operation.call !== 'claim' || operation.request.limit === 0 || operation.request.maxSuspicion) return [];
-
-    return due.filter(({ queue }) => operation.request.queues?.includes(queue) ?? true);
-  }
-
-  mayStart(job: StoredJob, now: Micros): boolean {
-    if (job.limitKey === undefined) return true;
-
-    const { concurrency, rate, ordered } = this.#limit;
-    const ofKey = this.jobs.filter(({ limitKey }) => limitKey === job.limitKey);
-    const starts = this.#starts.filter(({ key, at }) => key === job.limitKey && at > now - (rate?.perMs ?? 0) * 1000);
-    const first = ofKey.findLast(({ state }) => !['succeeded', 'failed', 'cancelled'].includes(state));
-
-    return (
-      ofKey.filter(({ state }) => state === 'running').length < (concurrency ?? Infinity) &&
-      starts.length < (rate?.max ?? Infinity) &&
-      (!ordered || first === job)
-    );
-  }
-
-  /** @returns whether the start was allowed */
-  start(label: string, now: Micros): boolean {
-    const job = this.jobs.find(each => labelOf(each) === label)!;
-    const isAllowed = this.mayStart(job, now);
-    this.#starts.push({ key: job.limitKey, label, attempt: job.attemptCount + 1, at: now });
-    this.jobs = this.jobs.map(each => (each === job ? { ...job, state: 'running' } : each));
-
-    return isAllowed;
-  }
-
-  /** Forgets the starts that were released, and those of purged jobs. */
-  update(jobs: readonly StoredJob[]): void {
-    this.jobs = jobs;
-    this.#starts = this.#starts.filter(({ label, attempt }) => {
-      return jobs.some(job => labelOf(job) === label && job.attemptCount >= attempt);
-    });
-  }
+  return due.filter(({ queue }) => operation.request.queues?.includes(queue) ?? true);
 }

@@ -13,6 +13,10 @@ export class Random {
     return min + Math.floor(this.#next() * (max - min + 1));
   }
 
+  chance(probability: number): boolean {
+    return this.#next() < probability;
+  }
+
   oneOf<T>(choices: readonly T[]): T {
     return choices[this.integer(0, choices.length - 1)]!;
   }
