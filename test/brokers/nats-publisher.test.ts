@@ -99,6 +99,13 @@ describeWith('nats-server', programs !== null)('publishing to NATS', () => {
     expect(await publish('admin', ['forwarded'])).toEqual(['events:1']);
   });
 
+  test('a duplicate counts as stored only if the stream names its position', async () => {
+    await subscribe('replicated', '{"stream":"events","seq":0,"duplicate":true}');
+    await publish('admin', ['order.placed']);
+
+    expect(await publish('admin', ['order.placed', 'replicated'])).toEqual(['events:1', refusal('has not stored')]);
+  });
+
   test('a user without stream lookup permission still gets a result for each message', async () => {
     await subscribe('mail.heard');
 

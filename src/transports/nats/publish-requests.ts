@@ -111,8 +111,18 @@ function replyIn(message: Msg): PublishReply | null {
     return { kind: 'refused', error: new Error(error.description, { cause: error }) };
   }
 
-  const isStored = namesStream && !error && Number.isInteger(seq);
-  return isStored ? { kind: 'stored', receipt: `${stream}:${seq as number}` } : null;
+  if (!namesStream || error || !Number.isInteger(seq)) {
+    return null;
+  }
+
+  // A replicated stream of NATS 2.10 remembers an id before it stores the message. If it then refuses or loses the
+  // message, it confirms each retry as a duplicate at position 0.
+  return seq === 0
+    ? {
+        kind: 'refused',
+        error: new Error(`The stream "${stream}" has not stored the message, but still knows its id.`),
+      }
+    : { kind: 'stored', receipt: `${stream}:${seq as number}` };
 }
 
 function parsed(message: Msg): PubAck {
