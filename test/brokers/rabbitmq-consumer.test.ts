@@ -48,9 +48,9 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await channel.assertQueue(queue, { arguments: { 'x-queue-type': type, ...args } });
     return queue;
   };
-  const publish = async (ids: readonly string[]) => {
+  const publish = async (ids: readonly string[], copied = {}) => {
     for (const id of ids) {
-      const headers = keyOf(id) === '' ? {} : { 'ordering-key': keyOf(id) };
+      const headers = keyOf(id) === '' ? copied : { ...copied, 'ordering-key': keyOf(id) };
       channel.sendToQueue(queue, Buffer.from(JSON.stringify(aMessage({ id }))), { headers });
     }
     await channel.waitForConfirms();
@@ -119,6 +119,17 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
 
       expect(byKey(handled)).toEqual(byKey(ids));
       expect(log.of('message_not_handled').map(({ error }) => String(error))).toEqual(Array(15).fill('Error: not yet'));
+    });
+
+    test('keeps the order of messages that are republished with the delivery count of another queue', async () => {
+      await declare(type);
+      const ids = keyed(3, 'a');
+      await publish(ids, { 'x-delivery-count': 20 });
+      await consume(failOnce(id => id === 'a:0'));
+      await until(() => handled.length === ids.length);
+
+      expect(handled).toEqual(ids);
+      expect(log.troubles).toEqual(['message_not_handled']);
     });
 
     test('loses and reorders nothing in a database outage of more than 20 hold limits', async () => {

@@ -153,12 +153,14 @@ export class Subscriptions {
 
   #handleOf(delivery: ConsumeMessage, subscription: Subscription): DeliveryHandle {
     const open = this.#open;
-    const redeliveries = Number(delivery.properties.headers?.['x-delivery-count'] ?? 0);
+    const { fields, properties } = delivery;
+    // On a first delivery, the header is a copy from another queue, as when a dead letter is republished.
+    const redeliveries = fields.redelivered ? Number(properties.headers?.['x-delivery-count'] ?? 0) : 0;
     const handle: DeliveryHandle = {
       get isOpen() {
         return open.has(delivery);
       },
-      isRedelivery: delivery.fields.redelivered,
+      isRedelivery: fields.redelivered,
       canDelay: false,
       isNearLimit: redeliveries >= nearLimit,
       isLast: false,
