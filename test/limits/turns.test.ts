@@ -77,6 +77,14 @@ forEachStore(queue => {
     expect(await (await queue.worker(fair)).runInOrder()).toEqual(['a1', 'a2', 'a3', 'b1']);
   });
 
+  test('a key that is full for a higher priority still starts the jobs of a definition with a larger limit', async () => {
+    const [one, two] = [keyed({ concurrency: 1 }, 'one'), keyed({ concurrency: 2 }, 'two')];
+    await queue.submit(one, 'a1 a2', { priority: 5 });
+    await queue.submit(two, 'a3 a4');
+
+    expect(await (await queue.worker(one, two)).claimAll()).toEqual(['a1', 'a3']);
+  });
+
   test('priorities apply across definitions with and without `limit`', async () => {
     const plain = defineJob<Keyed>()({ name: 'plain' });
     await queue.submit(fair, 'a1', { priority: 1 });

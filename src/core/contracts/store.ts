@@ -58,7 +58,7 @@ export interface PollAnswer extends ClaimAnswer {
    * both leave that job out, but there may be capacity by then.
    */
   readonly limitedDueAt?: Micros;
-  /** True if a key had room and due jobs, but another claim held its lock or took the room first. */
+  /** True if another claim held the lock of a key or took its room first, or `nextDueAt` passed during the poll. */
   readonly isContended?: boolean;
 }
 

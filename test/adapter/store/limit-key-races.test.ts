@@ -70,6 +70,31 @@ forEachDriver(driver => {
     expect(idsOf(await worker.claim({ limit: 1 }))).toEqual(['b1']);
   });
 
+  test('a place that another process frees after the scan goes to the highest priority of its key', async () => {
+    await queueOf(first).submit(one, 'b1');
+    first.clock.advance(1);
+    await queueOf(first).submit(one, 'a3');
+    await queueOf(first).submit(one, 'a1 a2', { priority: 5 });
+    const worker = await queueOf(first).worker(one);
+    const { attempts } = await worker.claim({ limit: 1 });
+    expect(idsOf(await worker.claim({ limit: 1 }))).toEqual(['b1']);
+
+    await second.store.settle([succeeded(attempts[0]!)]);
+
+    expect(await worker.claimAll({ limit: 1 })).toEqual(['a2']);
+  });
+
+  test('a rate that allows the next start during a poll is reported as a race, not as a locked job', async () => {
+    await queueOf(first).submit(twoPerMinute, 'a1 a2 a3');
+    const worker = await queueOf(first).worker(twoPerMinute);
+    await worker.claimAll();
+
+    const polling = worker.claim();
+    first.clock.advance(60_000);
+
+    expect(await polling).toMatchObject({ attempts: [], isContended: true });
+  });
+
   test('a key that is paused after the scan starts no job', async () => {
     await queueOf(first).submit(one, 'a1 paused1');
     const worker = await queueOf(first).worker(one);
@@ -81,6 +106,21 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
+    test('a claim that misses a job repeats before it gives the key to a lower priority, but not forever', async () => {
+      await queueOf(first).submit(one, 'a1', { priority: 5 });
+      await queueOf(first).submit(one, 'a2');
+      const worker = await queueOf(second).worker(one);
+
+      await first.orm.em.fork().transactional(async em => {
+        await em.execute(`select 1 from durable_job where id = 'a1' for update`);
+
+        for (let race = 0; race < 3; race++) {
+          expect(await worker.claim()).toMatchObject({ attempts: [], isContended: true });
+        }
+        expect(idsOf(await worker.claim())).toEqual(['a2']);
+      });
+    });
+
     test('a claim passes over a key whose start is uncommitted, and reports the race', async () => {
       await queueOf(first).submit(one, 'a1 a2 b1');
       await first.jobs.limits.resume('a');

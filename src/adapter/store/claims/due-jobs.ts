@@ -259,9 +259,12 @@ export class DueJobs {
 
     const waits = keyed.waitsOf(request, lanes, now);
     const limitedDueAt = soonest([waits.limitedDueAt ?? null, limits.limitedDueAt ?? null]);
+    // The executor takes a past due time for a locked job, and its backoff would leave a rate's next starts unused.
+    const hasBecomeDue = waits.nextDueAt !== null && waits.nextDueAt > now && waits.nextDueAt <= this.#clock.now();
     return {
       attempts: [],
       ...waits,
+      ...(hasBecomeDue && { isContended: true }),
       isHeldBack: waits.isHeldBack || limits.isHeldBack,
       ...(limitedDueAt !== null && { limitedDueAt }),
     };

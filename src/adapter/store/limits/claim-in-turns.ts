@@ -4,6 +4,7 @@ import type { ProposedKey } from '../../sql/claims/key-statements.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { claimKeys } from './claim-keys.ts';
 import type { LaneKeys } from './lane-keys.ts';
+import type { ReservedKeys } from './reserved-keys.ts';
 import { byArrival, type Turns } from '../../../core/stores/turns.ts';
 
 export interface TurnsResult {
@@ -23,9 +24,10 @@ export async function claimInTurns(
   request: Pick<ClaimRequest, 'executorId' | 'limit' | 'maxSuspicion'>,
   lanes: readonly LaneKeys[],
   turns: Turns,
+  reserved: ReservedKeys,
 ): Promise<TurnsResult> {
   const { executorId, limit, maxSuspicion } = request;
-  const proposals = proposalsOf(lanes);
+  const proposals = reserved.without(proposalsOf(lanes));
   const isProposed = new Set(proposals.map(({ key }) => key));
   const due = lanes.length === 1 ? lanes[0]!.dueKeys : lanes.flatMap(({ dueKeys }) => dueKeys).sort(byArrival);
   const waiting = turns.orderOf(due.map(({ key }) => key)).filter(key => isProposed.has(key));
@@ -43,8 +45,8 @@ export async function claimInTurns(
     // A queue's concurrency limit cuts a claim short, and the keys after the cut keep their turns.
     const isCut = keys[0]!.lane.hasConcurrencyLimit && served.length > 0;
     const tried = isCut ? names.slice(0, names.findLastIndex(name => served.includes(name)) + 1) : names;
-    const [isTried, isServed] = [new Set(tried), new Set(served)];
-    lanes.forEach(lane => lane.claimed(isTried, isServed));
+    const isTried = new Set(tried);
+    lanes.forEach(lane => lane.claimed(isTried, served));
     turns.served([...tried, ...served]);
 
     if (started.length > 0) {

@@ -11,6 +11,7 @@ import { claimInTurns, hasProposals, type TurnsResult } from './claim-in-turns.t
 import type { DefinedLimits } from './defined-limits.ts';
 import { KeyFinder, sweepInterval } from './key-finder.ts';
 import { soonest, type LaneKeys } from './lane-keys.ts';
+import { ReservedKeys } from './reserved-keys.ts';
 import { Turns } from '../../../core/stores/turns.ts';
 
 type Request = QueueClaimRequest & TurnsRequest;
@@ -33,6 +34,7 @@ interface Pass {
   /** The lanes of definitions with `limit`, highest priority first. */
   readonly keyed: readonly LaneKeys[];
   readonly scanned: Set<LaneKeys>;
+  readonly reserved: ReservedKeys;
 }
 
 /** After this many claims in a row, a miss isn't a race: a transaction holds the jobs, or `maxSuspicion` excludes them. */
@@ -83,7 +85,7 @@ export class KeyedClaims {
     const levels = this.#levelsOf(request, due, now);
     const keyed = levels.flat().flatMap(group => group.keyed);
     const queue = request.slotsByQueue ? due[0]!.queue : '';
-    const pass: Pass = { request, now, queue, isCached, keyed, scanned: new Set() };
+    const pass: Pass = { request, now, queue, isCached, keyed, scanned: new Set(), reserved: new ReservedKeys() };
 
     // An executor that always finds other jobs would never get to the sweep below.
     if (this.isBusy(now)) {
@@ -105,7 +107,7 @@ export class KeyedClaims {
   /** Scans the keys for `waitsOf`, and starts nothing. */
   async peek(request: Request, due: readonly PolledLane[], now: Micros): Promise<void> {
     const keyed = due.flatMap(lane => this.#keysOf(request, lane, now) ?? []);
-    await this.#scan(keyed, { request, now, queue: '', isCached: false, keyed, scanned: new Set() });
+    await this.#scan(keyed, { request, now, isCached: false, keyed, scanned: new Set() });
   }
 
   /** Call after the claims of a poll have started no job of `lanes`. See `KeyFinder.search`. */
@@ -182,6 +184,9 @@ export class KeyedClaims {
           return attempts;
         }
       }
+      if (groups !== levels.at(-1)) {
+        pass.reserved.add(groups.flatMap(({ keyed }) => keyed));
+      }
     }
 
     return attempts;
@@ -209,7 +214,8 @@ export class KeyedClaims {
   }
 
   async #claimKeyed(id: string, lanes: readonly LaneKeys[], limit: number, pass: Pass): Promise<TurnsResult> {
-    const claim = () => claimInTurns(this.#deps, { ...pass.request, limit }, lanes, this.#turnsOf(pass, id));
+    const claim = () =>
+      claimInTurns(this.#deps, { ...pass.request, limit }, lanes, this.#turnsOf(pass, id), pass.reserved);
     if (!hasProposals(lanes, limit) && lanes.every(keys => this.#finder.isRepeatable(keys, pass.now))) {
       lanes.forEach(keys => keys.proposeAgain());
     }
@@ -231,7 +237,10 @@ export class KeyedClaims {
   }
 
   /** Scans those of `lanes` that need it. Lanes of lower priorities share the statement, unless they have proposals. */
-  async #scan(lanes: readonly LaneKeys[], { request, now, isCached, keyed, scanned }: Pass): Promise<void> {
+  async #scan(
+    lanes: readonly LaneKeys[],
+    { request, now, isCached, keyed, scanned }: Omit<Pass, 'queue' | 'reserved'>,
+  ): Promise<void> {
     const isStale = (keys: LaneKeys) => !scanned.has(keys) && !(isCached && this.#finder.isBlocked(keys, now));
     const isWaiting = (keys: LaneKeys) => keys.proposed.length > 0 && this.#finder.isFresh(keys, now);
 

@@ -22,6 +22,8 @@ interface DueKey extends ProposedKey {
 
 /** How many keys outside the skip scan's next steps are carried from one scan to the next. */
 const maxCarriedKeys = 50;
+/** After this many misses in a row, the cause isn't a race but a locked job, which must not block lower priorities. */
+const maxKeyRaces = 4;
 /** How often a sweep returns to the head of a lane, for jobs without a key that were committed late. */
 const sweepCycle: Micros = 60_000_000;
 
@@ -52,6 +54,10 @@ export class LaneKeys {
   #due: readonly DueKey[] = [];
   /** Whether a claim since the last scan has tried a key and started none of its jobs. */
   #hasMissed = false;
+  /** The key of each job that the last claim since the scan has started. */
+  #started: readonly string[] = [];
+  /** How many claims in a row have tried each proposed key, and started none of its jobs. */
+  readonly #misses = new Map<string, number>();
   /** The start of the last skip scan, and the keys that it found. */
   #steps: ReadonlyArray<string | null> = [];
   #carried: readonly string[] = [];
@@ -70,6 +76,13 @@ export class LaneKeys {
 
   get isHeldBack(): boolean {
     return this.#due.some(({ isHeldBack }) => isHeldBack);
+  }
+
+  /** The keys that may still have due jobs, because they have no room left, or another claim held their lock. */
+  get waitingKeys(): string[] {
+    const isFull = ({ key, room }: DueKey) => room <= this.#started.filter(each => each === key).length;
+    const hasLostRace = ({ key }: DueKey) => (this.#misses.get(key) ?? Infinity) < maxKeyRaces;
+    return this.#due.filter(due => isFull(due) || hasLostRace(due)).map(({ key }) => key);
   }
 
   /** Whether the last scan found a key with a job to start. */
@@ -98,10 +111,15 @@ export class LaneKeys {
     this.proposed = this.#due.map(due => waiting.get(due.key) ?? (due.hasRow ? due : { ...due, hasRow: true }));
   }
 
-  /** @param served those of the `tried` keys of which the claim has started a job */
-  claimed(tried: ReadonlySet<string>, served: ReadonlySet<string>): void {
+  /** @param started the key of each job that the claim has started */
+  claimed(tried: ReadonlySet<string>, started: readonly string[]): void {
+    for (const { key } of this.proposed) {
+      if (tried.has(key)) this.#misses.set(key, (this.#misses.get(key) ?? 0) + 1);
+    }
+    started.forEach(key => this.#misses.delete(key));
     this.proposed = this.proposed.filter(({ key }) => !tried.has(key));
-    this.#hasMissed ||= served.size < tried.size;
+    this.#hasMissed ||= new Set(started).size < tried.size;
+    this.#started = started;
   }
 
   /** Whether the last scan found no job to start, but left out keys that may have one. */
@@ -156,6 +174,10 @@ export class LaneKeys {
     this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.#hasMissed = false;
+    this.#started = [];
+    for (const missed of this.#misses.keys()) {
+      if (!this.proposed.some(({ key }) => key === missed)) this.#misses.delete(missed);
+    }
     this.hasAllJobs = ofKind('more').length === 0;
     this.hasAllKeys = this.hasAllJobs || !isUnfinished;
     this.hasWrapped = ofKind('wrapped').length > 0;
