@@ -72,8 +72,12 @@ function checkDatabaseName({ database }: Connected, expected: string | undefined
   }
 }
 
-/** Prints the library's warnings, such as about dependent jobs that stay cancelled, as readable lines. */
+const childrenAdvice =
+  'Its dependent jobs stay cancelled: `retry` them too. `retry --children` requeues a job together with them.';
+
+/** Prints the library's warnings as readable lines. */
 function loggerOf(stderr: Printer): Logger {
-  const print = (_: object, message: string) => stderr.line(styled('yellow', '! '), message);
+  const print = ({ event }: { readonly event?: unknown }, message: string) =>
+    stderr.line(styled('yellow', '! '), event === 'children_left_cancelled' ? childrenAdvice : message);
   return { info: () => {}, warn: print, error: print };
 }

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { commands } from '../../src/cli/commands/index.ts';
+import { defineJob } from '../../src/index.ts';
 import { aSubmission, buildReport, useJobs } from '../support/builders.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { Operator } from './support/operator.ts';
@@ -37,6 +38,39 @@ test('status shows the queue counts', async () => {
 
   expect(out).toMatch(/mail +2 +4 min +– +– {2}paused by ben/);
   expect(out).toMatch(/default +1 +4 min +– +–\n/);
+});
+
+test('status summarizes unhandled jobs beyond the first five definitions', async () => {
+  await on.jobs.submit([...'abcdefg'].map(name => defineJob<null>()({ name }).create(null)));
+  await Promise.all((await on.jobs.admin.executors()).map(({ id }) => on.jobs.store.retire(id)));
+
+  const { out } = await operator.types('status');
+
+  expect(out.match(/1 job waiting/g)).toHaveLength(5);
+  expect(out).toMatch(/No executor handles 2 more jobs +→ doctor/);
+});
+
+test.each([
+  ['--name', 'mail.send@1'],
+  ['--name', 'mail.send,report.build'],
+  ['--queue', 'default,mail'],
+  ['--queue', 'default '],
+])('%s "%s" matches nothing, and the CLI says why', async (option, value) => {
+  await on.jobs.submit(aSubmission());
+
+  for (const command of ['list', 'cancel']) {
+    const { code, err } = await operator.types(command, option, value);
+    expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining(`${option} "${value}" is matched exactly`) });
+  }
+});
+
+test('a queue name with a comma is matched without a warning', async () => {
+  await on.jobs.submit(aSubmission({ queue: 'a,b' }));
+
+  expect(await operator.types('list', '--queue', 'a,b')).toMatchObject({
+    out: expect.stringContaining('1 job'),
+    err: '',
+  });
 });
 
 test('an id is found in any scope, and other text is searched for in the jobs', async () => {

@@ -1,5 +1,5 @@
 import { exitCodes } from '../cli-error.ts';
-import { filterOptions, areAllFinished, jobFilterOf, limitOf } from '../options/job-filter.ts';
+import { filterOptions, areAllFinished, explainExactNames, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { formatCount } from '../output/format-count.ts';
 import { databaseLabel } from '../output/database-label.ts';
 import { styled } from '../output/span.ts';
@@ -27,6 +27,9 @@ export const list: Command = {
     const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
 
     printJobs(invocation, found);
+    if (found.jobs.length === 0) {
+      explainExactNames(values, invocation.stderr);
+    }
     return exitCodes.ok;
   },
 };

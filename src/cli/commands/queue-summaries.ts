@@ -9,7 +9,7 @@ export interface QueueSummary {
   readonly queue: string;
   readonly due: number;
   readonly hasMoreDue: boolean;
-  /** How long the oldest due job has waited. */
+  /** How long the oldest due job has waited, except for its key's limits. */
   readonly lagMs: number;
   readonly running: number;
   readonly scheduled: number;
@@ -61,7 +61,7 @@ function sum(counts: readonly number[]): number {
 export const queueColumns: readonly Column[] = [
   { title: 'QUEUE' },
   { title: 'DUE', align: 'right' },
-  { title: 'OLDEST', align: 'right' },
+  { title: 'LAG', align: 'right' },
   { title: 'RUNNING', align: 'right' },
   { title: 'SCHEDULED', align: 'right' },
   { title: '' },

@@ -79,7 +79,7 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return [[`${jobs} without an active executor`, 'start an executor to recover them', '→ list --state running']];
     }
     case 'jobs_unserved':
-      return problem.lanes.map(unservedFinding);
+      return unservedFindings(problem.lanes);
     case 'recurring_overdue':
       return [[`A recurring job is ${formatDuration(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
     case 'queue_late':
@@ -117,9 +117,23 @@ function findingsOf(problem: Problem, now: number): Finding[] {
   }
 }
 
-function unservedFinding(lane: Lane): Finding {
-  const jobs = formatCount(lane.due + lane.scheduled, 'job', lane.hasMoreDue || lane.hasMoreScheduled);
-  return [`No executor handles ${nameOf(lane)}`, `${jobs} waiting`, '→ doctor'];
+/** With no executor running, a line for each of hundreds of definitions would bury the other problems. */
+function unservedFindings(lanes: readonly Lane[]): Finding[] {
+  const others = lanes.slice(maxGroups);
+  const findings = lanes
+    .slice(0, maxGroups)
+    .map((lane): Finding => [`No executor handles ${nameOf(lane)}`, `${queuedIn([lane], 'job')} waiting`, '→ doctor']);
+
+  return others.length > 0
+    ? [...findings, [`No executor handles ${queuedIn(others, 'more job')}`, '', '→ doctor']]
+    : findings;
+}
+
+function queuedIn(lanes: readonly Lane[], noun: string): string {
+  const count = lanes.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0);
+  const isMore = lanes.some(({ hasMoreDue, hasMoreScheduled }) => hasMoreDue || hasMoreScheduled);
+
+  return formatCount(count, noun, isMore);
 }
 
 function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {

@@ -7,6 +7,7 @@ import {
   type JobState,
 } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
+import type { Printer } from '../output/printer.ts';
 import type { OptionValues, Options } from './option.ts';
 import { parseTime } from './parse-time.ts';
 
@@ -51,6 +52,17 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     ...(before !== undefined && { [`${event}Before`]: parseTime('before', before, now) }),
     ...(values.has('metadata') && { metadata: parseMetadata(values.list('metadata')!) }),
   };
+}
+
+/** Explains an empty result. Names may contain commas, spaces and `@`, so they can't be split or trimmed instead. */
+export function explainExactNames(values: OptionValues, stderr: Printer): void {
+  for (const option of ['name', 'queue']) {
+    const suspect = values.list(option)?.find(value => /[,@*]|^\s|\s$/.test(value));
+    if (suspect !== undefined) {
+      const version = option === 'name' ? ', without a version' : '';
+      stderr.line(`--${option} "${suspect}" is matched exactly. Pass one name per --${option}${version}.`);
+    }
+  }
 }
 
 export function areAllFinished(states: readonly JobState[] | undefined = []): boolean {

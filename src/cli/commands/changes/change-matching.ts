@@ -1,7 +1,7 @@
 import { activeStates, type BulkAnswer, type JobFilter, type JobState } from '../../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../../cli-error.ts';
 import { notConfirmed } from '../confirm.ts';
-import { jobFilterOf, limitOf } from '../../options/job-filter.ts';
+import { explainExactNames, jobFilterOf, limitOf } from '../../options/job-filter.ts';
 import { formatCount, formatNumber } from '../../output/format-count.ts';
 import { databaseLabel } from '../../output/database-label.ts';
 import { formatTime } from '../../output/format-time.ts';
@@ -56,6 +56,8 @@ export async function changeMatching(
       previewOutput.line(`… and ${isMore ? 'many' : formatNumber(preview - jobs.length)} more`);
     }
     await askConfirmation();
+  } else if (skipped === 0) {
+    explainExactNames(values, stderr);
   }
 
   const { result, isStopped } =
