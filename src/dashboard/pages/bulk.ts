@@ -93,7 +93,7 @@ function consequences(name: BulkName, { count, byState }: BulkCounts): Content[]
       ].filter(Boolean);
     case 'bulk-purge':
       return [
-        'The jobs are permanently deleted, with their payloads, attempts and errors. Jobs that others depend on are skipped.',
+        'The jobs are permanently deleted, with their payloads, results, steps and attempts. Parents of awaiting jobs are skipped.',
         count > maxBatchSize &&
           `Jobs are deleted in batches of ${maxBatchSize.toLocaleString('en')}, each with its own confirmation.`,
       ].filter(Boolean);
