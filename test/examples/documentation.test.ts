@@ -46,7 +46,12 @@ test('the quick start of the README runs unchanged', async () => {
   }
 });
 
-test('the tutorial prints what it says', async () => {
+test("the tutorial prints what it says, in the quick start's folder", async () => {
+  copyFrom('README.md');
+  const quickStart = run('first-job.mts');
+  await quickStart.line('receipt for order 1');
+  await quickStart.kill('SIGINT');
+
   copyFrom('docs/tutorial.md');
   const [placed, retried, recovered] = samplesOf('docs/tutorial.md', 'text').map(({ code }) => code.split('\n'));
 
