@@ -1,5 +1,4 @@
-// The example's own tests pass, and it writes what its page says, from an empty folder and with `--fresh`, and once on MySQL.
-// The demo of the task outbox ends well. The shop with a dashboard shows it, and stops at Ctrl+C. The import writes each row once.
+// Runs the examples and their tests, and compares their output with the `expected-output.txt` files.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -71,6 +70,6 @@ async function failuresOfDashboard() {
 
   return [
     ...(page.includes('problems need attention') ? [] : [`the dashboard example showed\n${page}`]),
-    ...(code === 0 ? [] : [`the dashboard example ended with ${code}`]),
+    ...(code === 0 ? [] : [`the dashboard example exited with code ${code}`]),
   ];
 }

@@ -1,5 +1,4 @@
-// No tracked file names a package registry's host or a path of somebody's machine, and none is one that git should ignore. What is
-// generated fits its sources.
+// Fails if a tracked file contains a registry host or a local path, matches .gitignore, or is generated and stale.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -25,7 +24,7 @@ const tracked = run('git', ['ls-files', '-z'])
 const leftBehind = run('git', ['ls-files', '--cached', '--ignored', '--exclude-standard']).split('\n').filter(Boolean);
 const problems = [
   ...staleAssets(),
-  ...leftBehind.map(file => `${file}: is named in .gitignore`),
+  ...leftBehind.map(file => `${file}: is tracked, but matches .gitignore`),
   ...tracked.filter(file => fs.existsSync(path.join(root, file))).flatMap(problemsOf),
 ];
 

@@ -1,5 +1,5 @@
-// Installs the library in the ways in which people do, into copies of the applications in test/hosts, and runs them.
-//   npm run check -- hosts [<part of a way's name>…]
+// Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
+//   npm run check -- hosts [<part of a scenario's name>…]
 import { exec } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -10,13 +10,13 @@ import { releases } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
-/** Without the Node that npm takes from our packages. */
+/** The PATH without `node_modules/.bin`, so that `node` is the system's version. */
 const systemPath = process.env.PATH.split(path.delimiter)
   .filter(folder => !folder.includes('node_modules'))
   .join(path.delimiter);
 
-/** The commands are what people type, in the application's folder. The slowest ways come first. */
-const ways = [
+/** Each scenario's commands run in its application's folder. The slowest scenarios come first. */
+const scenarios = [
   {
     name: 'git URL with pnpm',
     application: 'mikro7',
@@ -49,7 +49,7 @@ const ways = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
     runs: ['npm start', 'npm test', 'npm run command-line'],
-    env: { PATH: systemPath }, // both run on Node 20, so where the system has that, it is used
+    env: { PATH: systemPath }, // tests Node 20, which MikroORM 6 supports, if that is the system's version
   },
   ...[10, 11, 12].map(version => ({
     name: `tarball with Nest ${version}`,
@@ -106,8 +106,9 @@ const ways = [
 ];
 
 const parts = process.argv.slice(2);
-const chosen = ways.filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
-if (chosen.length === 0) throw new Error(`There are: ${ways.map(({ name }) => name).join(', ')}`);
+const chosen = scenarios.filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
+if (chosen.length === 0)
+  throw new Error(`No scenario matches. Choose from: ${scenarios.map(({ name }) => name).join(', ')}`);
 
 await inTemporaryFolder(async folder => {
   fs.renameSync(pack(folder).tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
@@ -119,17 +120,19 @@ await inTemporaryFolder(async folder => {
 
   await Promise.all([work(), work()]);
   await postgres.stop();
-  report(`${chosen.length} ways to install`, problems);
+  report(`${chosen.length} install scenarios`, problems);
 
   async function work() {
-    for (let way = waiting.shift(); way; way = waiting.shift()) {
+    for (let scenario = waiting.shift(); scenario; scenario = waiting.shift()) {
       const since = Date.now();
-      const problem = await check(way).then(
+      const problem = await check(scenario).then(
         () => [],
-        error => [`${way.name}: ${error.message}\n${error.stdout ?? ''}${error.stderr ?? ''}`],
+        error => [`${scenario.name}: ${error.message}\n${error.stdout ?? ''}${error.stderr ?? ''}`],
       );
       problems.push(...problem);
-      console.log(`${problem.length ? 'failed' : 'ok'}: ${way.name}, ${Math.round((Date.now() - since) / 1000)} s`);
+      console.log(
+        `${problem.length ? 'failed' : 'ok'}: ${scenario.name}, ${Math.round((Date.now() - since) / 1000)} s`,
+      );
     }
   }
 
@@ -139,39 +142,39 @@ await inTemporaryFolder(async folder => {
     const database = `host_${randomUUID().replaceAll('-', '')}`;
     const DATABASE_URL = Object.assign(new URL(postgres.url), { pathname: database }).href;
     const env = { ...environment(), GIT_URL, DATABASE_URL, ...own };
-    const type = command => promisify(exec)(command, { cwd, env, timeout: 600_000, maxBuffer: 1 << 28 });
+    const shell = command => promisify(exec)(command, { cwd, env, timeout: 600_000, maxBuffer: 1 << 28 });
 
     await query(postgres.url, `create database ${database}`);
     try {
-      await type(install);
-      for (const project of types) await type(`npx tsc -p ${project} --pretty false`).catch(refuseOurs);
-      for (const command of runs) await type(command);
+      await shell(install);
+      for (const project of types) await shell(`npx tsc -p ${project} --pretty false`).catch(ignoreForeignErrors);
+      for (const command of runs) await shell(command);
     } finally {
       await query(postgres.url, `drop database ${database} with (force)`);
     }
   }
 });
 
-/** Declarations are checked, too (no skipLibCheck); what those of other packages say against each other is not ours. */
-function refuseOurs(error) {
+/** Ignores type errors in other packages' declarations, which tsc reports because `skipLibCheck` is off. */
+function ignoreForeignErrors(error) {
   const errors = error.stdout.split('\n').filter(line => /error TS\d+/.test(line));
   const isForeign = line => /^(\.\.\/)*node_modules\/(?!mikro-orm-jobs\/)/.test(line);
   if (errors.length === 0 || !errors.every(isForeign)) throw error;
 }
 
-/** A git repository with the files of this checkout as they are now, committed or not. */
+/** Commits the working tree to a new bare repository, and returns its git URL. */
 function createRepository(folder) {
   const author = ['-c', 'user.name=check', '-c', 'user.email=check@localhost'];
   const git = (...args) => run('git', ['--git-dir', folder, '--work-tree', root, ...author, ...args]);
 
   run('git', ['init', '--quiet', '--bare', folder]);
   git('add', '--all');
-  git('commit', '--quiet', '--message', 'what is here now');
+  git('commit', '--quiet', '--message', 'snapshot');
 
   return `git+file://${folder}#${git('rev-parse', 'HEAD').trim()}`;
 }
 
-/** Without what npm and the surrounding check put there. */
+/** The environment without the variables that npm and `npm run check` set. */
 function environment() {
   const isOwn = ([name]) => !/^(npm_(?!config_)|NODE_OPTIONS$|MIKRO_ORM_|TEST_)/.test(name);
   const PATH = path.dirname(process.execPath) + path.delimiter + systemPath;

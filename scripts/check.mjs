@@ -1,4 +1,4 @@
-// Everything that has to hold before a change is merged. CI runs the same list, `npm test` first.
+// Runs the checks that must pass before a merge. CI runs the same list, `npm test` first.
 //   npm run check [-- --except <step>]…    every step; ends with `N passed, M failed`, counting each test and each other step
 //   npm run check -- <step> [<its arguments>…]
 import { spawn, spawnSync } from 'node:child_process';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 
-/** Puts programs of conda-forge beside the packages of this project, once, and answers their folder. Needs micromamba. */
+/** Installs conda-forge packages with micromamba, unless they are cached, and returns their `bin` folder. */
 export function condaPrograms(name: string, ...specs: readonly string[]): string {
   const prefix = path.join(import.meta.dirname, '../node_modules/.cache', name);
   const isDone = path.join(prefix, 'is-complete');

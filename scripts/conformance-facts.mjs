@@ -1,4 +1,4 @@
-// Writes test/conformance/facts.md from the titles of the facts. With --check it only fails where the page is stale.
+// Writes test/conformance/facts.md from the titles of the facts. With --check, only fails if the page is stale.
 //   node scripts/conformance-facts.mjs [--check]
 import fs from 'node:fs';
 import path from 'node:path';

@@ -1,4 +1,4 @@
-// Installs MikroORM 6 into test/compat/mikro-orm-6, unless what its lock file asks for is there already.
+// Installs MikroORM 6 into test/compat/mikro-orm-6, unless the installation already matches its lock file.
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';

@@ -1,6 +1,6 @@
-// Kills the example at random moments, over and over, and looks whether every message has its rows and jobs exactly once.
+// Repeatedly kills the example at random moments, and checks that every message has its rows and jobs exactly once.
 //   npm run example -- kill [--rounds 100] [--postgres] [--seed 1]
-// PostgreSQL is one of its own, or the one that TEST_PG_URL names.
+// --postgres starts a temporary server, unless TEST_PG_URL is set.
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { killRounds } from '../test/examples/kill-rounds.ts';

@@ -1,4 +1,4 @@
-// A MySQL or MariaDB server of our own, for tests, benchmarks and examples. Needs the programs, not a running service.
+// A local MySQL or MariaDB server for tests, benchmarks and examples. Needs the binaries, not a running service.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -40,7 +40,7 @@ export class MysqlServer {
     return installedProgram(flavor, serverPrograms[flavor]) !== undefined;
   }
 
-  /** Creates the data of a new server in an empty or missing folder. Its `root` has no password. */
+  /** Initializes a data directory in an empty or missing folder. The `root` user has no password. */
   static initialise(flavor: MysqlFlavor, folder: string): void {
     fs.mkdirSync(folder, { recursive: true });
     const [name, ...flags] =
@@ -63,7 +63,7 @@ export class MysqlServer {
     return this.#process!.pid!;
   }
 
-  /** Starts it again, on the same port and data. */
+  /** Starts the server with the same port and data directory. */
   async start(): Promise<void> {
     const name = serverPrograms[this.#flavor];
     this.#process = spawn(program(this.#flavor, name), this.#flags, { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -75,7 +75,7 @@ export class MysqlServer {
     await this.#end('SIGTERM');
   }
 
-  /** As if the power failed: the next start replays the redo log. */
+  /** Simulates a crash: the next start replays the redo log. */
   async crash(): Promise<void> {
     await this.#end('SIGKILL');
   }

@@ -1,4 +1,4 @@
-// A PostgreSQL server of our own, for tests, benchmarks and examples. Needs PostgreSQL's programs, not a running service.
+// A local PostgreSQL server for tests, benchmarks and examples. Needs the binaries, not a running service.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -18,11 +18,11 @@ export class PostgresServer {
     this.#folder = folder;
     this.#port = port;
     this.#settings = settings;
-    // Whoever forgets to stop it leaves no server behind.
+    // Stop the server at exit, in case the caller never calls stop().
     process.on('exit', () => this.#process?.kill('SIGQUIT'));
   }
 
-  /** Whether PostgreSQL's programs are installed, or could be installed from conda-forge. */
+  /** Whether PostgreSQL's binaries are installed, or could be installed from conda-forge. */
   static isAvailable(): boolean {
     try {
       program('postgres');
@@ -32,7 +32,7 @@ export class PostgresServer {
     }
   }
 
-  /** Starts a server on a free port, with its data in a folder that `initialise` has made. */
+  /** Starts a server on a free port, with its data in a folder that `initialise` has created. */
   static async start(folder: string, settings: Readonly<Record<string, string>> = {}): Promise<PostgresServer> {
     const server = new PostgresServer(folder, await freePort(), settings);
     await server.start();
@@ -40,7 +40,7 @@ export class PostgresServer {
     return server;
   }
 
-  /** Makes the data of a new server in an empty or missing folder. */
+  /** Initializes a data directory in an empty or missing folder. */
   static initialise(folder: string): void {
     fs.mkdirSync(folder, { recursive: true });
     if (isRoot) fs.chownSync(folder, nobody().uid, nobody().gid);
@@ -53,7 +53,7 @@ export class PostgresServer {
     return this.#process!.pid!;
   }
 
-  /** Starts it again, on the same port and data. */
+  /** Starts the server with the same port and data directory. */
   async start(): Promise<void> {
     const settings = { listen_addresses: '127.0.0.1', unix_socket_directories: '', ...this.#settings };
     const flags = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
@@ -70,7 +70,7 @@ export class PostgresServer {
     await this.#end('SIGINT');
   }
 
-  /** As if the power failed: the next start goes through its log. */
+  /** Simulates a crash: the next start replays the WAL. */
   async crash(): Promise<void> {
     await this.#end('SIGQUIT');
   }
@@ -86,14 +86,14 @@ export class PostgresServer {
 }
 
 async function isReady(server: ChildProcess): Promise<void> {
-  let said = '';
+  let output = '';
 
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.once('exit', () => reject(new Error(`PostgreSQL did not start.\n${said}`)));
+    server.once('exit', () => reject(new Error(`PostgreSQL did not start.\n${output}`)));
     server.stderr!.on('data', (text: Buffer) => {
-      said = (said + String(text)).slice(-10_000);
-      if (said.includes('ready to accept connections')) resolve();
+      output = (output + String(text)).slice(-10_000);
+      if (output.includes('ready to accept connections')) resolve();
     });
   });
 }
@@ -117,7 +117,7 @@ function program(name: 'initdb' | 'postgres'): string {
   return path.join(programs, name);
 }
 
-/** On the PATH, or where Debian, Red Hat and Homebrew put them; the newest version first. */
+/** Finds the binaries on the PATH, or else the newest version in the Debian, Red Hat and Homebrew locations. */
 function installed(): string | undefined {
   const usual = '/usr/lib/postgresql/*/bin /usr/pgsql-*/bin /opt/homebrew/opt/postgresql*/bin';
   const found = execFileSync('sh', ['-c', `ls -d ${usual} 2>/dev/null | sort -rV`], { encoding: 'utf8' }).split('\n');
@@ -134,7 +134,7 @@ function installedFromConda(): string {
     return condaPrograms('postgresql', 'postgresql=18');
   } catch (cause) {
     throw new Error(
-      "PostgreSQL's programs weren't found. Install PostgreSQL (`apt-get install postgresql`, `brew install postgresql`); it needn't run.",
+      "PostgreSQL wasn't found. Install it (`apt-get install postgresql`, `brew install postgresql`); it needn't run.",
       { cause },
     );
   }

@@ -1,4 +1,4 @@
-// What the check scripts share.
+// Shared functions of the check scripts.
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -6,7 +6,7 @@ import path from 'node:path';
 
 export const root = path.join(import.meta.dirname, '..');
 
-/** Runs a command and returns its stdout; throws with everything that it wrote when it fails. */
+/** Runs a command and returns its stdout. If it fails, throws an error with its stdout and stderr. */
 export function run(command, args, options = {}) {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     cwd: root,
@@ -21,7 +21,7 @@ export function run(command, args, options = {}) {
   return stdout;
 }
 
-/** Calls `use` with a temporary folder that is gone afterwards. */
+/** Calls `use` with a temporary folder, and deletes the folder afterwards. */
 export async function inTemporaryFolder(use) {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-check-'));
 
@@ -32,7 +32,7 @@ export async function inTemporaryFolder(use) {
   }
 }
 
-/** Packs what would be published into `folder`, from a fresh build, and describes the tarball. */
+/** Builds and packs the package into `folder`, and describes the tarball. */
 export function pack(folder) {
   run('npm', ['run', '--silent', 'build']);
   const [packed] = JSON.parse(run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]));
@@ -44,7 +44,7 @@ export function pack(folder) {
   };
 }
 
-/** The end of every check script: says what is wrong and fails, or says that all is well. */
+/** Prints a check's problems and summary, and sets the exit code. */
 export function report(title, problems) {
   for (const problem of problems) console.error(problem);
   console.log(problems.length === 0 ? `${title}: ok` : `${title}: ${problems.length} problem(s)`);

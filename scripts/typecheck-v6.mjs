@@ -1,5 +1,5 @@
-// Type-checks the same source against MikroORM 6. A path that doesn't resolve falls back to the 7 of the repository
-// without a word, so the list of files that the compiler read is looked at, too.
+// Type-checks the same source against MikroORM 6. An unresolved path silently falls back to MikroORM 7,
+// so this also checks which files the compiler read.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import './install-mikro-orm-6.mjs';

@@ -23,7 +23,7 @@ beforeEach(() => {
 });
 after(() => orm.close());
 
-test('a charge books the payment, and its receipt is mailed when the mail server is busy no more', async () => {
+test('a charge books the payment, and its receipt is mailed after a retry', async () => {
   await rolledBack(async em => {
     await jobs.stage(em, chargeCard.create({ order: 'order-1', card: 'visa', cents: 700 }));
 
@@ -51,7 +51,7 @@ test('an expired card is not charged again', async () => {
   });
 });
 
-test('whoever pays an invoice is not reminded of it', async () => {
+test('paying an invoice cancels its reminder', async () => {
   // The unit of work opens the outermost transaction, so this is committed.
   const lines = [{ text: 'a book', cents: 700 }];
   await deliver('m-1', 'order.placed', { order: 'order-2', customer: 'Ann', lines });

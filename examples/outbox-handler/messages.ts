@@ -24,7 +24,7 @@ export function handle(jobs: Jobs, message: Message): Promise<Consumed> {
       case 'invoice.paid':
         return bookInvoice(unit, message);
       default:
-        throw new PermanentError(`nobody here handles ${message.name}`);
+        throw new PermanentError(`no handler for ${message.name}`);
     }
   });
 }
@@ -42,7 +42,7 @@ async function placeOrder(unit: Unit<EntityManager>, message: Message): Promise<
 async function bookInvoice(unit: Unit<EntityManager>, message: Message): Promise<void> {
   const { order, cents } = contentOf(message, invoicePaid);
   // Messages can arrive out of order. Throwing retries this one a little later.
-  if (!(await unit.em.findOne(Order, { id: order }))) throw new Error(`${order} is not here yet`);
+  if (!(await unit.em.findOne(Order, { id: order }))) throw new Error(`${order} does not exist yet`);
 
   unit.em.persist(new Payment(order, 'invoice', cents));
   unit.outbox.add({ ...message, id: `${message.id}:out`, name: 'order.paid' });
@@ -65,7 +65,7 @@ function jobsForInvoice(order: string): Submission[] {
 /** Retrying can't fix an invalid message, so it is dead-lettered immediately. */
 function contentOf<T>(message: Message, schema: z.ZodType<T>): T {
   const { data, error } = schema.safeParse(JSON.parse(message.content));
-  if (error) throw new PermanentError(`the ${error.issues[0]!.path.join('.')} of ${message.id} can't be right`);
+  if (error) throw new PermanentError(`invalid field "${error.issues[0]!.path.join('.')}" in ${message.id}`);
 
   return data!;
 }

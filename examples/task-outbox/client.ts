@@ -23,7 +23,7 @@ export class TaskClient {
   async submit(key: string, request: string, signal?: AbortSignal): Promise<Task> {
     const headers = { 'idempotency-key': key, 'content-type': 'application/json' };
     const task = await this.#call('/tasks', signal, { method: 'POST', headers, body: request });
-    if (task.key !== key) throw new PermanentError(`the platform has answered for ${task.key} instead of ${key}`);
+    if (task.key !== key) throw new PermanentError(`the platform returned the task of ${task.key} instead of ${key}`);
 
     return task;
   }
@@ -46,13 +46,13 @@ export class TaskClient {
     if (!response.ok) throw errorFor(response);
 
     const { data: task, error } = taskSchema.safeParse(await response.json());
-    if (error) throw new PermanentError('the platform has answered with something else than a task', { cause: error });
+    if (error) throw new PermanentError('the platform returned an invalid task', { cause: error });
     return task;
   }
 }
 
 function errorFor({ status, headers }: Response): Error {
-  const message = `the platform has answered with ${status}`;
+  const message = `the platform returned HTTP ${status}`;
   const after = headers.get('retry-after') ?? '';
   const waitMs = /^\d+$/.test(after) ? Number(after) * 1000 : Date.parse(after) - Date.now();
 

@@ -35,7 +35,7 @@ export async function openDatabase(place: Place, { create }: { create?: 'all' | 
 
   if (create === 'all' && (await hasTables(orm))) {
     await orm.close();
-    throw new Error('The tables are there already, and nothing was changed.');
+    throw new Error('The tables already exist. Nothing was changed.');
   }
   if (create) await orm.migrator.up();
 
@@ -54,7 +54,7 @@ async function hasTables(orm: MikroORM): Promise<boolean> {
 
 async function openFile(folder: string, create: boolean): Promise<MikroORM> {
   const dbName = path.join(folder, 'tasks.db');
-  if (!create && !fs.existsSync(dbName)) throw new Error(`${dbName} isn't there. Run \`init\` first.`);
+  if (!create && !fs.existsSync(dbName)) throw new Error(`${dbName} does not exist. Run \`init\` first.`);
 
   fs.mkdirSync(folder, { recursive: true });
   const orm = await SqliteORM.init({ ...options, dbName });

@@ -21,7 +21,7 @@ export async function demo(place: Place): Promise<void> {
 
   const store = () => enqueue(jobs, orm.em, new Report(operation, 'objects/input.txt'), 'demo');
   console.log(`stored: ${await store()}`);
-  console.log(`stored once more when repeated: ${await store()}`);
+  console.log(`duplicate stored: ${await store()}`);
 
   await sender.start();
   const { resultRef: taskId } = await jobs.wait(operation, { timeout: '1m' });

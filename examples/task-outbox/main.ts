@@ -42,7 +42,7 @@ async function run(): Promise<void> {
     case 'enqueue 2':
       return withDatabase(async orm => {
         const isNew = await enqueue(new Jobs({ orm }), orm.em, new Report(operation, source));
-        console.log(isNew ? 'stored' : 'stored before');
+        console.log(isNew ? 'stored' : 'already stored');
       });
     case 'status 1':
       return withDatabase(async orm => console.log(await statusOf(new Jobs({ orm }), orm.em, operation)));
@@ -62,7 +62,7 @@ async function run(): Promise<void> {
 
 /** Runs until the process receives a signal. */
 async function send(place: Place, server: string | undefined): Promise<void> {
-  if (server === undefined) throw new Error('send needs --server <address>, which the server has printed');
+  if (server === undefined) throw new Error('send requires --server <URL>. Use the URL that task-server prints.');
   const platform = new TaskClient(server);
 
   const sender = senderOf(new Jobs({ orm: await openDatabase(place) }), platform);

@@ -1,5 +1,5 @@
 /*
- * Stands for the remote platform: a task server on 127.0.0.1, which keeps its tasks in memory.
+ * Simulates the remote platform: a task server on 127.0.0.1, which keeps its tasks in memory.
  *
  *   npm run example -- task-server [--port <number>] [--lose-answers <share>] [--busy <share>] [--forbid]
  */
@@ -105,7 +105,7 @@ function reply(response: ServerResponse, [status, task]: Answer): void {
 
 /** Returns a function that is true for this fraction of its calls, evenly spread, starting with the first. */
 function evenly(share: number): () => boolean {
-  if (!(share >= 0 && share <= 1)) throw new Error(`expected a share from 0 to 1, got ${share}`);
+  if (!(share >= 0 && share <= 1)) throw new Error(`expected a fraction from 0 to 1, got ${share}`);
   let calls = 0;
 
   return () => Math.ceil((calls + 1) * share) > Math.ceil(calls++ * share);

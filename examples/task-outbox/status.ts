@@ -5,7 +5,7 @@ import { Report } from './report.ts';
 /** Describes the status of an operation. Read-only. */
 export async function statusOf(jobs: Jobs, em: EntityManager, operation: string): Promise<string> {
   const report = await em.fork().findOne(Report, { id: operation });
-  if (!report) throw new Error(`there is no operation ${operation} here`);
+  if (!report) throw new Error(`operation ${operation} not found`);
 
   return [
     `submission: ${await stateOf(jobs, operation)}`,

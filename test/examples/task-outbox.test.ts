@@ -54,7 +54,7 @@ forEachDriver(driver => {
     test('a second `init` changes nothing', async () => {
       const before = await place.look(rowsIn);
 
-      await expect(output(place, 'init')).rejects.toThrow(/there already/);
+      await expect(output(place, 'init')).rejects.toThrow(/already exist/);
       expect(await place.look(rowsIn)).toEqual(before);
     });
 
@@ -75,7 +75,7 @@ forEachDriver(driver => {
       const id = newId();
 
       expect(await output(place, 'enqueue', id, 'a.txt')).toBe('stored\n');
-      expect(await output(place, 'enqueue', id, 'a.txt')).toBe('stored before\n');
+      expect(await output(place, 'enqueue', id, 'a.txt')).toBe('already stored\n');
       await expect(output(place, 'enqueue', id, 'b.txt')).rejects.toThrow(/payload/);
       await expect(output(place, 'enqueue', id.toUpperCase(), 'a.txt')).rejects.toThrow(/32 lower-case hex digits/);
 

@@ -44,7 +44,7 @@ test('an order is charged, has a receipt, and is in the report', async () => {
   await module.close();
 });
 
-test('the application serves requests, runs jobs, and ends when it is told to', async t => {
+test('the application serves requests, runs jobs, and shuts down on a signal', async t => {
   const folder = mkdtempSync(path.join(tmpdir(), 'nestjs-shop-'));
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const app = spawn(process.execPath, [path.join(import.meta.dirname, 'main.js')], {
