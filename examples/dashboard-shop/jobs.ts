@@ -28,8 +28,14 @@ export const importCatalog = defineJob<{ supplier: string }>()({
   queue: 'stock',
   limit: { key: ({ supplier }) => `supplier:${supplier}`, concurrency: 1, rate: { max: 2, per: '1h' } },
 });
+export const refundOrder = defineJob<{ orderId: string }>()({
+  name: 'order.refund',
+  queue: 'billing',
+  steps: ['quote', 'refund'],
+  signals: { approved: true },
+});
 
-export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice, importCatalog]; // prettier-ignore
+export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice, importCatalog, refundOrder]; // prettier-ignore
 
 /** `printInvoice` deliberately has no handler. */
 export function handlersOf(jobs: Jobs) {
@@ -42,6 +48,11 @@ export function handlersOf(jobs: Jobs) {
     jobs.handler(importCatalog, () => wait(3)),
     jobs.handler(recountStock, () => wait(3)),
     jobs.handler(bookPickup, () => Promise.reject(new Error('The carrier answered 503 Service Unavailable'))),
+    jobs.handler(refundOrder, async job => {
+      const quote = await job.step('quote', () => ({ amount: 52.5 }));
+      const approval = await job.waitForSignal('approved', { timeout: '3d' });
+      if (approval !== null) await job.step('refund', () => quote);
+    }),
     jobs.handler(exportOrders, async job => {
       for (let percent = 1; percent <= 100; percent++) {
         job.progress(percent, `${(percent * 120).toLocaleString('en')} of 12,000 orders`);

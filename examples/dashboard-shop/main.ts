@@ -1,5 +1,5 @@
 /*
- * A shop with a dashboard, until you press Ctrl+C. Everything is in memory.
+ * Serves the dashboard of an in-memory shop until you press Ctrl-C.
  *
  *   npm run example -- dashboard [--port 3000]
  */
@@ -29,7 +29,7 @@ const server = http.createServer((request, response) => {
   }
 
   response.statusCode = path?.startsWith('/orders/') ? 200 : 404;
-  response.end(response.statusCode === 200 ? 'Here your application shows the order.' : 'The dashboard is at /jobs.');
+  response.end(response.statusCode === 200 ? 'Your order page goes here.' : 'The dashboard is at /jobs.');
 });
 server.listen(Number(values.port), '127.0.0.1', () => {
   console.log(`http://localhost:${(server.address() as { port: number }).port}/jobs`);

@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { jobMigrations } from '../../migrations/index.ts';
 import { jobEntities, Jobs, PermanentError, type Transport } from '../../src/index.ts';
 import { ShopClock } from './clock.ts';
-import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, importCatalog, printInvoice, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
+import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, importCatalog, printInvoice, refundOrder, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
 
 /** The number of orders in each five-minute period of the last three hours. */
 const earlierOrders = [2, 2, 3, 3, 4, 5, 5, 6, 5, 4, 4, 3, 3, 4, 5, 6, 7, 7, 6, 5, 5, 4, 4, 5, 6, 6, 5, 4, 4, 3, 3, 4, 5, 6, 5, 4]; // prettier-ignore
@@ -80,7 +80,7 @@ async function idle(jobs: Jobs): Promise<void> {
   }
 }
 
-/** Adds jobs that wait for a delay, a retry, a paused queue, a limit, another job or a missing handler. */
+/** Adds jobs that wait for a delay, a retry, a paused queue, a limit, a signal, another job or a missing handler. */
 async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   await jobs.queues.pause('reports', { actor: 'ben@example.org' });
   await jobs.queues.limit('exports', 1, { actor: 'ann@example.org' });
@@ -98,6 +98,7 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
     importCatalog.create({ supplier: 'globex' }, { id: 'catalog-globex' }),
     bookPickup.create({ orderId: '8' }, { id: 'order-8:pickup', metadata: { orderId: '8' } }),
     printInvoice.create({ orderId: '7' }, { id: 'order-7:invoice', metadata: { orderId: '7' } }),
+    refundOrder.create({ orderId: '5' }, { id: 'order-5:refund', metadata: { orderId: '5' } }),
     remindCustomer.create(
       { orderId: '77' },
       { id: 'order-77:reminder', metadata: { orderId: '77' }, notBefore: inThreeDays },
