@@ -1,7 +1,8 @@
-import { expect, test } from '@jest/globals';
-import { EntitySchema } from '@mikro-orm/core';
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { EntitySchema, wrap } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
+import { latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { errorOf, fail, flow, given, ignore, member, type Flow } from './flow.ts';
@@ -70,7 +71,7 @@ forEachDatabase(
       ]);
     });
 
-    test('a transactional step shares the identity map of `job.em`; a page has its own, with the filters', async () => {
+    test('a transactional step and a page have their own identity map, with the filters of `job.em`', async () => {
       const seen: Record<string, unknown> = {};
       const injected = world.orm.em.getRepository(Note);
       const handler = await given(world, async job => {
@@ -92,7 +93,7 @@ forEachDatabase(
       });
 
       expect(await world.drain(handler)).toEqual({ succeeded: 1, failed: 0 });
-      expect(seen).toEqual({ isShared: true, 0: [0, 2, 2], 1: [0, 2, 2], left: 1 });
+      expect(seen).toEqual({ isShared: false, 0: [0, 2, 2], 1: [0, 2, 2], left: 1 });
     });
 
     test.each<[string, (job: Flow, work: () => Promise<null>) => Promise<unknown>]>([
@@ -128,8 +129,9 @@ forEachDatabase(
     test("a flush after a rollback writes the handler's changes, and not those of the step", async () => {
       const handler = await given(world, async job => {
         const [balance, failures] = await job.em.find(Note, {}, { orderBy: { id: 'asc' } });
-        const debit = async () => {
+        const debit = async (em: Em) => {
           balance!.text += 'debited';
+          em.persist(balance!);
           if (job.attempt === 1) fail();
         };
         await job.transactionalStep('a', debit).catch(() => ((failures!.text += 'failed'), job.em.flush()));
@@ -155,6 +157,110 @@ forEachDatabase(
       });
 
       expect([error, await world.notes()]).toMatchObject([{ message: 'boom' }, []]);
+    });
+
+    describe('with a stored note', () => {
+      beforeEach(async () => void (await world.orm.em.fork().insert(Note, { id: 'n', text: '' })));
+
+      const load = (em: Em) => em.findOneOrFail(Note, 'n');
+      const append = (text: string) => async (em: Em) => void ((await load(em)).text += text);
+      const storedText = async () => (await load(world.orm.em.fork())).text;
+
+      async function loadInStep(job: Flow): Promise<Note> {
+        let note: Note;
+        await job.transactionalStep('c', async em => void (note = await load(em)));
+        return note!;
+      }
+
+      test("a step keeps another writer's change to an entity that was loaded earlier", async () => {
+        await errorOf(world, async job => {
+          await load(job.em);
+          await job.transactionalStep('a', append('a'));
+          await world.orm.em.fork().transactional(append('-'));
+          await job.transactionalStep('b', append('b'));
+        });
+
+        expect(await storedText()).toBe('a-b');
+      });
+
+      describe.each<[string, (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>]>([
+        ['transactional step', (job, work) => job.transactionalStep('a', work)],
+        ['page', (job, work) => job.iterate('pages', 0, work)],
+      ])('a %s', (_, step) => {
+        test.each([
+          ['`job.em`', (job: Flow) => load(job.em)],
+          ['an earlier step', loadInStep],
+        ])('that changes an entity of %s is rolled back', async (_, loadOutside) => {
+          const error = await errorOf(world, async job => {
+            const note = await loadOutside(job);
+            await step(job, async em => void ((note.text = 'lost'), write(em, 'other'))).catch(() => job.em.flush());
+          });
+
+          expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
+          expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+        });
+
+        test.each([
+          ['an update', append('a')],
+          ['an upsert', async (em: Em) => void (await em.upsert(Note, { id: 'n', text: 'a' }))],
+        ])("does not lose %s to the handler's older copy", async (_, work) => {
+          await errorOf(world, async job => {
+            await load(job.em);
+            await step(job, work);
+            await job.transactional(append('b'));
+          });
+
+          expect(await storedText()).toBe('ab');
+        });
+
+        test.each(['its own', "the handler's"])('that removes %s entity removes it from `job.em`', async whose => {
+          let found: unknown;
+          await errorOf(world, async job => {
+            const note = await load(job.em);
+            await step(job, async em => void em.remove(whose === 'its own' ? await load(em) : note));
+            await job.em.flush();
+            found = await job.em.findOne(Note, 'n');
+          });
+
+          expect([found, await world.notes()]).toEqual([null, []]);
+        });
+      });
+
+      test("an entity of an earlier step loads lazily in a later step's transaction", async () => {
+        let note: Note | undefined;
+        await errorOf(world, async job => {
+          await job.transactionalStep('a', async em => void (note = em.getReference(Note, 'n')));
+          await job.transactionalStep('b', async em => {
+            await em.nativeUpdate(Note, 'n', { text: 'uncommitted' });
+            note = (await wrap(note!).init())!;
+          });
+        });
+
+        expect(note?.text).toBe('uncommitted');
+      });
+
+      test('a change to an entity of a completed step is logged', async () => {
+        await world.start([await given(world, async job => ((await loadInStep(job)).text = 'late'))]);
+        await world.settled('j');
+
+        expect(world.log.troubles).toEqual(['unflushed_work']);
+      });
+
+      test.each(['commits', 'fails'])('a step that %s leaves a parallel step its changes', async ending => {
+        const changed = latch();
+        const error = await errorOf(world, async job => {
+          const note = await load(job.em);
+          const a = job.transactionalStep('a', () => changed.opened.then(() => ending === 'fails' && fail()));
+          await job.step('b', async () => {
+            note.text = 'b';
+            changed.open();
+            await a.catch(ignore);
+            await job.em.flush();
+          });
+        });
+
+        expect([error !== undefined, await storedText()]).toEqual([ending === 'fails', 'b']);
+      });
     });
 
     test('a step that leaves a transaction open fails, and is not stored', async () => {

@@ -13,10 +13,10 @@ import { freeLostConnections } from '../connection/free-lost-connections.ts';
 import { yieldToTimers } from '../connection/yield-to-timers.ts';
 import { AbandonableStatements } from './abandonable-statements.ts';
 import { AbandonableTransactions } from './abandonable-transactions.ts';
-import { discardingOnError } from './discard-unflushed.ts';
 import { HandlerForks } from './lazy-forks.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
+import { inStepFork, withStepForks } from './step-fork.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
@@ -86,7 +86,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   hasUnflushed(em: Em): boolean {
-    return hasUnflushed(em);
+    return withStepForks(em).some(hasUnflushed);
   }
 
   hasOpenTransaction(em: Em): boolean {
@@ -120,10 +120,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return this.#transaction(em, work, settle, signal);
   }
 
-  stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
-    // Not the option `clear`: MikroORM would still merge the transaction's entities into `em`.
-    const from = isClean ? (em.fork() as Em) : em;
-    return discardingOnError(from, this.#transaction(from, work, checkpoint, signal));
+  stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
+    return inStepFork(em, step, (fork, work, checkpoint) => this.#transaction(fork, work, checkpoint, step.signal));
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

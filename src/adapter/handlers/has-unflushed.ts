@@ -72,8 +72,7 @@ function hasChangedColumn(em: EntityManager, entity: object): boolean {
     const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
     return Object.keys(changes).some(name => !identity.includes(name));
   } catch {
-    // A custom type rejected the value, so it differs from the loaded one. `hasUnflushed` only decides whether to warn
-    // that a job handler left changes unflushed, and must not fail the job.
+    // A custom type rejected the value, so it differs from the loaded one.
     return true;
   }
 }

@@ -4,9 +4,9 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
-import { discardingOnError } from './discard-unflushed.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
+import { inStepFork, withStepForks } from './step-fork.ts';
 import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 import { TransactionSession } from '../connection/transaction-session.ts';
@@ -47,7 +47,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   }
 
   hasUnflushed(em: Em): boolean {
-    return hasUnflushed(em);
+    return withStepForks(em).some(hasUnflushed);
   }
 
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
@@ -77,10 +77,10 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     return result;
   }
 
-  async stepTransaction<T>(em: Em, { isClean, work, checkpoint, signal }: StepTransaction<Em, T>): Promise<T> {
-    const from = isClean ? (em.fork({ keepTransactionContext: true }) as Em) : em;
-    const transaction = settledTransaction(from, cancelOptions(signal, em), this.#storeIn, work, checkpoint);
-    const result = await discardingOnError(from, transaction);
+  async stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
+    const result = await inStepFork(em, step, (fork, work, checkpoint) => {
+      return settledTransaction(fork, cancelOptions(step.signal, em), this.#storeIn, work, checkpoint);
+    });
     await this.#keep(em);
 
     return result;

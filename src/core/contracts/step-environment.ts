@@ -8,15 +8,18 @@ export interface StepEnvironment<Em> {
   readonly isInTransaction?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
-  /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
+  /** Like `ExecutorEnvironment.transactional`, with an empty identity map, and `checkpoint` in place of `settle`. */
   stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
   resolvesTo(given: Em, transaction: Em): boolean;
 }
 
 export interface StepTransaction<Em, T> {
-  /** Whether its EntityManager starts empty, and leaves no entities in the handler's. */
-  readonly isClean: boolean;
+  readonly name: string;
+  /** Whether it is one of any number of pages, whose entities must not stay in memory. */
+  readonly isPage: boolean;
+  /** Whether a `job.step()` is running, which may be using the handler's EntityManager. */
+  readonly hasParallelStep: () => boolean;
   /** Aborted when the transaction will not commit. */
   readonly signal: AbortSignal;
   readonly work: (em: Em) => Promise<T>;

@@ -59,6 +59,11 @@ export class StepSequence {
     return call !== undefined && this.#inFlight.has(call) ? call : undefined;
   }
 
+  /** The calls of `job.step()` that are in flight. */
+  get plainSteps(): Array<Promise<unknown>> {
+    return [...this.#inFlight].filter(([{ is }]) => is === 'work').map(([, result]) => result);
+  }
+
   /** Runs the handler until it ends or is suspended, and then waits for the steps in flight. */
   async around<T>(handler: () => T | Promise<T>): Promise<T> {
     let value: T | undefined;

@@ -38,7 +38,7 @@ export class StepTransactions {
     this.#parts = parts;
   }
 
-  /** Runs one transaction at a time: they share an identity map, and the attempt's one connection. */
+  /** Runs one transaction at a time: they share the attempt's one connection. */
   inTurn<T>(transaction: () => Promise<T>): Promise<T | Suspension> {
     const { sequence } = this.#parts;
     const result = this.#lastTurn.then(async () => (await sequence.beforeWork()) ?? transaction());
@@ -49,14 +49,16 @@ export class StepTransactions {
   }
 
   /** Call in a turn. @param work returns the step to store */
-  async commit(identityMap: 'shared' | 'clean', work: (em: unknown) => Promise<Checkpoint>): Promise<Checkpoint> {
-    const { run, lazy, environment, history, checkpoints } = this.#parts;
+  async commit({ name, kind }: Pick<Checkpoint, 'name' | 'kind'>, work: (em: unknown) => Promise<Checkpoint>): Promise<Checkpoint> {
+    const { run, lazy, environment, sequence, history, checkpoints } = this.#parts;
     const signal = run.beginTransaction();
     let batches: readonly Checkpoint[] = [];
 
     try {
       const { step } = await environment.stepTransaction(lazy.em, {
-        isClean: identityMap === 'clean',
+        name,
+        isPage: kind === 'cursor',
+        hasParallelStep: () => sequence.plainSteps.length > 0,
         signal,
         work: em => this.#work(em, work),
         checkpoint: async (store, { step, members }) => {

@@ -36,7 +36,7 @@ export class WorkSteps {
   async transactionalStep(name: string, work: (em: unknown) => unknown): Promise<Checkpoint | Suspension> {
     checkCallback('work', work);
     const stored = this.#parts.history.begin(name, 'step');
-    const run = () => this.#transactions.commit('shared', async em => doneStep(name, await work(em)));
+    const run = () => this.#transactions.commit({ name, kind: 'step' }, async em => doneStep(name, await work(em)));
 
     return stored ?? this.#transactions.inTurn(() => this.#traced(name, run));
   }
@@ -57,7 +57,7 @@ export class WorkSteps {
     while (!(step instanceof Suspension) && step.state !== 'done') {
       const last: Checkpoint = step;
       const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never));
-      step = await this.#transactions.inTurn(() => this.#transactions.commit('clean', work));
+      step = await this.#transactions.inTurn(() => this.#transactions.commit(last, work));
     }
 
     return step;

@@ -1,0 +1,109 @@
+import { ChangeSetType, helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
+import type { StepTransaction } from '../../core/contracts/step-environment.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { discardUnflushed } from './discard-unflushed.ts';
+import { hasUnflushed } from './has-unflushed.ts';
+
+const stepForksOf = new WeakMap<EntityManager, EntityManager[]>();
+
+/**
+ * Runs a step's transaction on an empty fork of the handler's `em`, so that it reads current rows. With the option
+ * `clear`, MikroORM would still merge the transaction's entities into `em`.
+ */
+export async function inStepFork<Em extends EntityManager, T>(
+  em: Em,
+  step: StepTransaction<Em, T>,
+  transaction: (fork: Em, work: typeof step.work, checkpoint: typeof step.checkpoint) => Promise<T>,
+): Promise<T> {
+  const fork = em.fork({ keepTransactionContext: true }) as Em;
+  const written = new Set<string>();
+  // The changes in `em` may be those of a parallel step, which will flush them.
+  const guarded = () => (step.hasParallelStep() ? stepForks(em) : withStepForks(em));
+
+  const result = await transaction(
+    fork,
+    inner => {
+      inner.getEventManager().registerSubscriber(writeTracker(em, written));
+      return step.work(inner);
+    },
+    (store, value) => {
+      if (guarded().some(hasUnflushed)) throw outsideChangeError(step.name);
+      return step.checkpoint(store, value);
+    },
+  ).catch((error: unknown) => {
+    guarded().forEach(discardUnflushed);
+    throw error;
+  });
+
+  // A lazy load through `fork` would bypass the transaction of a later step.
+  const entities = entitiesOf(fork);
+  entities.forEach(entity => (helper(entity).__em = em));
+  if (!step.isPage && entities.length > 0 && !hasUnflushed(fork)) {
+    stepForksOf.set(em, [...stepForks(em), fork]);
+  }
+  await reload(em, written);
+
+  return result;
+}
+
+/** A handler's EntityManager and those of its completed steps, whose entities it may still hold. */
+export function withStepForks(em: EntityManager): EntityManager[] {
+  return [em, ...stepForks(em)];
+}
+
+function stepForks(em: EntityManager): EntityManager[] {
+  return stepForksOf.get(em) ?? [];
+}
+
+function writeTracker(em: EntityManager, written: Set<string>): EventSubscriber<object> {
+  return {
+    afterUpsert: ({ entity }) => void written.add(keyOf(entity)),
+    afterFlush: ({ uow }) => {
+      const deleted = new Set<object>();
+      for (const { entity, type } of uow.getChangeSets()) {
+        written.add(keyOf(entity));
+        if (type === ChangeSetType.DELETE || type === ChangeSetType.DELETE_EARLY) deleted.add(entity);
+      }
+      if (deleted.size > 0) withStepForks(em).forEach(each => forget(each, deleted));
+    },
+  };
+}
+
+/** A flush would insert a deleted entity that is still in the identity map. */
+function forget(em: EntityManager, deleted: ReadonlySet<object>): void {
+  for (const entity of entitiesOf(em)) {
+    if (deleted.has(entity)) em.getUnitOfWork(false).unsetIdentity(entity);
+  }
+}
+
+/** Otherwise the handler could overwrite the step's writes with its older copies of those entities. */
+async function reload(em: EntityManager, written: ReadonlySet<string>): Promise<void> {
+  const outdated = entitiesOf(em).filter(entity => helper(entity).__initialized && written.has(keyOf(entity)));
+  if (outdated.length === 0 || hasUnflushed(em)) {
+    return;
+  }
+
+  for (const entity of outdated) {
+    const { __meta: meta, __schema: schema } = helper(entity);
+    if ((await em.findOne(meta.class, entity, { refresh: true, filters: false, schema })) === null) {
+      em.getUnitOfWork(false).getIdentityMap().delete(entity);
+    }
+  }
+}
+
+function entitiesOf(em: EntityManager): object[] {
+  return em.getUnitOfWork(false).getIdentityMap().values();
+}
+
+function keyOf(entity: object): string {
+  const state = helper(entity);
+  return `${state.__meta.root.className} ${state.getSerializedPrimaryKey()}`;
+}
+
+function outsideChangeError(name: string): StepError {
+  return new StepError(
+    name,
+    `The step "${name}" was rolled back, because an entity from outside it has unflushed changes. Load the entities ` +
+      'that a step changes in its callback, and flush or clear `job.em` before it.',
+  );
+}
