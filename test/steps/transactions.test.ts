@@ -4,6 +4,7 @@ import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
+import { untilBlocked } from '../support/lock-waits.ts';
 import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { errorOf, fail, flow, given, ignore, member, type Flow } from './flow.ts';
 import { forEachDatabase, type Em } from './support.ts';
@@ -353,6 +354,27 @@ forEachDatabase(
         const result = await world.orm.em.fork().transactional(em => testJobs(world.jobs).drain({ em, handlers }));
 
         expect(result).toMatchObject({ rescheduled: 1 });
+      });
+    }
+
+    if (world.driver !== 'sqlite') {
+      test.each(['1d', 0] as const)('a sender can cancel a job whose wait of %s it blocks', async timeout => {
+        const handler = await given(world, job => job.waitForSignal('go', { timeout }).then(() => job.step('a', fail)));
+
+        const em = world.orm.em.fork();
+        await em.begin();
+        try {
+          await world.jobs.in(em).signal(flow, 'j', 'go');
+          await world.start([handler]);
+          await untilBlocked(world.orm);
+          // The database could resolve a deadlock at the job's expense, which would hide it.
+          await em.execute("select 1 from durable_job where id = 'j' for update nowait");
+          await world.jobs.in(em).cancel('j');
+        } finally {
+          await em.commit();
+        }
+
+        expect(await world.settled('j')).toMatchObject({ state: 'cancelled' });
       });
     }
 

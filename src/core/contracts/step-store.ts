@@ -11,7 +11,8 @@ export interface StepStore {
 
   /**
    * Inserts a step, or updates it if its stored state is `from`. The job stays locked until the write commits, so that
-   * no recovery comes in between. In a handler's transaction, a cancel request refuses the write too.
+   * no recovery comes in between, unless the write opens a wait for a signal.
+   * In a handler's transaction, a cancel request refuses the write too.
    * Outside one it can be repeated after an error: a stored step with the same kind, state and value counts as written.
    *
    * @param from defaults to `open`

@@ -48,13 +48,14 @@ export class Waits {
     if (stored?.state === 'sent') {
       return this.#write({ ...stored, state: 'done' }, 'sent');
     }
+    // Even if the deadline has passed: only this write waits for an early sender without locking the job.
+    if (stored === undefined && !(await checkpoints.write(wait))) {
+      return this.#receive(wait);
+    }
     // The timeout and the sender compete for the row, so both agree on which came first.
     if (this.#hasPassed(wait)) {
       const timedOut = { ...wait, state: 'done' } as const;
       return (await checkpoints.write(timedOut)) ? timedOut : this.#receive(wait);
-    }
-    if (stored === undefined && !(await checkpoints.write(wait))) {
-      return this.#receive(wait);
     }
 
     return this.#suspend(wait, async () => (await checkpoints.read(name))?.state === 'sent');

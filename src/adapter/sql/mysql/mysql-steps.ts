@@ -4,7 +4,7 @@ import { isOpenBatch } from '../steps/awaited-batches.ts';
 import { pendingMember } from '../steps/batch-members.ts';
 import { hasStepKey, stepKeyColumns } from '../steps/step-row.ts';
 import type { StepStatements } from '../steps/step-statements.ts';
-import type { CheckpointWrite } from '../steps/write-checkpoint.ts';
+import { locksJob, type CheckpointWrite } from '../steps/write-checkpoint.ts';
 import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';
@@ -34,14 +34,15 @@ export const mysqlSteps: StepStatements = {
   },
 };
 
-/** It reads only with locks, because a transactional step may have an old snapshot. */
+/** In a handler's transaction it reads only with locks, because that may have an old snapshot. */
 async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Promise<Row[]> {
   const { attempt, step, from, isInTransaction, now } = write;
   const { name, kind, state, value, deadline, total, batchId } = step;
   const [scopeHash, jobId] = hashedKey(attempt);
   const [job] = await run(sql`
     select created_at, cancel_requested_at from ${t.job} ${byPrimaryKey}
-    where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token} for update
+    where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token}
+    ${locksJob(write) ? sql`for update` : sql``}
   `);
   if (job === undefined || (isInTransaction && job.cancel_requested_at !== null)) {
     return [];

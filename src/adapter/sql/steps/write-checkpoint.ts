@@ -39,7 +39,7 @@ export function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw)
     from ${t.job} j
     where j.scope_hash = ${scopeHash} and j.id = ${id} and j.attempt_token = ${attempt.token}
       ${isInTransaction ? sql`and j.cancel_requested_at is null` : sql``}
-    ${rowLock}
+    ${locksJob(write) ? rowLock : sql``}
     on conflict (scope_hash, job_id, job_created_at, name) do update
     set state = excluded.state, value = excluded.value, deadline = excluded.deadline, total = excluded.total,
         batch_id = excluded.batch_id, updated_at = excluded.updated_at
@@ -48,4 +48,12 @@ export function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw)
       select cancel_requested_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
     ) as cancel_requested_at
   `);
+}
+
+/**
+ * Opening a wait for a signal blocks on a sender's uncommitted row, and would deadlock if it held the job and that
+ * sender went on to change it. It needs no lock, because it records no outcome.
+ */
+export function locksJob({ step, isInTransaction }: CheckpointWrite): boolean {
+  return isInTransaction || step.kind !== 'signal' || step.state !== 'open';
 }
