@@ -183,6 +183,19 @@ forEachStore(world => {
       expect(order).toEqual(['b began', 'b ended', 'page began', 'page ended']);
     });
 
+    test.each<[string, (job: Flow) => Promise<number>]>([
+      ['step', job => job.step('a', () => turns(20).then(() => 2))],
+      ['iteration', job => job.iterate('pages', 0, async (_, page) => (page < 2 ? page + 1 : null))],
+    ])('let a transactional step await an earlier %s', async (_, step) => {
+      let value: unknown;
+      await errorOf(world, async job => {
+        const earlier = step(job);
+        value = await job.transactionalStep('b', async () => (await earlier) + 1);
+      });
+
+      expect(value).toBe(3);
+    });
+
     test('begin no transaction after one has failed', async () => {
       await errorOf(world, job =>
         Promise.all([job.transactionalStep('a', async () => fail()), job.transactionalStep('b', async () => {})]),

@@ -69,6 +69,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return { connections: this.#dialect.hasOneWriter ? null : await poolSizeOf(this.#em) };
   }
 
+  get hasOneConnection(): boolean {
+    return this.#dialect.hasOneWriter;
+  }
+
   get isClosed(): boolean {
     return isClosed(this.#em);
   }

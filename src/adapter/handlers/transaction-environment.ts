@@ -20,6 +20,7 @@ type Outcome<T> = { readonly threw: false; readonly value: T } | { readonly thre
  */
 export class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnvironment<Em>, StepEnvironment<Em> {
   readonly isInTransaction = true;
+  readonly hasOneConnection = true;
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore & StoresSteps;
   readonly #context: readonly EntityManager[];

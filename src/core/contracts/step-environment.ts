@@ -6,6 +6,8 @@ import type { StoresSteps } from './step-store.ts';
 export interface StepEnvironment<Em> {
   /** Whether handlers run inside a test's transaction, where a failed statement can't be repeated. @default false */
   readonly isInTransaction?: boolean;
+  /** Whether a step's transaction holds the connection that all other steps need. @default false */
+  readonly hasOneConnection?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
   /** Like `ExecutorEnvironment.transactional`, with an empty identity map, and `checkpoint` in place of `settle`. */

@@ -59,9 +59,14 @@ export class StepSequence {
     return call !== undefined && this.#inFlight.has(call) ? call : undefined;
   }
 
-  /** The calls of `job.step()` that are in flight. */
-  get plainSteps(): Array<Promise<unknown>> {
-    return [...this.#inFlight].filter(([{ is }]) => is === 'work').map(([, result]) => result);
+  /** The calls in flight that were made before the enclosing one. */
+  get earlierCalls(): Array<Promise<unknown>> {
+    return [...this.#inFlight.values()].slice(0, [...this.#inFlight.keys()].indexOf(this.enclosing!));
+  }
+
+  /** Whether a `job.step()` is in flight. */
+  get hasPlainStep(): boolean {
+    return [...this.#inFlight.keys()].some(({ is }) => is === 'work');
   }
 
   /** Runs the handler until it ends or is suspended, and then waits for the steps in flight. */

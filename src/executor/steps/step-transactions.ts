@@ -38,10 +38,15 @@ export class StepTransactions {
     this.#parts = parts;
   }
 
-  /** Runs one transaction at a time: they share the attempt's one connection. */
-  inTurn<T>(transaction: () => Promise<T>): Promise<T | Suspension> {
-    const { sequence } = this.#parts;
-    const result = this.#lastTurn.then(async () => (await sequence.beforeWork()) ?? transaction());
+  /**
+   * Runs one transactional step or iteration at a time, in the order of the calls, because they share the attempt's one
+   * connection. A callback may await an earlier step, so that must not need the connection any more.
+   */
+  inTurn<T>(transactions: () => Promise<T>): Promise<T | Suspension> {
+    const { sequence, environment } = this.#parts;
+    const earlier = environment.hasOneConnection ? sequence.earlierCalls : [];
+    const turn = Promise.allSettled([this.#lastTurn, ...earlier]);
+    const result = turn.then(async () => (await sequence.beforeWork()) ?? transactions());
     // Fail here, before the next turn begins.
     this.#lastTurn = result.catch((error: unknown) => sequence.fail(error));
 
@@ -58,7 +63,7 @@ export class StepTransactions {
       const { step } = await environment.stepTransaction(lazy.em, {
         name,
         isPage: kind === 'cursor',
-        hasParallelStep: () => sequence.plainSteps.length > 0,
+        hasParallelStep: () => sequence.hasPlainStep,
         signal,
         work: em => this.#work(em, work),
         checkpoint: async (store, { step, members }) => {

@@ -42,14 +42,14 @@ export class WorkSteps {
   }
 
   async iterate(name: string, first: unknown, page: Page): Promise<Checkpoint | Suspension> {
-    const { history, sequence } = this.#parts;
+    const { history } = this.#parts;
     checkCallback('page', page);
     const from = history.begin(name, 'cursor') ?? { ...openStep(name, 'cursor'), value: cursorText(name, first) };
     if (from.state === 'done') {
       return from;
     }
 
-    return (await sequence.beforeWork()) ?? this.#traced(name, () => this.#pages(from, page));
+    return this.#transactions.inTurn(() => this.#traced(name, () => this.#pages(from, page)));
   }
 
   async #pages(from: Checkpoint, page: Page): Promise<Checkpoint | Suspension> {
@@ -57,7 +57,7 @@ export class WorkSteps {
     while (!(step instanceof Suspension) && step.state !== 'done') {
       const last: Checkpoint = step;
       const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never));
-      step = await this.#transactions.inTurn(() => this.#transactions.commit(last, work));
+      step = (await this.#parts.sequence.beforeWork()) ?? (await this.#transactions.commit(last, work));
     }
 
     return step;
