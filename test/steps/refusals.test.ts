@@ -81,6 +81,16 @@ forEachStore(world => {
     expect(await world.history('j')).toEqual([]);
   });
 
+  test.each([0, 1])('a cursor that returns to page %i fails the job before a page runs twice', async start => {
+    const cursors: number[] = [];
+    const error = await errorOf(world, job => {
+      return job.iterate('pages', 0, async (_, at) => (cursors.push(at) > 20 ? null : at < 2 ? at + 1 : start));
+    });
+
+    expect(error).toMatchObject({ code: 'PERMANENT', message: expect.stringContaining('an earlier page') });
+    expect([cursors, await world.stateOf('j')]).toEqual([[0, 1, 2], 'failed']);
+  });
+
   test('a name that is stored with another kind is refused', async () => {
     const error = await errorOf(world, async job => {
       await (job.attempt === 1 ? job.step('a', ignore) : job.sleep('a', 0));

@@ -43,7 +43,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    *
    * @param first the cursor of the first page. For `null`, name the type: `iterate<string | null>(name, null, page)`
    * @returns the last cursor
-   * @throws StepError if a page returns the cursor that it received
+   * @throws StepError if a page returns the cursor that it received; PermanentError for that of an earlier page
    * @throws ResultInvalidError if a cursor isn't JSON, or is a Date, which would lose microseconds
    */
   iterate<Cursor>(

@@ -6,6 +6,7 @@ import { openStep } from './checkpoints.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
 import { cursorText, stepValueText } from './step-values.ts';
+import { VisitedCursors } from './visited-cursors.ts';
 
 type Page = (em: unknown, cursor: never) => unknown;
 
@@ -53,10 +54,13 @@ export class WorkSteps {
   }
 
   async #pages(from: Checkpoint, page: Page): Promise<Checkpoint | Suspension> {
+    const visited = new VisitedCursors();
+    visited.visit(from);
+
     let step: Checkpoint | Suspension = from;
     while (!(step instanceof Suspension) && step.state !== 'done') {
       const last: Checkpoint = step;
-      const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never));
+      const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never), visited);
       step = (await this.#parts.sequence.beforeWork()) ?? (await this.#transactions.commit(last, work));
     }
 
@@ -84,7 +88,7 @@ function doneStep(name: string, value: unknown): Checkpoint {
   return { ...openStep(name, 'step'), state: 'done', value: stepValueText(name, value) };
 }
 
-function afterPage(last: Checkpoint, next: unknown): Checkpoint {
+function afterPage(last: Checkpoint, next: unknown, visited: VisitedCursors): Checkpoint {
   const { name } = last;
   const total = last.total + 1;
   if (next === undefined || next === null) {
@@ -100,7 +104,10 @@ function afterPage(last: Checkpoint, next: unknown): Checkpoint {
     );
   }
 
-  return { ...last, value, total };
+  const step = { ...last, value, total };
+  visited.visit(step);
+
+  return step;
 }
 
 function checkCallback(option: string, callback: unknown): void {
