@@ -1,3 +1,4 @@
+import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
@@ -100,7 +101,7 @@ export class Checkpoints {
     }
 
     let hasFailed = false;
-    return retryUntilAborted(async () => {
+    const answer = await retryUntilAborted(async () => {
       if (this.#run.isOver || this.#run.wasAborted('lost')) {
         throw this.#run.lose();
       }
@@ -108,6 +109,8 @@ export class Checkpoints {
       try {
         return await call(store.steps);
       } catch (error) {
+        // No retry can store a value that the database refuses.
+        if (error instanceof ResultInvalidError) return error;
         if (!hasFailed) {
           hasFailed = true;
           const fields = { event: 'checkpoint_failed', ...attemptFields(this.#run.attempt), error };
@@ -116,6 +119,9 @@ export class Checkpoints {
         throw error;
       }
     }, this.#run.signal);
+    if (answer instanceof ResultInvalidError) throw answer;
+
+    return answer;
   }
 
   async #renew(steps: StepStore): Promise<void> {
