@@ -240,6 +240,14 @@ forEachDatabase(
         expect(note?.text).toBe('uncommitted');
       });
 
+      test("`job.em` uses the step's transaction also inside a test's transaction", async () => {
+        const handlers = [await given(world, job => job.transactionalStep('a', () => append('a')(job.em)))];
+
+        await world.orm.em.fork().transactional(em => testJobs(world.jobs).drain({ em, handlers }));
+
+        expect(await storedText()).toBe('a');
+      });
+
       test('a change to an entity of a completed step is logged', async () => {
         await world.start([await given(world, async job => ((await loadInStep(job)).text = 'late'))]);
         await world.settled('j');

@@ -79,6 +79,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   }
 
   async stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
+    // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
+    em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
     const result = await inStepFork(em, step, (fork, work, checkpoint) => {
       return settledTransaction(fork, cancelOptions(step.signal, em), this.#storeIn, work, checkpoint);
     });
