@@ -356,17 +356,20 @@ forEachDatabase(
         expect(refusal).toMatchObject({ message: expect.stringContaining('database is locked') });
       });
     } else if (world.driver === 'postgresql') {
-      test.each(['step', 'transactionalStep'] as const)('a value that the database refuses fails a `%s`', async method => {
-        const alter = (change: string) => world.orm.em.fork().execute(`alter table durable_job_step ${change}`);
-        // Raises the error of a database with this encoding.
-        await alter("add constraint latin1 check (length(convert_to(value, 'LATIN1')) > 0)");
+      test.each(['step', 'transactionalStep'] as const)(
+        'a value that the database refuses fails a `%s`',
+        async method => {
+          const alter = (change: string) => world.orm.em.fork().execute(`alter table durable_job_step ${change}`);
+          // Raises the error of a database with this encoding.
+          await alter("add constraint latin1 check (length(convert_to(value, 'LATIN1')) > 0)");
 
-        const error = await errorOf(world, job => job[method]('a', async () => 'secret €'));
-        await alter('drop constraint latin1');
+          const error = await errorOf(world, job => job[method]('a', async () => 'secret €'));
+          await alter('drop constraint latin1');
 
-        expect(error).toMatchObject({ code: 'RESULT_INVALID', message: expect.not.stringContaining('secret') });
-        expect(await world.stateOf('j')).toBe('failed');
-      });
+          expect(error).toMatchObject({ code: 'RESULT_INVALID', message: expect.not.stringContaining('secret') });
+          expect(await world.stateOf('j')).toBe('failed');
+        },
+      );
 
       test("a step whose statement has aborted a test's transaction fails, and is not retried forever", async () => {
         const handlers = [await given(world, job => job.step('a', () => job.em.execute('select 1 / 0').catch(ignore)))];

@@ -54,7 +54,10 @@ export class StepTransactions {
   }
 
   /** Call in a turn. @param work returns the step to store */
-  async commit({ name, kind }: Pick<Checkpoint, 'name' | 'kind'>, work: (em: unknown) => Promise<Checkpoint>): Promise<Checkpoint> {
+  async commit(
+    { name, kind }: Pick<Checkpoint, 'name' | 'kind'>,
+    work: (em: unknown) => Promise<Checkpoint>,
+  ): Promise<Checkpoint> {
     const { run, lazy, environment, sequence, history, checkpoints } = this.#parts;
     const signal = run.beginTransaction();
     let batches: readonly Checkpoint[] = [];
