@@ -14,7 +14,7 @@ import { dueHint } from '../../core/stores/notification-channel.ts';
 interface Notification {
   readonly from: string;
   readonly due?: true;
-  /** The lanes of all jobs that `due` announces. Without it they may be anywhere. Versions before 0.3 ignore it. */
+  /** The lanes of all jobs that `due` announces. Without it they may be anywhere. Versions before 1.0 ignore it. */
   readonly lanes?: readonly NotifiedLane[] | undefined;
   readonly recurring?: true;
   readonly room?: true;
