@@ -17,6 +17,7 @@ export interface BoundFact {
   readonly run: () => Promise<void>;
 }
 
+/** The options for running conformance tests. */
 export interface FactsOptions {
   /**
    * The timeout of one fact, from 1 ms to 24 days. If a store call never resolves, that fact fails and the others still
@@ -49,6 +50,7 @@ export function factsOn(
   });
 }
 
+/** The outcome of one conformance test. */
 export interface FactResult {
   readonly title: string;
   /** `left out`: the fact was skipped because the harness lacks an ability that it needs. */
@@ -57,6 +59,7 @@ export interface FactResult {
   readonly why: unknown;
 }
 
+/** The options of `runFacts()`. */
 export interface RunOptions extends FactsOptions {
   /** Runs only the facts whose title contains this string or matches this pattern. */
   readonly only?: string | RegExp;

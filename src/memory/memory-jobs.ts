@@ -36,6 +36,7 @@ import { MemoryEnvironment } from './memory-environment.ts';
 import { internalMemoryStores } from './memory-stores.ts';
 import { MemoryTestBench } from './memory-test-bench.ts';
 
+/** The options of `new MemoryJobs()`. */
 export interface MemoryJobsOptions {
   /** @default the wall clock of this process */
   readonly clock?: Clock;
@@ -48,6 +49,7 @@ export interface MemoryJobsOptions {
   readonly trace?: TraceHook;
 }
 
+/** The options of `MemoryJobs.executor()`. */
 export interface MemoryExecutorOptions extends ExecutorOptions {
   /** One handler for each definition. Jobs of other definitions stay queued. */
   readonly handlers: ReadonlyArray<RegisteredHandler<undefined>>;

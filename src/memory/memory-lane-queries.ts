@@ -58,6 +58,7 @@ export class MemoryLaneQueries implements LaneQueries {
     return Object.freeze({ count: Math.min(count, upTo), isMore: count > upTo });
   }
 
+  /** @internal */
   async countByState(filter: StateCountFilter): Promise<StateCounts> {
     const now = this.#clock.now();
     const jobs = this.#database.jobs.all().filter(matcherOf(this.#database, filter));

@@ -7,6 +7,7 @@ import { MemoryRecurringStore } from './memory-recurring-store.ts';
 import { MemoryAdminStore } from './memory-admin-store.ts';
 import { MemoryLimitKeyStore } from './memory-limit-key-store.ts';
 
+/** What `memoryStores()` returns: stores that share one `MemoryDatabase`. */
 export interface MemoryStores {
   readonly jobs: MemoryJobStore;
   readonly queues: MemoryQueueStore;

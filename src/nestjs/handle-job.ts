@@ -12,6 +12,7 @@ import {
 import type { JobOf } from '../jobs.ts';
 import { recordMethod } from './method-metadata.ts';
 
+/** The options of `@HandleJob()`, apart from its schedule. */
 export interface HandleJobOptions {
   /**
    * Whether the method runs inside `job.transactional()`, so that its writes commit together with the job's completion.

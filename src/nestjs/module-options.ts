@@ -40,6 +40,7 @@ export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm
   readonly contextName?: string;
 }
 
+/** The options of `JobsModule.forRootAsync()`. */
 export interface JobsModuleAsyncOptions {
   /** Modules that export the providers in `inject`. */
   readonly imports?: ModuleMetadata['imports'];

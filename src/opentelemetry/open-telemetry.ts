@@ -1,6 +1,7 @@
 import { InvalidOptionError, type Telemetry } from '../index.ts';
 import { Instrumentation } from './instrumentation.ts';
 
+/** The options of `openTelemetry()`. */
 export interface OpenTelemetryOptions {
   /**
    * Whether an attempt continues the trace of the code that enqueued its job. Otherwise each attempt starts a new trace

@@ -5,6 +5,7 @@ import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
 import type { Transport } from '../core/messages/transport.ts';
 
+/** The options of `jobs.relay()`. */
 export interface RelayOptions {
   /** The transport that publishes the messages, such as `rabbitmq({ … })`. */
   readonly transport: Transport;

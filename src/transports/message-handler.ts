@@ -8,4 +8,5 @@ export interface HandlesMessages<Em extends EntityManager> {
   readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'>;
 }
 
+/** A consumer's callback. What it writes through `unit` commits together with the message's inbox receipt. */
 export type HandleMessage<Em extends EntityManager> = (unit: Unit<Em>, message: Message) => Promise<void>;

@@ -4,6 +4,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
 
+/** The `unitOfWork` option of `Jobs`. */
 export interface UnitOfWorkOptions {
   /**
    * How long a delivery holds its message without renewing the lease. The lease is renewed every third of this time. On

@@ -18,16 +18,19 @@ import { resolveUnitOfWorkOptions } from './options.ts';
 import type { Unit } from './unit.ts';
 import { UnitTransactions } from './unit-transactions.ts';
 
+/** The options of `unitOfWork.execute()`. */
 export interface ExecuteOptions {
   /** Aborting this signal before the commit rolls everything back. */
   readonly signal?: AbortSignal;
 }
 
+/** The options of `unitOfWork.consume()`. */
 export interface ConsumeOptions extends ExecuteOptions {
   /** The trace context and baggage of the incoming message, for telemetry. An invalid one is ignored. @default none */
   readonly trace?: Partial<TraceContext> | null;
 }
 
+/** The options of `unitOfWork.prune()`. */
 export interface PruneOptions {
   readonly olderThan: Duration;
 }

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { interfaceNames } from './interface-names.ts';
 import { missingTypes } from './missing-types.ts';
+import { programOf, undocumentedExports } from './program.ts';
 import { entries, releases, root } from './releases.ts';
 
 const here = (file: string) => path.join(import.meta.dirname, file);
@@ -17,7 +18,9 @@ const pairs = releases.flatMap(release =>
   })),
 );
 const breaks = { released: here('breaks/released.ts'), today: here('breaks/today.ts') };
-const [ofBreaks, ...problems] = missingTypes([breaks, ...pairs], {
+const entryFiles = Object.values(entries).map(entry => path.join(root, entry));
+const program = programOf([...entryFiles, ...Object.values(breaks), ...pairs.map(({ released }) => released)]);
+const [ofBreaks, ...problems] = missingTypes(program, [breaks, ...pairs], {
   madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin', 'Control'],
   // `'limit_queue'` stands for `AuditAction`.
   mayGrow: ['EventName', 'JobsEvent', 'Ability', 'WaitingReason', 'WhyWaiting', `'limit_queue'`],
@@ -81,6 +84,11 @@ test('breaking API changes are detected', () => {
     'gone is gone',
     'onlyAType is only a type',
   ]);
+});
+
+test('every export has TSDoc', () => {
+  expect(entryFiles.flatMap(file => undocumentedExports(program, file))).toEqual([]);
+  expect(undocumentedExports(program, breaks.today)).toContain('Options');
 });
 
 function missing(offered: readonly string[], today: object): string[] {

@@ -1,4 +1,3 @@
-import path from 'node:path';
 import ts from 'typescript';
 import { TypeComparison, type Rules } from './type-comparison.ts';
 
@@ -9,11 +8,7 @@ export interface Pair {
 }
 
 /** For each pair of modules, one line for each breaking difference between the release and today. */
-export function missingTypes(pairs: readonly Pair[], rules: Omit<Rules, 'isInternal'>): string[][] {
-  const program = ts.createProgram(
-    pairs.flatMap(({ released, today }) => [released, today]),
-    compilerOptions(),
-  );
+export function missingTypes(program: ts.Program, pairs: readonly Pair[], rules: Omit<Rules, 'isInternal'>): string[][] {
   const checker = program.getTypeChecker();
   const exportsOf = (file: string) => {
     const module = checker.getSymbolAtLocation(program.getSourceFile(file)!)!;
@@ -66,12 +61,4 @@ function differences(
   const [gets, gives] = (['gets', 'gives'] as const).map(way => comparison.problems(type!, todays!, way, name));
 
   return gets!.filter(problem => gives!.includes(problem));
-}
-
-function compilerOptions(): ts.CompilerOptions {
-  const root = path.join(import.meta.dirname, '../..');
-  const { config } = ts.readConfigFile(path.join(root, 'tsconfig.json'), ts.sys.readFile) as { config: object };
-  const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: [] }, ts.sys, root);
-
-  return { ...options, types: ['node'] };
 }

@@ -34,6 +34,7 @@ export interface RecurringSnapshot {
   readonly occurrences: readonly Date[];
 }
 
+/** An option of the calls that read recurring jobs. */
 export interface OccurrencesOption {
   /** How many upcoming occurrences to list for each recurring job, 0 to 100. @default 1 */
   readonly occurrences?: number;

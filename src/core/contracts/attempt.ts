@@ -88,4 +88,5 @@ export type Settlement = AttemptRef & { readonly progress: Progress | null } & (
       }
     | { readonly outcome: 'snoozed'; readonly nextRunAt: Micros }
   );
+/** How a `Settlement` ends its attempt. */
 export type SettlementOutcome = Settlement['outcome'];

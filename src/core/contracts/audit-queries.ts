@@ -95,6 +95,7 @@ export interface AuditQueries {
   pruneAudit?(before: Micros, limit: number): Promise<number>;
 }
 
+/** A page of the audit trail, as a store returns it. */
 export interface AuditAnswer {
   readonly entries: readonly AuditEntry[];
   /** The `after` of the next page; null on the last page. */

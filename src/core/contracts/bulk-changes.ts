@@ -50,6 +50,7 @@ export interface BulkChanges {
 export type FamilyReturn =
   ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy) | ({ readonly budget: 'fresh' } & Resurrection);
 
+/** The result of `BulkChanges.returnFamily()`. */
 export interface FamilyAnswer {
   /** The result of `retry` or `resurrect` for the job itself. */
   readonly answer: RetryAnswer;

@@ -1,6 +1,7 @@
 import type { Micros } from '../basics/time.ts';
 import type { RunningAttempt } from './attempt.ts';
 
+/** What `JobStore.register()` stores about a starting executor. */
 export interface ExecutorRegistration {
   /** The executor's id. It is never reused. */
   readonly id: string;
@@ -12,6 +13,7 @@ export interface ExecutorRegistration {
   readonly metadata: Readonly<Record<string, unknown>>;
 }
 
+/** The result of `JobStore.recoverLapsed()`. */
 export interface RecoverLapsedAnswer {
   /** The ids of the executors that this `JobStore.recoverLapsed()` call declared dead because their lease expired. */
   readonly lapsed: readonly string[];
@@ -24,6 +26,7 @@ export interface RecoverLapsedAnswer {
   readonly nextLapseAt?: Micros;
 }
 
+/** An attempt that was recovered from a dead executor, with its job's new state. */
 export interface Recovered {
   readonly attempt: RunningAttempt;
   readonly state: 'queued' | 'interrupted' | 'cancelled';

@@ -202,6 +202,7 @@ export interface StoreCapabilities {
   readonly wakeUp: 'none' | 'local' | 'everywhere';
 }
 
+/** The result of `JobStore.renew()`: the executor's running attempts, or `lapsed` if it has lost its lease. */
 export type RenewAnswer =
   | {
       readonly answer: 'renewed';
@@ -209,6 +210,7 @@ export type RenewAnswer =
     }
   | { readonly answer: 'lapsed' };
 
+/** Which jobs `JobStore.claim()` may start, and for which executor. */
 export interface ClaimRequest {
   readonly executorId: string;
   readonly definitions: ReadonlyArray<{ readonly name: string; readonly version: string }>;
@@ -228,6 +230,7 @@ export interface ClaimRequest {
   readonly maxSuspicion?: Suspicion | undefined;
 }
 
+/** The result of `JobStore.claim()`: the attempts that it started, and when to claim again. */
 export interface ClaimAnswer {
   readonly attempts: Attempt[];
   /**
@@ -239,11 +242,13 @@ export interface ClaimAnswer {
   readonly isHeldBack: boolean;
 }
 
+/** The progress to store for an attempt. */
 export interface ProgressReport extends AttemptRef, Progress {}
 
 /** `active`: continue. `cancel_requested`: stop soon. `ended`: stop, because the token is stale. */
 export type AttemptStatus = 'active' | 'cancel_requested' | 'ended';
 
+/** Whether a `ProgressReport` was stored, and whether its attempt should continue. */
 export interface ProgressAnswer {
   readonly status: AttemptStatus;
   readonly written: boolean;
@@ -259,16 +264,20 @@ export type NotEnded = 'lost' | 'attempt_missing' | 'locked';
 /** `settled`: the attempt has ended, and `state` is the job's. */
 export type SettleAnswer = { readonly answer: 'settled'; readonly state: JobState } | { readonly answer: NotEnded };
 
+/** The result of `JobStore.release()` for one attempt. */
 export type ReleaseAnswer = 'released' | 'cancelled' | NotEnded;
 
+/** How `JobStore.recover()` treats the jobs of the attempts that it interrupts. */
 export interface Recovery {
   /** `declared`: according to each job's `onInterrupt`. */
   readonly requeue: 'declared' | 'always' | 'never';
   readonly reason: FailureReason;
 }
 
+/** The result of `JobStore.recover()` for one attempt: its job's new state, or why nothing changed. */
 export type RecoverAnswer = 'queued' | 'interrupted' | 'cancelled' | NotEnded;
 
+/** Selects the running attempts that a store lists. */
 export interface RunningFilter {
   readonly executorId?: string;
   /** Only attempts of executors that have no lease or aren't known. */

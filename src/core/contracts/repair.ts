@@ -23,4 +23,5 @@ export interface Repair extends DoneBy {
 /** The result of `repair()`. `not_waiting`: the job is running or has finished, and nothing was changed. */
 export type RepairAnswer = 'repaired' | 'not_waiting' | 'not_found';
 
+/** The options of `JobStore.resurrect()`. */
 export type Resurrection = Repair;

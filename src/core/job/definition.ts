@@ -49,6 +49,7 @@ export interface JobDefinitionWithResult<
   readonly [resultTypes]?: { readonly input: Returned; readonly output: Result };
 }
 
+/** A definition with any payload: the constraint for code that is generic in the definition. */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the only type that every definition is assignable to
 export type AnyDefinition = JobDefinition<any, any>;
 /** The payload type that a definition's `create` accepts. */

@@ -14,4 +14,5 @@ export const failureReasons = [
   'instance_restart',
   'shutdown',
 ] as const;
+/** Why an attempt or a job didn't succeed; one of `failureReasons`. */
 export type FailureReason = (typeof failureReasons)[number];

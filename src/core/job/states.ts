@@ -1,5 +1,6 @@
 /** The states of a job. Scheduled and retrying jobs are `queued`, with a later `nextRunAt`. */
 export const jobStates = ['awaiting', 'queued', 'running', 'succeeded', 'failed', 'cancelled', 'interrupted'] as const;
+/** The state of a job; one of `jobStates`. */
 export type JobState = (typeof jobStates)[number];
 
 /** The states of jobs that haven't finished. Only these jobs hold their unique key. */
@@ -13,10 +14,12 @@ export const finishedStates = [
   'cancelled',
   'interrupted',
 ] as const satisfies readonly JobState[];
+/** The state of a job that is neither waiting nor running; one of `finishedStates`. */
 export type FinishedState = (typeof finishedStates)[number];
 
 /** The states of an attempt. A failed attempt is `failed` even if the job is retried; `snoozed` isn't a failure. */
 export const attemptStates = ['running', 'succeeded', 'failed', 'cancelled', 'interrupted', 'snoozed'] as const;
+/** The state of an attempt; one of `attemptStates`. */
 export type AttemptState = (typeof attemptStates)[number];
 
 export function isFinished(state: JobState): boolean {

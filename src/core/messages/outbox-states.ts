@@ -1,5 +1,6 @@
 /** The states of an outgoing message. A message in `review` waits for an operator, or was discarded by one. */
 export const outboxStates = ['pending', 'sending', 'sent', 'review'] as const;
+/** The state of an outgoing message; one of `outboxStates`. */
 export type OutboxState = (typeof outboxStates)[number];
 
 /**
@@ -12,4 +13,5 @@ export type OutboxState = (typeof outboxStates)[number];
  * - `discarded`: an operator discarded it, so it is finished.
  */
 export const stopCodes = ['refused', 'failures_exhausted', 'too_late', 'damaged', 'discarded'] as const;
+/** Why an outgoing message is no longer sent; one of `stopCodes`. */
 export type StopCode = (typeof stopCodes)[number];

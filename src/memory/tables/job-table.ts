@@ -42,7 +42,7 @@ export class JobTable {
     return holder === undefined ? undefined : this.#rows.get(holder);
   }
 
-  /** The mergeable jobs that await the `dedupe` key with this hash. */
+  /** @internal The mergeable jobs that await the `dedupe` key with this hash. */
   awaitingKey(hash: string): StoredJob[] {
     return this.#awaiting.get(hash).map(job => this.#rows.get(job)!);
   }

@@ -46,9 +46,11 @@ export class MemoryDatabase {
       this.members.reindex(job);
     }
   });
+  /** @internal */
   readonly steps = new StepTable(this.#journal);
-  /** The members of batches. */
+  /** @internal The members of batches. */
   readonly members = new MemberTable(this.#journal, key => this.jobs.get(key)?.state);
+  /** @internal */
   readonly starts = new KeyStarts();
   /** Keyed by attempt number, scope and job id (`attemptKeyOf`). */
   readonly attempts = new Table<StoredAttempt>(this.#journal, (before, after) => this.starts.index(before, after));
@@ -56,7 +58,7 @@ export class MemoryDatabase {
   readonly executors = new Table<StoredExecutor>(this.#journal);
   /** Keyed by queue name. A queue without an entry isn't paused and has no concurrency limit. */
   readonly queues = new Table<StoredQueue>(this.#journal);
-  /** Keyed by limit key. A key without an entry isn't paused and has the limits of its definition. */
+  /** @internal Keyed by limit key. A key without an entry isn't paused and has the limits of its definition. */
   readonly limitKeys = new Table<StoredLimitKey>(this.#journal);
   /** The recurring jobs, keyed by scope and id (`keyOf`). */
   readonly recurring = new Table<StoredRecurringJob>(this.#journal);
@@ -116,7 +118,7 @@ export class MemoryDatabase {
     this.#resolved.push({ scope, id, name, version, queue, state });
   }
 
-  /** Records the jobs that a merge deleted or queued for `onResolved`. Call it inside `atomically()`. */
+  /** @internal Records the jobs that a merge deleted or queued for `onResolved`. Call it inside `atomically()`. */
   noteMerged(jobs: readonly ResolvedJob[]): void {
     jobs.forEach(job => this.#resolved.push(job));
   }
@@ -126,7 +128,7 @@ export class MemoryDatabase {
     this.attempts.delete(attemptKeyOf(attempt));
   }
 
-  /** The jobs whose batches have this member. */
+  /** @internal The jobs whose batches have this member. */
   ownersOf(member: StoredJob): StoredJob[] {
     const batches = this.members.batchesOf(member).flatMap(batchId => this.steps.ofBatch(batchId) ?? []);
     return batches.map(batch => this.jobs.get(batch.job)!);

@@ -7,6 +7,7 @@ import type { Message } from '../../core/messages/message.ts';
 import { outageOnly } from '../../core/messages/outage-only.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 
+/** The options of `bullmq()`. */
 export interface BullmqOptions {
   /** Your own BullMQ `Queue`, with its connection and default job options. You are responsible for closing it. */
   readonly queue: Pick<Queue, 'addBulk'>;

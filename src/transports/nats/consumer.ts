@@ -12,6 +12,7 @@ import { JetStreamDeliveries } from './deliveries.ts';
 import { Durable } from './durable.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
+/** The options of a NATS consumer. */
 export interface NatsConsumerOptions extends ConsumerOptions<JsMsg> {
   /** The name of an existing stream. */
   readonly stream: string;

@@ -8,6 +8,7 @@ import { Publisher } from './publisher.ts';
 export { MissingPackageError } from '../missing-package-error.ts';
 export type { HandleMessage, HandlesMessages, NatsConsumerOptions, NatsOptions, RunningConsumer };
 
+/** What `nats()` returns: a transport for the relay that also consumes messages. */
 export type Nats = Broker<NatsConsumerOptions>;
 
 /**

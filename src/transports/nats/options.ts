@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
+/** The options of `nats()`. */
 export interface NatsOptions {
   /**
    * Options for `connect()` of `@nats-io/transport-node`, such as `{ servers: 'nats://host:4222' }`, `user` or `tls`.

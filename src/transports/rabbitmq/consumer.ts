@@ -12,6 +12,7 @@ import { openConsuming } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 import { Subscriptions, type SubscriptionsParts } from './subscriptions.ts';
 
+/** The options of a RabbitMQ consumer. */
 export interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage> {
   /** The name of an existing queue. */
   readonly queue: string;

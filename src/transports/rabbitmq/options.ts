@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 
+/** The options of `rabbitmq()`. */
 export interface RabbitmqOptions {
   /** `amqp://user:password@host/vhost`, `amqps://…`, or an `amqplib` connection object. */
   readonly url: string | Options.Connect;

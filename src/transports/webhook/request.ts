@@ -5,6 +5,7 @@ import { checkKnownRedacted } from '../../core/basics/known-options.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
 import { decoded, redactorOf } from './redact.ts';
 
+/** The request that `sendWebhook()` signs and sends. */
 export interface Webhook {
   /** A user name and password in the URL are sent as Basic authentication, unless `headers` has `authorization`. */
   readonly url: string | URL;

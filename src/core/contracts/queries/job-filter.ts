@@ -44,4 +44,5 @@ export const searchConditions = ['ids', 'idPrefix', 'metadata', 'text', 'textIn'
 /** The fields that `text` can search. `error` is the last error; `payload` is the JSON that the job runs with. */
 export const searchedTexts = ['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const;
 
+/** A part of a job that the `text` filter can search. */
 export type SearchedText = (typeof searchedTexts)[number];

@@ -49,6 +49,7 @@ export interface Lane {
   readonly firstDueAt: Date;
 }
 
+/** The result of `LaneQueries.lanes()`. */
 export interface LaneList {
   readonly lanes: readonly Lane[];
   /** Whether the list was cut off at the store's limit on the number of lanes. */

@@ -26,8 +26,10 @@ export interface OperatorQueries {
  * queued jobs, earliest due time first.
  */
 export const jobOrders = ['created', 'ended', 'due'] as const;
+/** The sort order of a job list. */
 export type JobOrder = (typeof jobOrders)[number];
 
+/** Which page `OperatorQueries.search()` returns. */
 export interface SearchRequest {
   readonly order: JobOrder;
   /** Null to start from the beginning. */
@@ -44,6 +46,7 @@ export type BriefJob = Pick<
   'scope' | 'id' | 'name' | 'version' | 'state' | 'failureReason' | 'lastErrorMessage' | 'finishedAt'
 >;
 
+/** A page of the jobs that match a search. */
 export interface SearchAnswer<Job = JobSnapshot> {
   readonly jobs: readonly Job[];
   /** Where the next search continues; null on the last page. */
