@@ -20,7 +20,8 @@ if (fs.existsSync(folder)) throw new Error(`${version} was released: what it off
 run('npm', ['run', '--silent', 'build']);
 
 fs.mkdirSync(path.join(folder, 'types'), { recursive: true });
-for (const file of fs.readdirSync(dist).filter(file => file.endsWith('.d.mts') && file !== 'cli.d.mts')) {
+// Both formats, because the `.d.mts` files import the shared declarations, which are `.d.cts`.
+for (const file of fs.readdirSync(dist).filter(file => /^(?!cli\.).*\.d\.[cm]ts$/.test(file))) {
   fs.writeFileSync(path.join(folder, 'types', file), withoutComments(path.join(dist, file)));
 }
 
