@@ -39,7 +39,7 @@ export type { JobFailure } from './core/job/failure-job.ts';
 export { failureReasons, type FailureReason } from './core/job/failure-reason.ts';
 export type { JobDetails, JobEdge, JobFamily } from './core/job/job-details.ts';
 export type { AttemptSnapshot, JobSnapshot, Matched, StageResult } from './core/job/snapshot.ts';
-export type { Control, JobsById, ScopedJobs } from './control/control.ts';
+export type { Control, JobsById, ScopedJobs, TransactionControl } from './control/control.ts';
 export type { JobControl, SingleJobs } from './control/jobs/job-control.ts';
 export type {
   ChildrenOption,
@@ -238,6 +238,7 @@ export type {
   Buckets,
 } from './core/contracts/queries/statistics-queries.ts';
 export type { NotServed, WaitingReason } from './control/monitoring/waiting-reason.ts';
+export type { AwaitedStep } from './control/steps/awaited-step.ts';
 export type { WhyWaiting } from './control/monitoring/why-waiting.ts';
 export type { Admin } from './control/admin.ts';
 export type { UnknownJobs } from './core/monitoring/unserved-jobs.ts';
@@ -253,6 +254,7 @@ export type { ClaimKeyAnswer, IdempotencyStore } from './core/contracts/idempote
 export type { QueueSettings, QueueStore } from './core/contracts/queue-store.ts';
 export type { ActorOption } from './control/actor.ts';
 export type { LimitControl } from './control/limits/limit-control.ts';
+export type { LimitKeyCounts } from './control/limits/key-facts.ts';
 export type { LimitKeyStatus } from './core/contracts/limit-store.ts';
 export type { QueueControl, QueueLoad } from './control/queue-control.ts';
 export type {

@@ -7,7 +7,10 @@ import type { Message, OutboxOptions } from './core/messages/message.ts';
 /** The type of a standalone handler function: `JobHandler<typeof chargeCard, EntityManager>`. */
 export type JobHandler<D extends AnyDefinition, Em = EntityManager> = Handler<D, Em>;
 
-/** The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. */
+/**
+ * The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. Its step methods are
+ * `unknown` unless the definition has `steps` or `signals`.
+ */
 export type JobOf<D extends AnyDefinition, Em = EntityManager> = Job<D, Em>;
 
 /** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */

@@ -1,7 +1,8 @@
+import type { AcceptedHandler } from '../core/attempts/handler.ts';
 import { systemClock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { checkDefinition, type AnyDefinition, type PayloadInput, type Returned } from '../core/job/definition.ts';
+import { checkDefinition, type AnyDefinition, type PayloadInput } from '../core/job/definition.ts';
 import { hasSteps } from '../core/job/steps/step-definition.ts';
 import { declaredSchedule, type DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
 import {
@@ -9,7 +10,6 @@ import {
   type RecurringIntervalOptions,
   type RecurringOptions,
 } from '../core/recurring/recurring-options.ts';
-import type { JobOf } from '../jobs.ts';
 import { recordMethod } from './method-metadata.ts';
 
 /** The options of `@HandleJob()`, apart from its schedule. */
@@ -29,10 +29,6 @@ type ScheduleOptions<Input> = (Omit<RecurringOptions, 'job'> | Omit<RecurringInt
   (Record<never, never> extends Input ? { readonly payload?: Input } : { readonly payload: Input });
 
 type NoSchedule = Partial<Record<(typeof scheduleOptions)[number] | 'payload', undefined>>;
-
-type HandlerMethod<D extends AnyDefinition> = (
-  job: JobOf<D, never>,
-) => Returned<D, unknown> | Promise<Returned<D, unknown>>;
 
 /**
  * Registers a method of a provider or controller as the handler of a job definition. Each attempt has its own request
@@ -58,7 +54,7 @@ export function HandleJob<D extends AnyDefinition>(
   }
   const schedule = scheduleOf(definition, others);
 
-  return <M extends HandlerMethod<D>>(
+  return <M extends AcceptedHandler<D, never>>(
     target: object,
     name: string | symbol,
     _descriptor: TypedPropertyDescriptor<M>,

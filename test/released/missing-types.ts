@@ -8,7 +8,11 @@ export interface Pair {
 }
 
 /** For each pair of modules, one line for each breaking difference between the release and today. */
-export function missingTypes(program: ts.Program, pairs: readonly Pair[], rules: Omit<Rules, 'isInternal'>): string[][] {
+export function missingTypes(
+  program: ts.Program,
+  pairs: readonly Pair[],
+  rules: Omit<Rules, 'isInternal'>,
+): string[][] {
   const checker = program.getTypeChecker();
   const exportsOf = (file: string) => {
     const module = checker.getSymbolAtLocation(program.getSourceFile(file)!)!;

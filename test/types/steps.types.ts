@@ -136,6 +136,9 @@ export function helpers(
   other: JobOf<typeof withSchema>,
 ): void {
   plainHelper(other);
+  void ([plain, job, other] satisfies Array<JobOf<AnyDefinition>>);
+  // @ts-expect-error its definition has no steps
+  void stepHelper(plain);
   void stepHelper(job);
   // @ts-expect-error its definition doesn't list that step
   void stepHelper(other);

@@ -63,7 +63,8 @@ export type WaitingReason =
   | ({ readonly reason: 'about_to_start' } & Hindrances);
 
 /** What may keep a due job from starting in its turn. Each field is absent unless it applies. */
-export interface Hindrances {
+// An alias, which users' declaration files can inline. An interface would have to be public.
+export type Hindrances = {
   /** The problems of its executors that keep them from starting jobs, such as `claim_failed`; one for each code. */
   readonly problems?: readonly ExecutorProblem[];
   /**
@@ -71,7 +72,7 @@ export interface Hindrances {
    * It may be what crashes the process, so each process runs such jobs one at a time.
    */
   readonly isCrashSuspect?: true;
-}
+};
 
 /** No active executor handles the job. */
 export interface NotServed {

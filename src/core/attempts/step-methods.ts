@@ -84,9 +84,17 @@ export interface WaitOptions {
   readonly timeout: Duration;
 }
 
-/** The step methods of a definition's jobs; none if `D` is `any`. An index, for the same reason as `Returned`. */
-export type StepMethodsOf<D, Em> = {
+/**
+ * The step methods of a definition's jobs. `Pick` fixes the member names, so that code which is generic in `D` can
+ * extend `JobOf<D>` and map over it.
+ */
+export type StepMethodsOf<D, Em> = Pick<StepMembers<D, Em>, keyof StepMethods<Em>>;
+
+/**
+ * Without steps, or if `D` is `any`, the members are optional and `unknown`: they can't be called, and a subtype may
+ * use their names. An index, for the same reason as `Returned`.
+ */
+type StepMembers<D, Em> = {
   steps: D extends WithSteps<infer Step, infer Signals> ? StepMethods<Em, Step, Signals> : never;
-  // With `unknown`, `JobOf<D>` would lose its alias, from which TypeScript infers `D`.
-  none: Record<never, never>;
+  none: Partial<Record<keyof StepMethods<Em>, unknown>>;
 }[D extends WithSteps ? (0 extends 1 & D ? 'none' : 'steps') : 'none'];

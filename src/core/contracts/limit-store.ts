@@ -28,7 +28,7 @@ export interface LimitKeyStatus {
   /** The limits that apply: the override, otherwise those of the definitions that active executors handle. */
   readonly limit: Limit;
   /** What `limits.set` has set; null if nothing. */
-  readonly override: Pick<LimitOverride, 'concurrency' | 'rate'> | null;
+  readonly override: Pick<Limit, 'concurrency' | 'rate'> | null;
   readonly running: number;
   /** The limit that lets no further job start now; null if there is room. */
   readonly full: 'concurrency' | 'rate' | null;

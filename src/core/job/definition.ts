@@ -63,15 +63,15 @@ export type AnyResultDefinition = AnyDefinition & { readonly result: ResultOptio
  * assignable to a conditional type in code that is generic in `D`.
  */
 export type Returned<D, Otherwise> = {
-  result: D extends HasResult<infer I, unknown> ? I : never;
+  result: D extends JobDefinitionWithResult<infer _Input, infer _Output, infer R, unknown> ? R : never;
   none: Otherwise;
 }[D extends { readonly result: ResultOption } ? 'result' : 'none'];
 /** The type of a definition's stored result, as `wait`, `get` and `job.resultOf` return it. */
-export type JobResult<D> = D extends HasResult<unknown, infer O> ? O : never;
+export type JobResult<D> = D extends HasResult<infer O> ? O : never;
 
-interface HasResult<Input, Output> {
+interface HasResult<Output> {
   readonly result: ResultOption;
-  readonly [resultTypes]?: { readonly input: Input; readonly output: Output };
+  readonly [resultTypes]?: { readonly output: Output };
 }
 
 /** @throws InvalidOptionError unless the value was created by `defineJob` */

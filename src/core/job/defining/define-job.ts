@@ -64,11 +64,35 @@ export function defineJob<
   options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> &
     StepOptions<Steps, Signals> & { readonly schema: S },
 ): Defined<JobDefinition<SchemaInput<S>, SchemaOutput<S>, Name>, Steps, Signals>;
+/** Defines a job without a schema or a payload type, as in JavaScript. */
+export function defineJob(): DefineWithoutSchema<unknown>;
+/**
+ * Defines a job with a result and without schemas. Pass both types explicitly:
+ * `defineJob<{ id: string }, { url: string }>()({ name: 'report.build', result: true })`.
+ */
+export function defineJob<P, R>(): <
+  const Name extends string,
+  const Steps extends StepNames = undefined,
+  Signals extends SignalSchemas = undefined,
+>(
+  options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals> & { readonly result: true },
+) => Defined<JobDefinitionWithResult<P, P, R, FromJson<R>, Name>, Steps, Signals>;
 /**
  * Defines a job without a schema, so payloads aren't validated at run time. Pass the payload type explicitly:
  * `defineJob<{ id: string }>()({ name: 'mail.send' })`.
  */
-export function defineJob<P>(): {
+// This overload stays last, because `ReturnType<typeof defineJob>` reads the last one.
+export function defineJob<P>(): DefineWithoutSchema<P>;
+export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
+  if (options === undefined) {
+    return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined);
+  }
+
+  const { schema } = checkKnown(options, [...knownOptions, 'schema']);
+  return definitionOf(options, checkedSchema(schema));
+}
+
+type DefineWithoutSchema<P> = {
   <
     const Name extends string,
     R extends ResultOption,
@@ -81,25 +105,6 @@ export function defineJob<P>(): {
     options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals>,
   ): Defined<JobDefinition<P, P, Name>, Steps, Signals>;
 };
-/**
- * Defines a job with a result and without schemas. Pass both types explicitly:
- * `defineJob<{ id: string }, { url: string }>()({ name: 'report.build', result: true })`.
- */
-export function defineJob<P, R>(): <
-  const Name extends string,
-  const Steps extends StepNames = undefined,
-  Signals extends SignalSchemas = undefined,
->(
-  options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals> & { readonly result: true },
-) => Defined<JobDefinitionWithResult<P, P, R, FromJson<R>, Name>, Steps, Signals>;
-export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
-  if (options === undefined) {
-    return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined);
-  }
-
-  const { schema } = checkKnown(options, [...knownOptions, 'schema']);
-  return definitionOf(options, checkedSchema(schema));
-}
 
 type StepNames = readonly string[] | undefined;
 type SignalSchemas = SignalOptions | undefined;

@@ -1,0 +1,27 @@
+// With `declaration`, which NestJS projects have by default, the package must export every name in an inferred type.
+import type { EntityManager } from '@mikro-orm/core';
+import { defineJob, type AnyDefinition, type JobOf, type Jobs, type RunningJob } from 'mikro-orm-jobs';
+import type { DrainResult } from 'mikro-orm-jobs/testing';
+import type { sendReceipt } from './jobs';
+
+declare const jobs: Jobs;
+
+export const inTransaction = (em: EntityManager) => jobs.in(em);
+export const health = async () => ({ ...(await jobs.health()) });
+export const whyWaiting = async (id: string) => ({ id, ...(await jobs.whyWaiting(id)) });
+export const waiting = async (id: string) => [await jobs.whyWaiting(id)].filter(why => why.reason !== 'not_found');
+export const details = async (id: string) => ({ ...(await jobs.get(id, { payload: true })) });
+export const drained = (result: DrainResult) => ({ ...result });
+export const traced = (job: JobOf<typeof sendReceipt>) => ({ job, id: job.id });
+export const tracedAny = <D extends AnyDefinition>(job: JobOf<D>) => ({ job, id: job.id });
+export const listed = (job: RunningJob<null, EntityManager>) => [job].slice();
+export const copied = (job: JobOf<typeof sendReceipt>) => ({ ...job });
+export const copiedAny = <D extends AnyDefinition>(job: JobOf<D>) => ({ ...job });
+
+export const define = defineJob.withDefaults({ queue: 'orders' });
+export const fulfil = define<null, Date>()({ name: 'fulfil', result: true, steps: ['pay'], signals: { go: true } });
+export const order = (id: string) => jobs.get(fulfil, id);
+export const overview = async () => ({ ...(await jobs.admin.overview()) });
+export const limits = async () => (await jobs.limits.list()).map(status => ({ ...status }));
+export const steps = async (id: string) => (await jobs.steps(id)).map(step => ({ ...step }));
+export const schedules = (em: EntityManager) => jobs.in(em).recurring;
