@@ -124,7 +124,7 @@ export {
   type OutboxOptions,
 } from './core/messages/message.ts';
 export type { OutgoingMessage, PublishAnswer, Transport } from './core/messages/transport.ts';
-export type { Clock } from './core/basics/clock.ts';
+export { CreationClock, type Clock } from './core/basics/clock.ts';
 export type { Logger, LogFields } from './core/basics/logger.ts';
 export type {
   EventAttempt,
@@ -275,7 +275,6 @@ export type { OccurrencesOption, RecurringSnapshot } from './control/recurring/r
 // Logic that all stores share, for use in a custom store.
 export { entryOf, noteOf, type AuditNote } from './core/stores/audit-note.ts';
 export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/stores/attempt-status.ts';
-export { CreationClock } from './core/basics/clock.ts';
 export { occurrencesOf } from './core/recurring/occurrences-of.ts';
 export { refuseCircle } from './core/stores/custom-store-checks.ts';
 export { refuseForeignRepair } from './core/stores/refuse-foreign-repair.ts';

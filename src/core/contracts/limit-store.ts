@@ -1,4 +1,4 @@
-import type { Limit, LimitOverride } from '../job/limit.ts';
+import type { Limit } from '../job/limit.ts';
 
 /** An entry of `ClaimRequest.definitions`, as the built-in stores read it. Without `limit`, a claim ignores keys. */
 export interface LimitedDefinition {

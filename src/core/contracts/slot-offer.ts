@@ -1,10 +1,16 @@
 import type { Attempt } from './attempt.ts';
 import type { DueLane } from './due-lane.ts';
 
-/** @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`. */
+/**
+ * Returns a free handler slot for a job that is being inserted, if there is one.
+ * @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`.
+ */
 export type SlotOffer = (job: Pick<DueLane, 'queue' | 'name' | 'version'>) => OfferedSlot | null;
 
-/** @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`. */
+/**
+ * A handler slot that a `SlotOffer` has reserved.
+ * @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`.
+ */
 export interface OfferedSlot {
   readonly executorId: string;
   /** The attempt's fencing token, known to the executor even if the store's response is lost. */

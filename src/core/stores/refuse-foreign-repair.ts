@@ -3,6 +3,8 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { Resurrection } from '../contracts/repair.ts';
 
 /**
+ * Validates a repair before a store applies it.
+ *
  * @throws RepairMismatchError if an operator's replacement payload is for another definition or version than the job
  */
 export function refuseForeignRepair(
