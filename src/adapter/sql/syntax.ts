@@ -10,7 +10,6 @@ export interface Syntax {
   /** A query for a non-empty list of rows, whose columns are `column1`, `column2`, … */
   rows(rows: ReadonlyArray<readonly Value[]>): Statement;
   cast(value: Value | Raw | Statement, type: ColumnType): Statement;
-  concat(...texts: readonly Statement[]): Statement;
   /** The argument of a LIMIT or OFFSET whose query must scan an index in order. See `opaqueLimit`. */
   limit(count: number): Statement;
   /** Follows a table and its alias, for a database that must be told which index to use. */
@@ -93,8 +92,6 @@ export interface Update {
   readonly alias?: string;
   /** The columns of the primary key. */
   readonly key: readonly string[];
-  /** The index that `where` uses. @default the primary key */
-  readonly index?: string;
   /** An assignment must not read a column that an earlier one has set: some databases would give it the new value. */
   readonly set: Statement;
   /** A query for the keys of the only rows that may be updated. It takes no locks. */
@@ -143,7 +140,6 @@ export const standardSyntax: Syntax = {
   materialized: new Raw('materialized'),
   rows: values,
   cast: (value, type) => sql`cast(${value} as ${new Raw(type)})`,
-  concat: (...texts) => joined(texts, ' || '),
   limit: opaqueLimit,
   useIndex: () => new Raw(''),
   indexPrefix: () => new Raw(''),

@@ -32,6 +32,13 @@ export function hasKey(columns: readonly string[], keys: ReadonlyArray<readonly 
   return ranges.length === 0 ? sql`1 = 0` : sql`(${joined(ranges, ' or ')})`;
 }
 
+/** Like `hasKey`, for rows that have these columns. */
+export function hasKeyOf(columns: readonly string[], rows: readonly object[]): Statement {
+  const keys = rows.map(row => columns.map(column => (row as Row)[column] as Value));
+
+  return hasKey(columns, keys);
+}
+
 /**
  * Like `hasKey`, for the leading columns of an index whose next column is the text `next`. From 200 equalities on, the
  * servers estimate from statistics, and read the whole scope if those are stale. A range makes them look at the index.

@@ -1,9 +1,10 @@
 import type { Prunable } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { prunableJobs } from '../jobs/prunable-jobs.ts';
+import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { dependenciesBy } from './dependencies.ts';
 import { jsonTable } from './json-table.ts';
 import { deleteByKey } from './mysql-syntax.ts';
@@ -17,14 +18,11 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
   const found = await run(prunableJobs(t, prunable, dependenciesBy));
   const isStillFinished =
     prunable.of === 'state'
-      ? sql`j.state = ${prunable.state} and j.finished_at < ${prunable.before}`
-      : hasKey(
-          ['j.state'],
-          prunable.states.map(state => [state]),
-        );
+      ? sql`and j.state = ${prunable.state} and j.finished_at < ${prunable.before}`
+      : oneOf(sql`j.state`, prunable.states);
   const lock = sql`
     select j.scope_hash, j.id, j.state, j.limit_key, j.created_at from ${t.job} j ${byPrimaryKey}
-    where ${isOneOfJobs(jobKeysOf(found))} and ${isStillFinished} ${prunable.condition ?? sql``}
+    where ${isOneOfJobs(jobKeysOf(found))} ${isStillFinished} ${prunable.condition ?? sql``}
     for update skip locked
   `;
   const jobs = found.length === 0 ? found : await run(lock);

@@ -4,7 +4,7 @@ import { awaitingOfKeys, isAwaitingKey, mergedColumns } from '../dedupe/jobs-of-
 import type { MergeStatements } from '../dedupe/merge-statements.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { runnerOf, sql, type Row } from '../statement.ts';
-import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
+import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 import { rowVersion } from './patch-jobs.ts';
 import { lockWithin } from './time-limit.ts';
@@ -42,10 +42,9 @@ export const mysqlMerge: MergeStatements = {
   },
 
   deleteUnchanged: (t, jobs) => async run => {
-    const seen = jobs.map(({ scope_hash, revision, id }) => [scope_hash, revision, id]);
     const rows = await run(sql`
       select j.scope_hash, j.id, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
-      from ${t.job} j ${byPrimaryKey} where ${hasKey(['j.scope_hash', 'j.revision', 'j.id'], seen)} for update
+      from ${t.job} j ${byPrimaryKey} where ${hasKeyOf(['scope_hash', 'revision', 'id'], jobs)} for update
     `);
     if (rows.length > 0) {
       await run(deleteByKey(t.job, isOneOfJobs(jobKeysOf(rows))));

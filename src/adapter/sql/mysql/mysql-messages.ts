@@ -11,7 +11,7 @@ import {
 import { list, sql, type Raw, type Row, type Run, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey } from './by-key.ts';
+import { byPrimaryKey, hasKeyOf } from './by-key.ts';
 import { jsonRecords } from './json-table.ts';
 import { readLatest } from './read-latest.ts';
 import { slicesBySize } from './slices-by-size.ts';
@@ -96,7 +96,7 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
     return locked;
   }
 
-  const isLocked = hasId(locked);
+  const isLocked = hasKeyOf(['id'], locked);
   await run(sql`
     update ${messages}
     set last_error = if(state = 'sending', ${abandonedError}, last_error),
@@ -112,7 +112,7 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
 async function settleMessages(run: Run, t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]> {
   const held = await run(sql`
     select id from ${t.outbox} ${byPrimaryKey}
-    where ${hasId(rows)} and lock_token = ${token} and state = 'sending' for update
+    where ${hasKeyOf(['id'], rows)} and lock_token = ${token} and state = 'sending' for update
   `);
   const heldIds = new Set(held.map(({ id }) => id));
   const outcomes = rows.filter(({ id }) => heldIds.has(id));
@@ -127,8 +127,4 @@ async function settleMessages(run: Run, t: Tables, token: string, rows: readonly
   }
 
   return held;
-}
-
-function hasId(messages: ReadonlyArray<{ readonly id?: unknown }>): Statement {
-  return messages.length === 0 ? sql`1 = 0` : sql`id in (${list(messages.map(({ id }) => id as string))})`;
 }

@@ -1,5 +1,5 @@
 import { hashedKey } from '../job-row.ts';
-import { sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { sql, type Row, type Run, type Statement } from '../statement.ts';
 import { isOpenBatch } from '../steps/awaited-batches.ts';
 import { pendingMember } from '../steps/batch-members.ts';
 import { hasStepKey, stepKeyColumns } from '../steps/step-row.ts';
@@ -7,7 +7,7 @@ import type { StepStatements } from '../steps/step-statements.ts';
 import { locksJob, type CheckpointWrite } from '../steps/write-checkpoint.ts';
 import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKey } from './by-key.ts';
+import { byPrimaryKey, hasKeyOf } from './by-key.ts';
 
 export const mysqlSteps: StepStatements = {
   writeCheckpoint: (t, write) => run => writeCheckpoint(run, t, write),
@@ -28,9 +28,8 @@ export const mysqlSteps: StepStatements = {
       select ${names(stepKeyColumns)} from ${t.step} force index (durable_job_step_batch)
       where ${isOpenBatch(batchId)} for update skip locked
     `);
-    const keys = rows.map(row => stepKeyColumns.map(column => row[column] as Value));
 
-    return run(sql`update ${t.step} ${byPrimaryKey} set value = ${memberId} where ${hasKey(stepKeyColumns, keys)}`);
+    return run(sql`update ${t.step} ${byPrimaryKey} set value = ${memberId} where ${hasKeyOf(stepKeyColumns, rows)}`);
   },
 };
 

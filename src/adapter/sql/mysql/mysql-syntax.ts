@@ -1,7 +1,7 @@
 import { isUniqueViolation } from '../database-errors.ts';
-import { counted, Raw, sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { counted, Raw, sql, values, type Run, type Statement, type Value } from '../statement.ts';
 import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
-import { byPrimaryKey, hasKey } from './by-key.ts';
+import { byPrimaryKey, hasKeyOf } from './by-key.ts';
 import { jsonTable } from './json-table.ts';
 import { slicesBySize } from './slices-by-size.ts';
 
@@ -14,7 +14,6 @@ export const mysqlSyntax: Syntax = {
   },
   // Values need no type, and a cast to `char` would have the connection's collation.
   cast: value => sql`${value}`,
-  concat: (...texts) => sql`concat(${joined(texts, ', ')})`,
   limit: count => sql`${count}`,
   useIndex,
   indexPrefix: condition => new Raw(`and ${condition}`),
@@ -77,11 +76,11 @@ export const mysqlSyntax: Syntax = {
     },
 
   update:
-    ({ table, alias = '', key, index = 'primary', set, chosen, where, returning }) =>
+    ({ table, alias = '', key, set, chosen, where, returning }) =>
     async run => {
       const target = sql`${table} ${new Raw(alias)}`;
       const isMatch = chosen === undefined ? where : sql`${hasKeyOf(key, await run(chosen))} and (${where})`;
-      const rows = await run(sql`select ${names(key)} from ${target} ${useIndex(index)} where ${isMatch} for update`);
+      const rows = await run(sql`select ${names(key)} from ${target} ${byPrimaryKey} where ${isMatch} for update`);
       if (rows.length === 0) {
         return rows;
       }
@@ -118,13 +117,6 @@ export function deleteByKey(table: Raw, where: Statement): Statement {
 function useIndex(name: string): Raw {
   // `durable_job_unique` doesn't exist here, and only `durable_job_dedupe` begins with `unique_hash`.
   return new Raw(`force index (${name === 'durable_job_unique' ? 'durable_job_dedupe' : name})`);
-}
-
-function hasKeyOf(key: readonly string[], rows: readonly Row[]): Statement {
-  return hasKey(
-    key,
-    rows.map(row => key.map(column => row[column] as Value)),
-  );
 }
 
 /**

@@ -10,11 +10,13 @@ import { isInBatchOf } from '../search/batch-filter.ts';
 import { scopeHashes } from '../search/scope-hashes.ts';
 import { dueTimes } from '../search/due-times.ts';
 import { allLanes, afterCursor, orders } from '../search/positions.ts';
+import { rangeScans } from '../search/range-scans.ts';
 import type { SearchStatements } from '../search/search-statements.ts';
 import { jobsOfSet } from '../search/small-sets.ts';
 
 /** `indexed by` forces the index. Otherwise SQLite sorts the whole table for one page: 6.7 s with a million jobs. */
 export const sqliteSearch: SearchStatements = {
+  ...rangeScans(name => new Raw(`indexed by ${name}`)),
   examined: 2000,
   examinedPerStatement: 1000,
   countedPerStatement: 10_000,
@@ -28,8 +30,6 @@ export const sqliteSearch: SearchStatements = {
 
     return sql`lower(${column}) glob ${`*${parts.join('')}*`}`;
   },
-  // Ids are compared bytewise and contain no character above `~`.
-  idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
   scopeHashes,
   isInBatchOf: (t, ownerId) => isInBatchOf(t, dependenciesBy, ownerId),
   membersOf: (t, batches) => ({
@@ -39,29 +39,6 @@ export const sqliteSearch: SearchStatements = {
       where d.scope_hash = b.scope_hash and d.job_id = b.batch_id
     )`,
   }),
-
-  created: (t, { range, after, matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()}
-    from ${t.job} indexed by durable_job_listing
-    where created_at <= ${range.last} and created_at >= ${range.first} ${afterCursor('created', after)} ${matching}
-    order by ${orders.created}
-    limit ${limit}
-  `,
-
-  ended: (t, states, { range, after, matching, limit }) => {
-    const parts = states.map(state => {
-      return sql`select * from (
-        select scope_hash, ${snapshotColumns()}
-        from ${t.job} indexed by durable_job_finished
-        where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
-          ${afterCursor('ended', after)} ${matching}
-        order by ${orders.ended}
-        limit ${limit}
-      )`;
-    });
-
-    return sql`${parts.reduce((all, part) => sql`${all} union all ${part}`)} order by ${orders.ended} limit ${limit}`;
-  },
 
   due: async (_, t, { lanes, after, to, matching, limit }) => sql`
     with ${waitingLanes(t)}

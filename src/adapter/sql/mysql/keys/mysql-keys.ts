@@ -4,9 +4,9 @@ import type { LaneKey } from '../../claims/lane.ts';
 import { sweptKeys } from '../../claims/scan-keys.ts';
 import { numberOrNull } from '../../job-row.ts';
 import { isConfigured } from '../../limit-keys/key-settings.ts';
-import { list, Raw, sql, type Row } from '../../statement.ts';
+import { Raw, sql, type Row } from '../../statement.ts';
 import { joined } from '../../syntax.ts';
-import { byPrimaryKey, isOneOfJobs } from '../by-key.ts';
+import { byPrimaryKey, hasKeyOf, isOneOfJobs } from '../by-key.ts';
 import { deleteByKey } from '../mysql-syntax.ts';
 import { readLatest } from '../read-latest.ts';
 import { claimKeys, lockKeys } from './claim-keys.ts';
@@ -99,9 +99,8 @@ export const mysqlKeys: KeyStatements = {
       where limit_key > ${after} and limit_key <= ${last} and not ${isConfigured} and coalesce(${joined(holders, ', ')}) is null
       for update skip locked
     `);
-    const keys = list(unused.map(row => row.limit_key as string));
 
-    return unused.length === 0 ? [] : run(deleteByKey(t.limitKey, sql`limit_key in (${keys})`));
+    return unused.length === 0 ? [] : run(deleteByKey(t.limitKey, hasKeyOf(['limit_key'], unused)));
   },
 
   predicates: {

@@ -3,12 +3,11 @@ import { isBatch } from '../../dependencies/is-batch.ts';
 import { snapshotColumns } from '../../job-columns.ts';
 import type { RowKey } from '../../job-row.ts';
 import { jobsWithId } from '../../search/jobs-with-id.ts';
-import { afterCursor, orders } from '../../search/positions.ts';
+import { rangeScans } from '../../search/range-scans.ts';
 import type { SearchStatements } from '../../search/search-statements.ts';
 import { jobsOfSet } from '../../search/small-sets.ts';
 import { Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
 import { hasOwner } from '../../steps/batch-owners.ts';
-import { unionAll } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
 import { byPrimaryKey, hasKeyPrefix } from '../by-key.ts';
 import { dependenciesBy } from '../dependencies.ts';
@@ -17,14 +16,13 @@ import { due, dueTimes } from './due-jobs.ts';
 
 /** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */
 export const mysqlSearch: SearchStatements = {
+  ...rangeScans(name => new Raw(`force index (${name})`)),
   examined: 10_000,
   examinedPerStatement: 10_000,
   countedPerStatement: 100_000,
   maxSmallSetSize: 5000,
   positionOf: new Raw('instr'),
   containsText,
-  // Ids are compared bytewise and contain no character above `~`.
-  idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
   scopeHashes: (t, after, limit) => sql`
     with recursive heads(row_id, ordinal) as (
       select * from (
@@ -53,23 +51,6 @@ export const mysqlSearch: SearchStatements = {
     where: sql`scope_hash = member_hash and id = member_id`,
   }),
 
-  created: (t, { range, after, matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()} from ${t.job} force index (durable_job_listing)
-    where created_at between ${range.first} and ${range.last} ${afterCursor('created', after)} ${matching}
-    order by ${orders.created} limit ${limit}
-  `,
-  ended: (t, states, { range, after, matching, limit }) => {
-    const parts = states.map(state => {
-      return sql`(
-        select scope_hash, ${snapshotColumns()} from ${t.job} force index (durable_job_finished)
-        where state = ${state} and finished_at between ${range.first} and ${range.last}
-          ${afterCursor('ended', after)} ${matching}
-        order by ${orders.ended} limit ${limit}
-      )`;
-    });
-
-    return sql`select * from (${unionAll(parts)}) as parts order by ${orders.ended} limit ${limit}`;
-  },
   due,
   dueTimes,
   readSmallSet: (t, set, order, { matching, limit }) => sql`
