@@ -59,6 +59,15 @@ forEachServer(server => {
       expect(results.map(brief)).toEqual(['new none']);
     });
 
+    test.each([{}, 'other'])('creates the job if the one with its id was deleted since, given %j', async payload => {
+      const earlier = await aRunningJob(on, { scope, id: 'a', keep: 'nothing' });
+      const again = aJob('a', { keep: 'nothing' }, payload);
+
+      const results = await stageAfter(() => on.store.settle([succeeded(earlier)]), [again]);
+
+      expect([results.map(brief), await stateOf('a')]).toEqual([['a none'], 'queued']);
+    });
+
     test.each([
       ['queued', 'awaiting'],
       ['succeeded', 'queued'],

@@ -89,10 +89,25 @@ forEachDatabase(world => {
       expect(received).toEqual(['theirs']);
     });
 
-    test('is refused if the waiting job was cancelled since', async () => {
-      await world.drain(await aWaiter());
+    test.each(['waits', 'has not started'])('is refused if a job that %s was cancelled since', async state => {
+      const handler = await aWaiter();
+      if (state === 'waits') await world.drain(handler);
 
       expect(await after(() => world.jobs.cancel('j'), send)).toBe('finished');
+    });
+
+    test('reaches a job that was deleted and submitted again since', async () => {
+      const handler = await aWaiter();
+      const replace = async () => {
+        await world.jobs.cancel('j');
+        await world.jobs.scope('').purge({ states: ['cancelled'] }, { limit: 'all' });
+        await aWaiter();
+      };
+
+      expect(await after(replace, send)).toBe('sent');
+
+      await world.drain(handler);
+      expect(received).toEqual(['ours']);
     });
 
     test('reaches a cancelled job that was resurrected since, with its signal to be redone', async () => {

@@ -1,4 +1,4 @@
-import type { JobState } from '../../../core/job/states.ts';
+import { isFinished, type JobState } from '../../../core/job/states.ts';
 import type { StepKind, StepState } from '../../../core/job/steps/step.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { RowKey } from '../../sql/job-row.ts';
@@ -37,7 +37,11 @@ export class RecipientReader {
   async read(key: RowKey, name: string): Promise<Recipient | undefined> {
     const [t, dialect] = [this.#tables, this.#dialect];
     if (this.#locked.size === 0) {
-      return (await this.#run(readRecipient(t, dialect, key, name)))[0] as Recipient | undefined;
+      const [seen] = (await this.#run(readRecipient(t, dialect, key, name))) as Recipient[];
+      if (seen === undefined || !(await this.#mayHaveEnded(key, seen))) {
+        return seen;
+      }
+      this.doubt('job');
     }
 
     const job = await this.#readPart('job', readRecipientJob(t, key));
@@ -56,6 +60,16 @@ export class RecipientReader {
     stale.forEach(part => this.#locked.add(part));
 
     return stale.length > 0;
+  }
+
+  /** Whether the job of an old snapshot may have finished since, or made way for another job with its id. */
+  async #mayHaveEnded(key: RowKey, seen: Recipient): Promise<boolean> {
+    if (this.#run.readCommitted === undefined) {
+      return false;
+    }
+
+    const [job] = (await this.#run.readCommitted(readRecipientJob(this.#tables, key))) ?? [];
+    return job === undefined || job.created_at !== seen.created_at || isFinished(job.state as JobState);
   }
 
   /** The lock is exclusive, because two senders that held shared locks would deadlock when they write. */

@@ -46,24 +46,31 @@ export async function findRepeated(from: Source, items: readonly Item[]): Promis
   const holders = await read(from, holdersOf(items));
   const held = new Set(holders.map(job => job.unique_hash));
   const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
-  matchIds(items, await read(from, keysOf(suspects.map(({ row }) => row))));
+  const stored = await read(from, keysOf(suspects.map(({ row }) => row)));
+  matchIds(items, await confirmed(from, stored, 'created_at'));
 
   const wanted = new Set<unknown>(items.filter(isPending).map(({ row }) => row.unique_hash));
   const needed = holders.filter(job => wanted.has(job.unique_hash));
-  const isCurrent = from.run.currentRead === undefined || needed.length === 0;
-  matchUniqueKeys(items, isCurrent ? needed : await confirmed(from, needed));
+  matchUniqueKeys(items, await confirmed(from, needed, 'unique_hash'));
 }
 
-/** Checks the holders of unique keys in an old snapshot, which may have finished since. */
-async function confirmed(from: Source, holders: readonly JobKeyRow[]): Promise<JobKeyRow[]> {
+/**
+ * Checks jobs from an old snapshot, which may have finished or been deleted since. It rereads with a lock only those
+ * whose committed `column` differs.
+ */
+async function confirmed(from: Source, jobs: JobKeyRow[], column: 'created_at' | 'unique_hash'): Promise<JobKeyRow[]> {
   const { dialect, tables, run } = from;
-  const committed = ((await run.readCommitted?.(dialect.readStored!(tables, keysOf(holders)))) ?? []) as JobKeyRow[];
-  const hashes = new Map(committed.map(job => [rowKey(job), job.unique_hash]));
-  const isHolder = (job: JobKeyRow) => hashes.get(rowKey(job)) === job.unique_hash;
+  if (run.readCommitted === undefined || jobs.length === 0) {
+    return jobs;
+  }
+
+  const committed = ((await run.readCommitted(dialect.readStored!(tables, keysOf(jobs)))) ?? []) as JobKeyRow[];
+  const latest = new Map(committed.map(job => [rowKey(job), job[column]]));
+  const isCurrent = (job: JobKeyRow) => latest.get(rowKey(job)) === job[column];
 
   // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
-  const others = await read(from, keysOf(holders.filter(job => !isHolder(job))), run.currentRead);
-  return [...holders.filter(isHolder), ...others];
+  const others = await read(from, keysOf(jobs.filter(job => !isCurrent(job))), run.currentRead);
+  return [...jobs.filter(isCurrent), ...others];
 }
 
 /** @throws JobIdentityConflictError */
