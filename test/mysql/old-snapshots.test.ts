@@ -1,9 +1,10 @@
-import { describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import type { StageResult, Submission } from '../../src/index.ts';
 import { aJobIn, aRunningJob, ended, succeeded } from '../adapter/store/given.ts';
-import { useJobs } from '../support/builders.ts';
+import { openJobs, useJobs, type TestJobs } from '../support/builders.ts';
+import { closeOrm } from '../support/orm.ts';
 import { afterSnapshot, aJob, forEachServer, forkOf, keyOf, withRival } from './staging-world.ts';
 
 const scope = 'shop';
@@ -60,10 +61,10 @@ forEachServer(server => {
     });
 
     test.each([{}, 'other'])('creates the job if the one with its id was deleted since, given %j', async payload => {
-      const earlier = await aRunningJob(on, { scope, id: 'a', keep: 'nothing' });
-      const again = aJob('a', { keep: 'nothing' }, payload);
+      await aJobIn(on, 'succeeded', { scope, id: 'a' });
+      const purge = () => shop().purge({ states: ['succeeded'] }, { limit: 'all' });
 
-      const results = await stageAfter(() => on.store.settle([succeeded(earlier)]), [again]);
+      const results = await stageAfter(purge, [aJob('a', {}, payload)]);
 
       expect([results.map(brief), await stateOf('a')]).toEqual([['a none'], 'queued']);
     });
@@ -137,6 +138,41 @@ forEachServer(server => {
       };
 
       expect(await forkOf(on).transactional(stage, { isolationLevel })).toBe(false);
+    });
+  });
+
+  if (server !== 'mariadb') return;
+
+  describe('with `innodb_snapshot_isolation`, the default since MariaDB 11.6', () => {
+    let strict: TestJobs;
+    const submitBoth = () => on.jobs.submit([aJob('a'), aJob('b', { uniqueKey: 'k' })]);
+    beforeAll(async () => {
+      strict = await openJobs(on, { pool: { min: 1, max: 1 } });
+      await forkOf(strict).execute('set innodb_snapshot_isolation = on');
+    });
+    afterAll(() => closeOrm(strict.orm));
+
+    test('the library finds duplicates, parents and jobs that were committed since the snapshot', async () => {
+      const batch = [aJob('a'), aJob('x', { uniqueKey: 'k' }), aJob('child', { after: [keyOf('a')] })];
+
+      const results = await afterSnapshot(strict, submitBoth, async em => {
+        const staged = await strict.jobs.stage(em, batch);
+        await strict.jobs.scope(scope).in(em).cancel('b');
+        return staged;
+      });
+
+      expect(results.map(brief)).toEqual(['a identity', 'b uniqueKey', 'child none']);
+      expect((await strict.jobs.admin.list({ states: ['cancelled'] })).jobs).toMatchObject([{ id: 'b' }]);
+    });
+
+    test("the application's statements keep the setting, and their conflict ends the transaction", async () => {
+      const committed = afterSnapshot(strict, submitBoth, async em => {
+        await strict.jobs.stage(em, aJob('ours'));
+        await em.execute('select payload from durable_job for update').catch(() => {});
+      });
+
+      await expect(committed).rejects.toMatchObject({ code: 'TRANSACTION_ENDED', cause: { errno: 1020 } });
+      expect(await stateOf('ours')).toBeUndefined();
     });
   });
 });

@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { Kysely, PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
+import type { DatabaseSetup } from '../sql/database-setup.ts';
 import { withConnection } from './pools/with-connection.ts';
 import type { Row, Run } from '../sql/session.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
@@ -84,18 +85,15 @@ function senderOf(em: EntityManager, driver: SqlDriver): Sender {
     return (transaction, statement) => execute(driver, transaction, statement, statement.params);
   }
 
-  let isChecked = false;
+  let setup: DatabaseSetup | undefined;
   const send: Sender = (transaction, statement) =>
     execute(driver, transaction, statement, statement.params.map(inlineValue));
 
   return async (transaction, statement) => {
-    if (!isChecked) {
-      await dialect.setup(runnerOf(check => send(transaction, check)));
-      isChecked = true;
-    }
+    setup ??= await dialect.setup(runnerOf(check => send(transaction, check)));
 
     // The driver's errors quote the statement with its values.
-    return send(transaction, statement).catch((error: unknown) => {
+    return send(transaction, setup.rewrite?.(statement) ?? statement).catch((error: unknown) => {
       withoutData(error instanceof SchemaMissingError ? error.cause : error);
       throw error;
     });

@@ -11,6 +11,8 @@ export interface DatabaseSetup {
   readonly hasWaitingCommit: boolean;
   /** Whether writers can block a read, and with it the event loop (a SQLite file without WAL). */
   readonly hasWaitingRead: boolean;
+  /** Adapts every statement to the server's settings. Only for a dialect with `inlineValue`. */
+  readonly rewrite?: ((statement: Statement) => Statement) | undefined;
   /** SQLite: whether `pragma busy_timeout` can be set. Remote libSQL refuses it. */
   readonly hasBusyTimeout?: boolean;
   /** If set, the library opens its transactions with these statements instead of MikroORM's. */

@@ -1,6 +1,7 @@
 import { UnsupportedDatabaseError } from '../../../core/basics/unsupported-database-error.ts';
 import type { DatabaseSetup } from '../database-setup.ts';
-import { Raw, sql, type Row, type Run } from '../statement.ts';
+import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { withVariable } from './time-limit.ts';
 
 const settings = sql`
   select version() as version, @@sql_mode as sql_mode, @@autocommit as autocommit, 1700000000000000 as big_number,
@@ -15,7 +16,9 @@ const timeouts = ['wait_timeout', 'net_read_timeout', 'net_write_timeout'];
 export async function setup(run: Run): Promise<DatabaseSetup> {
   const [row] = await run(settings);
   assertSupported(row!);
-  const isolation = /mariadb/i.test(String(row!.version)) && isBefore(row!, 11, 1) ? 'tx' : 'transaction';
+  const isMariadb = /mariadb/i.test(String(row!.version));
+  const [snapshotIsolation] = isMariadb ? await run(sql`show variables like 'innodb_snapshot_isolation'`) : [];
+  const isolation = isMariadb && isBefore(row!, 11, 1) ? 'tx' : 'transaction';
   const changes = [
     [`${isolation}_isolation`, `'READ-COMMITTED'`],
     ...timeouts.map(name => [name, `cast(least(@@${name}, 15) as unsigned)`]),
@@ -28,6 +31,7 @@ export async function setup(run: Run): Promise<DatabaseSetup> {
     needsTransaction: true,
     hasWaitingCommit: false,
     hasWaitingRead: false,
+    rewrite: snapshotIsolation?.Value === 'ON' ? withoutSnapshotIsolation : undefined,
     // Without autocommit, a transaction needs no `begin`.
     sessionTransaction: {
       begin: sql`set ${new Raw(change.join(', '))}, autocommit = 0`,
@@ -35,6 +39,16 @@ export async function setup(run: Run): Promise<DatabaseSetup> {
       disconnect: sql`kill connection_id()`,
     },
   };
+}
+
+/**
+ * With `innodb_snapshot_isolation`, locking a row that is newer than the snapshot rolls the transaction back, even at
+ * READ COMMITTED. The library locks rows in order to see their latest state.
+ */
+function withoutSnapshotIsolation(statement: Statement): Statement {
+  const isControl = /^(set|commit|rollback|kill)\b/.test(statement.sql);
+
+  return isControl ? statement : withVariable(statement, 'innodb_snapshot_isolation = 0');
 }
 
 /** @param row the result of `settings` */

@@ -20,10 +20,17 @@ export function withSetting({ sql: text, params }: Statement, hint: string, vari
     isHinted = true;
     return `select /*+ ${hint}${hasHints ? '' : ' */'}`;
   });
-  const prefix = '/*M! set statement ';
-  const rest = hinted.startsWith(prefix) ? `, ${hinted.slice(prefix.length)}` : ` for */ ${hinted}`;
 
-  return { sql: prefix + variable + rest, params };
+  return withVariable({ sql: hinted, params }, variable);
+}
+
+/** Sets a variable of MariaDB for one statement. */
+export function withVariable(statement: Statement, variable: string): Statement {
+  const { sql: text } = statement;
+  const prefix = '/*M! set statement ';
+  const rest = text.startsWith(prefix) ? `, ${text.slice(prefix.length)}` : ` for */ ${text}`;
+
+  return { ...statement, sql: prefix + variable + rest };
 }
 
 /**
