@@ -1,28 +1,25 @@
 import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty, type Platform } from '@mikro-orm/core';
-import { databaseOf } from './database-of.ts';
-import { mysqlCollation, useMysqlSchema } from './mysql-schema.ts';
+import { schemaDialectOf } from './schema-dialect.ts';
 
 // MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
 // is. These subclasses therefore keep the library's column types fixed.
 
 export class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
-    if (databaseOf(platform) === 'mysql') {
-      if (this.meta) useMysqlSchema(this.meta);
-      return `${super.getColumnType(prop, platform)} ${mysqlCollation}`;
-    }
+    const { collation, adaptEntity } = schemaDialectOf(platform);
     if (platform.getConfig().get('discovery').getMappedType !== undefined) {
       keepExistingTypes(Object.values(this.meta?.properties ?? {}));
     }
+    if (this.meta) adaptEntity?.(this.meta);
 
-    return super.getColumnType(prop, platform);
+    const type = super.getColumnType(prop, platform);
+    return collation === undefined ? type : `${type} ${collation}`;
   }
 }
 
 class FixedTextType extends TextType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
-    // MySQL's `text` holds only 64 KiB.
-    return databaseOf(platform) === 'mysql' ? `mediumtext ${mysqlCollation}` : super.getColumnType(prop, platform);
+    return schemaDialectOf(platform).textType ?? super.getColumnType(prop, platform);
   }
 }
 

@@ -264,6 +264,17 @@ test('a layer imports only layers that are listed above it, so none import each 
   expect(wrong).toEqual([]);
 });
 
+// The CLI is exempt, because it opens and diagnoses each kind of server.
+test('only the files that select a dialect ask which database is used', () => {
+  const asking = [...tree].filter(([file, text]) => !file.startsWith('src/cli/') && text.includes('/database-of.ts'));
+
+  expect(asking.map(([file]) => file).sort()).toEqual([
+    'src/adapter/sql/sql-dialect-of.ts',
+    'src/adapter/sql/syntax-of.ts',
+    'src/entities/schema-dialect.ts',
+  ]);
+});
+
 test('every rule has a test case', () => {
   const known: unknown[] = cases.map(({ rule }) => rule);
 

@@ -5,6 +5,8 @@ import { Raw, sql, values, type Command, type Statement, type Value } from './st
  * The SQL constructs that not every database has. Statements that all databases share take them from `Tables.syntax`.
  */
 export interface Syntax {
+  /** Set if MikroORM qualifies tables with a schema, as the name of a database, although it reports no schema support. */
+  readonly schemasAreDatabases?: true;
   /** Follows the `as` of a CTE that must be evaluated once. */
   readonly materialized: Raw;
   /** A query for a non-empty list of rows, whose columns are `column1`, `column2`, … */

@@ -1,6 +1,6 @@
 import type { EntityManager, EntityMetadata } from '@mikro-orm/core';
-import { databaseOf } from '../../entities/database-of.ts';
 import { metadataOf } from './registered.ts';
+import { syntaxOf } from './syntax-of.ts';
 
 /** What SQL platforms add to the `Platform` of @mikro-orm/core. */
 interface SqlPlatform {
@@ -19,8 +19,7 @@ export function tableName(em: EntityManager, entity: abstract new () => object, 
   const meta = metadataOf(em, entity);
   const platform = em.getPlatform();
 
-  // On MySQL, MikroORM can't create schemas, but its queries use them as database names.
-  return (platform as SqlPlatform).supportsSchemas?.() || databaseOf(platform) === 'mysql'
+  return (platform as SqlPlatform).supportsSchemas?.() || syntaxOf(platform).schemasAreDatabases
     ? (em.getDriver() as unknown as Driver).getTableName(meta, { schema })
     : platform.quoteIdentifier(meta.tableName);
 }

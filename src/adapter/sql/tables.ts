@@ -14,12 +14,11 @@ import {
   OutboxMessage,
   RecurringJob,
 } from '../../entities/index.ts';
-import { databaseOf } from '../../entities/database-of.ts';
-import { mysqlSyntax } from './mysql/mysql-syntax.ts';
 import { metadataOf } from './registered.ts';
 import { configuredSchema, tableName } from './table-name.ts';
 import { Raw } from './statement.ts';
-import { standardSyntax, type Syntax } from './syntax.ts';
+import { syntaxOf } from './syntax-of.ts';
+import type { Syntax } from './syntax.ts';
 
 /** The quoted table names, qualified with the schema that an EntityManager writes to. */
 export interface Tables extends TableNames {
@@ -116,7 +115,6 @@ const tableKeys = Object.keys(entities) as ReadonlyArray<keyof TableNames>;
 
 function namedIn(em: EntityManager, schema: string | undefined): Tables {
   const names = tableKeys.map(key => [key, new Raw(tableName(em, entities[key], schema))]);
-  const syntax = databaseOf(em.getPlatform()) === 'mysql' ? mysqlSyntax : standardSyntax;
 
-  return { ...(Object.fromEntries(names) as TableNames), syntax };
+  return { ...(Object.fromEntries(names) as TableNames), syntax: syntaxOf(em.getPlatform()) };
 }

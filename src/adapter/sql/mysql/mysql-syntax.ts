@@ -7,6 +7,7 @@ import { slicesBySize } from './slices-by-size.ts';
 
 /** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
 export const mysqlSyntax: Syntax = {
+  schemasAreDatabases: true,
   materialized: new Raw(''),
   rows: rows => {
     const columns = rows[0]!.map((_, index) => `column${index + 1}`);
