@@ -22,7 +22,7 @@ const mostGrowth = 1.3;
 const mostIdleMs = 5;
 const claimSize = 10;
 const warmUps = 20;
-/** A claim may rely on the look of the one before for 50 ms; here each one looks. */
+/** A claim reuses the previous poll for 50 ms. This pause makes every claim poll. */
 const betweenMs = 55;
 
 const known = defineJob()({ name: 'known', queue: 'bench' });
@@ -41,10 +41,10 @@ try {
       const grown = await open('grown', grownUrl, crowds(Number(options.scale)));
 
       const [smallClaims, grownClaims] = await timed([small, grown], known, claimSize);
-      const [smallLooks, grownLooks] = await timed([small, grown], future, 0);
+      const [smallPolls, grownPolls] = await timed([small, grown], future, 0);
       judge(
-        { claims: smallClaims, looks: smallLooks },
-        { claims: grownClaims, looks: grownLooks, plans: await grown.plans() },
+        { claims: smallClaims, polls: smallPolls },
+        { claims: grownClaims, polls: grownPolls, plans: await grown.plans() },
       );
       await Promise.all([small.close(), grown.close()]);
     });
@@ -71,7 +71,7 @@ async function open(name, url, others) {
     // As text, or MikroORM would not see them.
     plans: async () => {
       const claimAsText = claimOf(new Jobs({ orm, notifications: false, preparedStatements: false }).store);
-      // The first call asks for the host's settings too, and the next one within 50 ms would not look.
+      // The first call asks for the host's settings too, and the next one within 50 ms would not poll.
       await claimAsText(known);
       await sleep(betweenMs);
       const statements = await statementsOf(orm, () => claimAsText(known));
@@ -102,7 +102,7 @@ async function timed(tables, definition, expected) {
 
 function judge(small, grown) {
   const growth = median(grown.claims) / median(small.claims);
-  const idleMs = median(grown.looks);
+  const idleMs = median(grown.polls);
   const isByIndex = grown.plans.length > 0 && grown.plans.every(isGood);
 
   console.log(`Node ${process.version}, load average (1 min) at the end: ${os.loadavg()[0].toFixed(1)}\n`);
@@ -111,7 +111,7 @@ function judge(small, grown) {
       ['', 'small table', 'grown table', 'ratio', 'must', ''],
       [
         [
-          `look and claim of ${claimSize}, ms`,
+          `poll and claim of ${claimSize}, ms`,
           summary(small.claims),
           summary(grown.claims),
           growth.toFixed(2),
@@ -119,10 +119,10 @@ function judge(small, grown) {
           verdict(growth <= mostGrowth),
         ],
         [
-          'idle look, ms',
-          summary(small.looks),
-          summary(grown.looks),
-          (idleMs / median(small.looks)).toFixed(2),
+          'idle poll, ms',
+          summary(small.polls),
+          summary(grown.polls),
+          (idleMs / median(small.polls)).toFixed(2),
           `≤ ${mostIdleMs} ms`,
           verdict(idleMs <= mostIdleMs),
         ],

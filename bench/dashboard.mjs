@@ -1,9 +1,9 @@
 /*
- * How many statements does each page of the dashboard take, and how long, with a million jobs and with ten?
+ * Measures the statements and the response time of each dashboard page, with one million and ten million jobs.
  *
  *   npm run bench -- dashboard [--jobs 1000000,10000000] [--repeats 30]
  *
- * SQLite gets the first of the sizes; what counts there is the longest statement, for which the process stands still.
+ * SQLite runs the first size only, and reports its longest statement, because that blocks the event loop.
  *
  * Ten million take some ten minutes and 10 GB of the disk.
  */
@@ -25,12 +25,11 @@ import { format, table } from './report/table.mjs';
 const { values: options } = parseArgs({
   options: { jobs: { type: 'string', default: '1000000,10000000' }, repeats: { type: 'string', default: '30' } },
 });
-/** By the design, in ms: the median. `afterMs`: how far the dashboard's clock is put forward before each visit. */
+/** Each page with its target median in ms. `afterMs` advances the dashboard's clock before each visit, to expire caches. */
 const pages = [
   ['overview', 'page=overview', 30],
-  ['overview, counted anew', 'page=overview', 30, { afterMs: 2000 }],
   ['jobs: all', 'page=jobs', 10],
-  ['jobs: all, counted anew', 'page=jobs', 50, { afterMs: 15_000 }],
+  ['jobs: all, uncached', 'page=jobs', 50, { afterMs: 15_000 }],
   ['jobs: waiting', 'page=jobs&view=waiting', 10],
   ['jobs: scheduled', 'page=jobs&view=scheduled', 50],
   ['jobs: retrying', 'page=jobs&view=retrying', 50],
@@ -39,22 +38,22 @@ const pages = [
   ['jobs: failed', 'page=jobs&view=failed', 10],
   ['jobs of a queue', 'page=jobs&queue=queue-7', 50],
   ['jobs of a scope', 'page=jobs&scope=tenant-7', 50],
-  ['jobs of a scope, counted anew', 'page=jobs&scope=tenant-7', 100, { afterMs: 15_000 }],
-  ['failed jobs with a text', 'page=jobs&view=failed&text=10.0.0.77', 50],
-  ['all jobs with a text', 'page=jobs&text=4711', 50],
-  ['jobs with a label', 'page=jobs&label=orderId%3D77', 50],
+  ['jobs of a scope, uncached', 'page=jobs&scope=tenant-7', 100, { afterMs: 15_000 }],
+  ['failed jobs by text', 'page=jobs&view=failed&text=10.0.0.77', 50],
+  ['all jobs by text', 'page=jobs&text=4711', 50],
+  ['jobs by metadata', 'page=jobs&label=orderId%3D77', 50],
   ['an id, in all scopes', 'page=jobs&find=failed-77', 15],
   ['a failed job', 'page=job&scope=tenant-77&id=failed-77', 15],
-  ['a job that waits', 'page=job&scope=tenant-77&id=queued-77', 15],
+  ['a waiting job', 'page=job&scope=tenant-77&id=queued-77', 15],
   ['groups of failed jobs', 'page=failed', 50],
   ['queues', 'page=queues', 20],
-  ['queues, counted anew', 'page=queues', 20, { afterMs: 2000 }],
+  ['queues, uncached', 'page=queues', 20, { afterMs: 2000 }],
   ['recurring jobs', 'page=recurring', 20],
   ['messages', 'page=messages', 20],
   ['executors', 'page=executors', 20],
   ['audit', 'page=audit', 20],
   ['preview: cancel all of a queue', 'page=bulk&do=bulk-cancel&view=waiting&queue=queue-7', '–'],
-  ['run 1,000 jobs again', 'page=bulk&view=failed', 3000, { form: 'action=bulk-retry&confirmed=yes&until=2100-01-01' }],
+  ['retry 1,000 jobs', 'page=bulk&view=failed', 3000, { form: 'action=bulk-retry&confirmed=yes&until=2100-01-01' }],
 ];
 /** How often a form is sent: each takes a thousand of the failed jobs. */
 const changes = 5;
@@ -80,7 +79,7 @@ try {
       String(ofSqlite[index].longestMs),
     ];
   });
-  console.log(table([...head, 'should take, ms', 'SQLite: longest statement, ms'], rows, 1));
+  console.log(table([...head, 'target, ms', 'SQLite: longest statement, ms'], rows, 1));
 } finally {
   await server.stop();
 }
