@@ -2,7 +2,6 @@ import type { LaneKey } from '../../claims/lane.ts';
 import { isStartable } from '../../claims/may-start.ts';
 import type { Poll } from '../../dialect.ts';
 import { list, Raw, sql, type Statement } from '../../statement.ts';
-import { joined } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';
 import { byPrimaryKey, hasKey } from '../by-key.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from '../skip-scan.ts';
@@ -41,9 +40,10 @@ export function firstQueued(t: Tables, from: string, range: Statement, value?: R
 /** See `SqlDialect.pollLanes`. A skip scan in which each row of `lanes` points to the first job of the next lane. */
 export function pollLanes(t: Tables, poll: Poll): Statement {
   const { definitions, queues, now } = poll;
+  // With the name last, the names of a version are one list, in which the server searches by bisection.
   const isRequested = sql`${isInQueues('c', queues)} and ${hasKey(
-    ['c.name', 'c.version'],
-    definitions.map(({ name, version }) => [name, version]),
+    ['c.version', 'c.name'],
+    definitions.map(({ name, version }) => [version, name]),
   )}`;
   const depth = sql`
     (c.next_run_at <= ${now}) + if((c.queue, c.name, c.version) = (lanes.queue, lanes.name, lanes.version), lanes.depth, 0)
@@ -94,9 +94,15 @@ function isInQueues(job: string, queues: Poll['queues']): Statement {
 /** The least of the texts that is greater than the column, or null. A subquery can't be the bound of a range. */
 function nextOf(column: string, texts: readonly string[]): Statement {
   const inByteOrder = [...texts].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
-  const cases = inByteOrder.map(text => sql`when ${new Raw(column)} < ${text} then ${text}`);
+  // A binary search, because the server evaluates it for every lane.
+  const search = (low: number, high: number): Statement => {
+    const middle = Math.floor((low + high) / 2);
+    return low === high
+      ? sql`${inByteOrder[low] ?? null}`
+      : sql`if(${new Raw(column)} < ${inByteOrder[middle]!}, ${search(low, middle)}, ${search(middle + 1, high)})`;
+  };
 
-  return sql`case ${joined(cases, ' ')} end`;
+  return search(0, texts.length);
 }
 
 function fromQueued(t: Tables, range: Statement): Statement {
