@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { EntitySchema, wrap } from '@mikro-orm/core';
+import { EntitySchema, Type, wrap } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -12,11 +12,31 @@ import { forEachDatabase, type Em } from './support.ts';
 class Pin {
   id!: string;
   note?: Note;
+  parent?: Pin;
+  body?: string;
+  secret?: string;
+}
+
+/** Like encryption, it never produces the same database value twice. */
+class SaltedType extends Type<string | undefined, string | undefined> {
+  override convertToDatabaseValue(value?: string) {
+    return value && `${crypto.randomUUID()}:${value}`;
+  }
+
+  override convertToJSValue(value?: string) {
+    return value && value.split(':')[1];
+  }
 }
 
 const pinSchema = new EntitySchema<Pin>({
   class: Pin,
-  properties: { id: { type: 'string', primary: true }, note: { kind: 'm:1', entity: () => Note, nullable: true } },
+  properties: {
+    id: { type: 'string', primary: true },
+    note: { kind: 'm:1', entity: () => Note, nullable: true },
+    parent: { kind: 'm:1', entity: () => Pin, nullable: true, eager: true },
+    body: { type: 'text', nullable: true, lazy: true },
+    secret: { type: SaltedType, columnType: 'text', nullable: true },
+  },
 });
 
 function write(em: Em, id: string, text = ''): void {
@@ -131,8 +151,7 @@ forEachDatabase(
       const handler = await given(world, async job => {
         const [balance, failures] = await job.em.find(Note, {}, { orderBy: { id: 'asc' } });
         const debit = async (em: Em) => {
-          balance!.text += 'debited';
-          em.persist(balance!);
+          (job.attempt === 1 ? balance! : await em.findOneOrFail(Note, 'balance')).text += 'debited';
           if (job.attempt === 1) fail();
         };
         await job.transactionalStep('a', debit).catch(() => ((failures!.text += 'failed'), job.em.flush()));
@@ -158,6 +177,34 @@ forEachDatabase(
       });
 
       expect([error, await world.notes()]).toMatchObject([{ message: 'boom' }, []]);
+    });
+
+    test("the handler's copy of a lazy property neither undoes a step nor fails the next one", async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'parent', body: '' });
+      await world.orm.em.fork().insert(Pin, { id: 'lazy', body: '', parent: 'parent' });
+      const load = (em: Em) => em.findOneOrFail(Pin, 'lazy', { populate: ['body', 'parent.body'] });
+
+      const error = await errorOf(world, async job => {
+        const pin = await load(job.em);
+        await job.transactionalStep('a', async em => ((await load(em)).body += 'a'));
+        await job.transactionalStep('b', async em => ((await load(em)).body += 'b'));
+        pin.body += 'c';
+        await job.em.flush();
+      });
+
+      expect([error, (await load(world.orm.em.fork())).body]).toEqual([undefined, 'abc']);
+    });
+
+    test('an encrypted property of an outside entity fails a step only if it has changed', async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'encrypted', secret: 'old' });
+
+      const error = await errorOf(world, async job => {
+        const parent = await job.em.findOneOrFail(Pin, 'encrypted');
+        await job.transactionalStep('a', async em => void em.create(Pin, { id: 'child', parent }));
+        await job.transactionalStep('b', async () => (parent.secret = 'new'));
+      });
+
+      expect([error, await world.history('j')]).toMatchObject([{ code: 'STEP' }, ['a done']]);
     });
 
     describe('with a stored note', () => {
@@ -199,6 +246,19 @@ forEachDatabase(
 
           expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
           expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+        });
+
+        test.each<[string, (em: Em, note: Note) => unknown]>([
+          ['persists', (em, note) => em.persist(note)],
+          ['refers to', (em, note) => em.create(Pin, { id: 'related', note })],
+        ])('that changes and %s an outside entity is rolled back', async (_, attach) => {
+          const error = await errorOf(world, async job => {
+            const note = await load(job.em);
+            const work = async (em: Em) => void (await append('a')(em), (note.text += 'b'), attach(em, note));
+            await step(job, work).catch(() => job.em.flush());
+          });
+
+          expect([error, await storedText()]).toMatchObject([{ code: 'STEP' }, '']);
         });
 
         test.each([

@@ -1,7 +1,7 @@
 import { helper, Reference, ReferenceKind, Utils, type EntityManager, type EntityProperty } from '@mikro-orm/core';
 
 /**
- * Whether a flush would write anything. It only compares snapshots: `computeChangeSets()` would also run the
+ * Whether a flush would change anything. It only compares snapshots: `computeChangeSets()` would also run the
  * application's `onCreate` and `onUpdate` hooks and change its entities.
  */
 export function hasUnflushed(em: EntityManager): boolean {
@@ -59,7 +59,7 @@ function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
   return stored?.length !== items.length || items.some((item, index) => item !== stored[index]);
 }
 
-function hasChangedColumn(em: EntityManager, entity: object): boolean {
+export function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const { __meta: meta, __originalEntityData: stored } = helper(entity);
   if (meta.readonly) {
     return false;
@@ -70,7 +70,12 @@ function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const identity: Array<string | undefined> = [...meta.primaryKeys, meta.root.discriminatorColumn];
   try {
     const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
-    return Object.keys(changes).some(name => !identity.includes(name));
+    return Object.entries(changes).some(([name, value]) => {
+      const customType = meta.props.find(prop => prop.name === name)?.customType;
+      // A type that encrypts gives the same value a different database value each time.
+      const decoded = (raw: unknown): unknown => raw && customType!.convertToJSValue(raw, em.getPlatform());
+      return !identity.includes(name) && (!customType || decoded(value) !== decoded(stored![name as never]));
+    });
   } catch {
     // A custom type rejected the value, so it differs from the loaded one.
     return true;

@@ -2,7 +2,7 @@ import { ChangeSetType, helper, type EntityManager, type EventSubscriber } from 
 import type { StepTransaction } from '../../core/contracts/step-environment.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
 import { discardUnflushed } from './discard-unflushed.ts';
-import { hasUnflushed } from './has-unflushed.ts';
+import { hasChangedColumn, hasUnflushed } from './has-unflushed.ts';
 
 const stepForksOf = new WeakMap<EntityManager, EntityManager[]>();
 
@@ -24,6 +24,7 @@ export async function inStepFork<Em extends EntityManager, T>(
     fork,
     inner => {
       inner.getEventManager().registerSubscriber(writeTracker(em, written));
+      inner.getEventManager().registerSubscriber(outsideUpdateGuard(em, step.name));
       return step.work(inner);
     },
     (store, value) => {
@@ -53,6 +54,24 @@ export function withStepForks(em: EntityManager): EntityManager[] {
 
 function stepForks(em: EntityManager): EntityManager[] {
   return stepForksOf.get(em) ?? [];
+}
+
+/**
+ * A flush also writes an outside entity that was persisted or is related to one of the step's. Its old values would
+ * overwrite newer ones, even those of the step's own copy.
+ */
+function outsideUpdateGuard(em: EntityManager, name: string): EventSubscriber<object> {
+  const outside = new Set(withStepForks(em).flatMap(entitiesOf));
+
+  return {
+    onFlush: ({ uow }) => {
+      const isChanged = uow.getChangeSets().some(({ entity, type }) => {
+        const isUpdate = type === ChangeSetType.UPDATE || type === ChangeSetType.UPDATE_EARLY;
+        return isUpdate && outside.has(entity) && hasChangedColumn(em, entity);
+      });
+      if (isChanged) throw outsideChangeError(name);
+    },
+  };
 }
 
 function writeTracker(em: EntityManager, written: Set<string>): EventSubscriber<object> {
@@ -85,9 +104,17 @@ async function reload(em: EntityManager, written: ReadonlySet<string>): Promise<
 
   for (const entity of outdated) {
     const { __meta: meta, __schema: schema } = helper(entity);
-    if ((await em.findOne(meta.class, entity, { refresh: true, filters: false, schema })) === null) {
+    const lazy = meta.props.filter(prop => prop.lazy && Reflect.get(entity, prop.name) !== undefined);
+    const populate = lazy.map(({ name }) => name) as never[];
+    if ((await em.findOne(meta.class, entity, { refresh: true, filters: false, populate, schema })) === null) {
       em.getUnitOfWork(false).getIdentityMap().delete(entity);
     }
+  }
+
+  // A refresh drops the lazy properties of eager relations from their snapshots, so a flush would write the old values.
+  for (const entity of entitiesOf(em)) {
+    const state = helper(entity);
+    state.__originalEntityData &&= { ...em.getComparator().prepareEntity(entity), ...state.__originalEntityData };
   }
 }
 
