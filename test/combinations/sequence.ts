@@ -249,10 +249,6 @@ export class Sequence {
   /** Only interrupted jobs may need an operator. All others must finish by themselves. */
   async #finishAll(): Promise<void> {
     for (let idleRounds = 0; this.#ledger.stored.some(({ outcome }) => outcome === 'pending');) {
-      for (const entry of this.#inState('interrupted')) {
-        const resolve = () => this.#world.jobs.store.markSucceeded(entry.key, { resultRef: null });
-        await this.#apply(`markSucceeded ${entry.alias}`, entry.key.scope, resolve);
-      }
       for (const type of new Set(this.#inState('queued').map(({ type }) => type))) await this.#claim(type);
 
       const running = this.#inState('running');
@@ -260,7 +256,14 @@ export class Sequence {
         await this.#apply(`run ${entry.alias}`, entry.key.scope, () => this.#run(entry, ['return']));
       }
 
-      idleRounds = running.length > 0 ? 0 : idleRounds + 1;
+      // Interrupted jobs come last, so that the jobs behind them are asked for first.
+      const interrupted = running.length > 0 ? [] : this.#inState('interrupted');
+      for (const entry of interrupted) {
+        const resolve = () => this.#world.jobs.store.markSucceeded(entry.key, { resultRef: null });
+        await this.#apply(`markSucceeded ${entry.alias}`, entry.key.scope, resolve);
+      }
+
+      idleRounds = running.length + interrupted.length > 0 ? 0 : idleRounds + 1;
       if (idleRounds > 1) throw new Error('The remaining jobs are stuck.');
       this.#world.clock.advance(idleRounds > 0 ? day : 30_000);
     }
