@@ -81,6 +81,16 @@ forEachServer(server => {
       expect([result!.job.state, await stateOf('child')]).toEqual([expected, expected]);
     });
 
+    test("doesn't give a job the parents of the one with its id that was deleted since", async () => {
+      await aJobIn(on, 'failed', { scope, id: 'old' });
+      await on.jobs.submit(aJob('child', { after: [keyOf('old')] }));
+      const purge = () => shop().purge({ ids: ['child'] }, { limit: 1 });
+
+      await stageAfter(purge, [aJob('new'), aJob('child', { after: [keyOf('new')] })]);
+
+      expect(await stateOf('child')).toBe('awaiting');
+    });
+
     test("doesn't cancel the child of a failed parent that was retried since", async () => {
       await aJobIn(on, 'failed', { scope, id: 'parent' });
 
@@ -112,6 +122,17 @@ forEachServer(server => {
       await afterSnapshot(on, fail, em => shop().in(em).retry('parent', { children: true }));
 
       expect(await Promise.all(['parent', 'seen', 'unseen'].map(stateOf))).toEqual(['queued', 'awaiting', 'awaiting']);
+    });
+
+    test("doesn't retry a job that has replaced another since, if its parent has failed", async () => {
+      await aJobIn(on, 'failed', { scope, id: 'parent' });
+      await aJobIn(on, 'succeeded', { scope, id: 'child' });
+      const replace = async () => {
+        await shop().purge({ ids: ['child'] }, { limit: 1 });
+        await on.jobs.submit(aJob('child', { after: [keyOf('parent')] }));
+      };
+
+      expect(await afterSnapshot(on, replace, em => shop().in(em).retry('child'))).toBe('parents_not_succeeded');
     });
 
     test("doesn't retry a job that was committed since, if its parent has failed", async () => {

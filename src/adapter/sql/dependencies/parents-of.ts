@@ -21,8 +21,8 @@ export function awaitedParents(t: Tables, scopeHash: string, id: string): Statem
  */
 export function parentsState(t: Tables, dependenciesBy: DependenciesBy, currentRead?: Raw): Statement {
   const parents = sql`select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })}`;
-  const state = (lock: Raw) => sql`
-    case when (${parents} and ${stateOfParent(t, 'cancelled', currentRead)} in ('failed', 'cancelled') limit 1${lock}) = 1 then 'dead'
+  const state = (lock: Raw, ifDead = sql`'dead'`) => sql`
+    case when (${parents} and ${stateOfParent(t, 'cancelled', currentRead)} in ('failed', 'cancelled') limit 1${lock}) = 1 then ${ifDead}
          when (${parents} and ${stateOfParent(t, '', currentRead)} <> 'succeeded' limit 1${lock}) = 1 then 'waiting'
          else 'ready' end
   `;
@@ -31,8 +31,10 @@ export function parentsState(t: Tables, dependenciesBy: DependenciesBy, currentR
   }
 
   // A snapshot that has the job has its dependencies too. Locking them would delay other transactions' new children.
-  const isInSnapshot = sql`(select 1 from ${t.job} s where s.scope_hash = j.scope_hash and s.id = j.id) = 1`;
-  return sql`case when ${isInSnapshot} then ${state(new Raw(''))} else ${state(new Raw(` ${currentRead.sql}`))} end`;
+  // It may also have those of a deleted job with the same id, so `dead` is confirmed.
+  const isInSnapshot = sql`(select s.created_at from ${t.job} s where s.scope_hash = j.scope_hash and s.id = j.id) = j.created_at`;
+  const latest = state(new Raw(` ${currentRead.sql}`));
+  return sql`case when ${isInSnapshot} then ${state(new Raw(''), latest)} else ${latest} end`;
 }
 
 /**
