@@ -24,6 +24,14 @@ forEachServer(server => {
     expect((await column('payload')).map(payload => JSON.parse(payload) === large)).toEqual([true]);
   });
 
+  test('a search text may have 1,000 different letters', async () => {
+    const letters = many(0x3000, n => String.fromCharCode(n)).filter(each => each !== each.toUpperCase());
+    const text = letters.slice(0, 1000).join('');
+    await on.jobs.submit([aJob('all', {}, text.replace('abc', 'ABC')), aJob('most', {}, text.slice(0, -1))]);
+
+    expect((await on.jobs.admin.list({ text })).jobs).toMatchObject([{ id: 'all' }]);
+  });
+
   // MySQL accepts statements of 64 MiB.
   if (server !== 'mariadb') return;
 

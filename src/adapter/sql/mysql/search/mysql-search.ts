@@ -14,6 +14,9 @@ import { dependenciesBy } from '../dependencies.ts';
 import { firstInRange, rowIdOf } from '../skip-scan.ts';
 import { due, dueTimes } from './due-jobs.ts';
 
+/** Each fold nests a `replace()`, and 700 of them overflow MariaDB's default thread stack. */
+const maxFolds = 200;
+
 /** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */
 export const mysqlSearch: SearchStatements = {
   ...rangeScans(name => new Raw(`force index (${name})`)),
@@ -65,14 +68,15 @@ export const mysqlSearch: SearchStatements = {
 
 /** Folds only the letters of the text. Each server has its own `lower()`, and MySQL limits the steps of a `regexp`. */
 function containsText(column: Raw, text: string): Statement {
-  const folds = new Map(
+  const variants = new Map(
     caseVariants(text).flatMap(([first, ...others]) =>
       (/^[a-z]$/.test(first!) ? [first!.toUpperCase()] : others).map(other => [other, first!] as const),
     ),
   );
-  const folded = [...folds].reduce((inner, [from, to]) => sql`replace(${inner}, ${from}, ${to})`, sql`${column}`);
+  const folds = [...variants].slice(0, maxFolds);
+  const folded = folds.reduce((inner, [from, to]) => sql`replace(${inner}, ${from}, ${to})`, sql`${column}`);
 
-  return sql`instr(${folded}, ${[...folds].reduce((all, [from, to]) => all.replaceAll(from, to), text)}) > 0`;
+  return sql`instr(${folded}, ${folds.reduce((all, [from, to]) => all.replaceAll(from, to), text)}) > 0`;
 }
 
 /** A breadth-first search with one query per level, because a recursive query can't stop at a limit on MariaDB. */
