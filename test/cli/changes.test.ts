@@ -38,6 +38,18 @@ test('an inapplicable action names the alternative and exits with 1', async () =
   expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });
 
+test.each(['retry', 'resurrect'])('%s --children reports the children of a succeeded parent', async command => {
+  await on.jobs.submit(aSubmission({ id: 'child', after: [{ scope: '', id: 'a' }] }));
+  await on.store.markSucceeded({ scope: '', id: 'a' }, { resultRef: null });
+  const out = 'shop\n✗ a has already succeeded\n';
+
+  const first = await operator.types(command, 'a', '--children');
+
+  expect(await stateOf('child')).toBe('queued');
+  expect(first).toMatchObject({ code: 1, out: `${out}✓ 1 dependent job requeued\n` });
+  expect(await operator.types(command, 'a', '--children')).toMatchObject({ code: 1, out });
+});
+
 test('an action command takes the same filter as list', async () => {
   const filter = ['--state', 'failed', '--name', 'mail.send', '--since', '1d'];
   expect((await operator.types('list', ...filter)).out).toContain('3 jobs');

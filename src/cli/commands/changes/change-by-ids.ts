@@ -1,6 +1,7 @@
-import type { JobSnapshot, ScopedJobs } from '../../../index.ts';
+import type { Jobs, JobSnapshot, ScopedJobs } from '../../../index.ts';
 import { exitCodes, type ExitCode } from '../../cli-error.ts';
 import { databaseLabel } from '../../output/database-label.ts';
+import { formatCount } from '../../output/format-count.ts';
 import { styled } from '../../output/span.ts';
 import type { Invocation } from '../command.ts';
 import { jobColumns, jobRow } from '../job-table.ts';
@@ -36,11 +37,15 @@ export async function changeByIds(
   const results = [];
   for (const [id, job] of found) {
     const context = { actor: terminal.actor, values };
-    const result =
-      job === null ? 'not_found' : await change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context);
+    const { result, dependents } = await countingDependents(jobs, id, async () =>
+      job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
+    );
     results.push({ id, scope: job?.scope ?? null, answer: result });
     if (!isJson) {
       stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
+      if (dependents > 0) {
+        stdout.line(styled('green', '✓ '), `${formatCount(dependents, 'dependent job')} requeued`);
+      }
       const advice = job && (await change.adviceFor?.(jobs, job));
       if (advice) {
         stdout.line('  ', advice);
@@ -52,6 +57,17 @@ export async function changeByIds(
   }
 
   return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
+}
+
+/** Counts the jobs that `--children` requeues by their events, because a change's result describes only the job `id`. */
+async function countingDependents({ events }: Jobs, id: string, change: () => Promise<string>) {
+  let dependents = 0;
+  const unsubscribe = events.subscribe(event => {
+    if ((event.event === 'job_retried' || event.event === 'job_resurrected') && event.id !== id) dependents++;
+  });
+  const result = await change().finally(unsubscribe);
+
+  return { result, dependents };
 }
 
 function isSuccess({ resultTexts }: Pick<Change, 'resultTexts'>, result: string): boolean {
