@@ -196,6 +196,23 @@ forEachDriver(driver => {
           expect(found).toMatchObject({ created: false, matched: 'identity', job: { state: 'queued' } });
         });
 
+        test("stage() decides by the snapshot's version of a deleted duplicate and of a retried parent", async () => {
+          const [stored, parent] = [aSubmission({ id: 'stored' }), aSubmission({ id: 'parent' })];
+          await host.jobs.submit([stored, parent]);
+          for (const id of ['stored', 'parent']) await host.jobs.cancel(id);
+          const em = host.orm.em.fork();
+          await em.begin({ isolationLevel });
+          await em.execute('select 1 from durable_job');
+          await host.jobs.scope('').purge({ ids: ['stored'] }, { limit: 1 });
+          await host.jobs.retry('parent');
+
+          const results = await host.jobs.stage(em, [stored, aSubmission({ after: [parent] })]);
+          await em.commit();
+
+          expect(results).toMatchObject([{ created: false }, { created: true, job: { state: 'cancelled' } }]);
+          expect(await host.jobs.get('stored')).toBeNull();
+        });
+
         test('stage() rejects a conflicting request as in any other transaction', async () => {
           await host.jobs.submit(aSubmission({ id: 'stored' }));
 
