@@ -85,6 +85,15 @@ forEachStore(queue => {
     expect(await (await queue.worker(one, two)).claimAll()).toEqual(['a1', 'a3']);
   });
 
+  test("a later job with a higher priority doesn't reserve an ordered key", async () => {
+    const inOrder = keyed({ ordered: true }, 'in-order');
+    await queue.submit(inOrder, 'a1 a2');
+    await queue.submit(inOrder, 'a3', { priority: 5 });
+    await queue.submit(inOrder, 'a4');
+
+    expect(await (await queue.worker(inOrder)).runInOrder()).toEqual(['a1', 'a2', 'a3', 'a4']);
+  });
+
   test('priorities apply across definitions with and without `limit`', async () => {
     const plain = defineJob<Keyed>()({ name: 'plain' });
     await queue.submit(fair, 'a1', { priority: 1 });
