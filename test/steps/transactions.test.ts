@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { EntitySchema, Type, wrap } from '@mikro-orm/core';
+import { Collection, EntitySchema, Type, wrap } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -14,17 +14,25 @@ class Pin {
   note?: Note;
   parent?: Pin;
   body?: string;
-  secret?: string;
+  secret?: string[];
+  label?: Label | null;
+}
+
+class Label {
+  id!: string;
+  pin!: Pin;
+  text?: string;
+  notes = new Collection<Note>(this);
 }
 
 /** Like encryption, it never produces the same database value twice. */
-class SaltedType extends Type<string | undefined, string | undefined> {
-  override convertToDatabaseValue(value?: string) {
-    return value && `${crypto.randomUUID()}:${value}`;
+class SaltedType extends Type<string[] | undefined, string | undefined> {
+  override convertToDatabaseValue(value?: string[]) {
+    return value && `${crypto.randomUUID()}:${value.join(':')}`;
   }
 
   override convertToJSValue(value?: string) {
-    return value && value.split(':')[1];
+    return value?.split(':').slice(1);
   }
 }
 
@@ -36,6 +44,17 @@ const pinSchema = new EntitySchema<Pin>({
     parent: { kind: 'm:1', entity: () => Pin, nullable: true, eager: true },
     body: { type: 'text', nullable: true, lazy: true },
     secret: { type: SaltedType, columnType: 'text', nullable: true },
+    label: { kind: '1:1', entity: () => Label, mappedBy: 'pin', nullable: true, orphanRemoval: true },
+  },
+});
+
+const labelSchema = new EntitySchema<Label>({
+  class: Label,
+  properties: {
+    id: { type: 'string', primary: true },
+    pin: { kind: '1:1', entity: () => Pin, inversedBy: 'label', owner: true },
+    text: { type: 'string', nullable: true },
+    notes: { kind: 'm:n', entity: () => Note, eager: true },
   },
 });
 
@@ -196,15 +215,88 @@ forEachDatabase(
     });
 
     test('an encrypted property of an outside entity fails a step only if it has changed', async () => {
-      await world.orm.em.fork().insert(Pin, { id: 'encrypted', secret: 'old' });
+      await world.orm.em.fork().execute("insert into pin (id, secret) values ('encrypted', 'salt:old')");
 
       const error = await errorOf(world, async job => {
         const parent = await job.em.findOneOrFail(Pin, 'encrypted');
         await job.transactionalStep('a', async em => void em.create(Pin, { id: 'child', parent }));
-        await job.transactionalStep('b', async () => (parent.secret = 'new'));
+        await job.transactionalStep('b', async () => (parent.secret = ['new']));
       });
 
       expect([error, await world.history('j')]).toMatchObject([{ code: 'STEP' }, ['a done']]);
+    });
+
+    test('an entity that a step relates to an outside one is not removed as an orphan', async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'labelled' });
+
+      const error = await errorOf(world, async job => {
+        const pin = await job.em.findOneOrFail(Pin, 'labelled');
+        await job.transactionalStep('a', async em => void em.create(Label, { id: 'kept', pin }));
+        await job.transactional(async em => void (await em.findOneOrFail(Label, 'kept')));
+      });
+
+      expect([error, await world.orm.em.fork().count(Label, 'kept')]).toEqual([undefined, 1]);
+    });
+
+    test('a step that removes the target of a one-to-one relation does not fail the next one', async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'unlabelled' });
+      await world.orm.em.fork().insert(Label, { id: 'removed', pin: 'unlabelled' });
+
+      const error = await errorOf(world, async job => {
+        await job.em.findOneOrFail(Pin, 'unlabelled');
+        await job.transactionalStep('a', async em => {
+          const pin = await em.findOneOrFail(Pin, 'unlabelled');
+          pin.body = 'changed';
+          em.remove(pin.label!);
+        });
+        await job.transactionalStep('b', async () => {});
+      });
+
+      expect(error).toBeUndefined();
+    });
+
+    test('the target of a one-to-one relation that a step has moved is not removed as an orphan', async () => {
+      await world.orm.em.fork().insertMany(Pin, [{ id: 'from' }, { id: 'to' }]);
+      await world.orm.em.fork().insert(Label, { id: 'moved', pin: 'from' });
+
+      const error = await errorOf(world, async job => {
+        await job.em.findOneOrFail(Pin, 'from', { populate: ['label'] });
+        await job.transactionalStep('a', async em => {
+          (await em.findOneOrFail(Label, 'moved')).pin = em.getReference(Pin, 'to');
+          em.getReference(Pin, 'from').body = 'changed';
+        });
+        await job.em.flush();
+      });
+
+      expect([error, await world.orm.em.fork().count(Label, { pin: 'to' })]).toEqual([undefined, 1]);
+    });
+
+    test('a step that orphans an outside entity by refreshing its owner is rolled back', async () => {
+      await world.orm.em.fork().insert(Pin, { id: 'refreshed' });
+      await world.orm.em.fork().insert(Label, { id: 'orphan', pin: 'refreshed' });
+
+      const error = await errorOf(world, async job => {
+        const pin = await job.em.findOneOrFail(Pin, 'refreshed');
+        await job.transactionalStep('a', async em => void (await em.refresh(pin)));
+      });
+
+      expect([error, await world.orm.em.fork().count(Label, 'orphan')]).toMatchObject([{ code: 'STEP' }, 1]);
+    });
+
+    test("the reload of the handler's copy adds no filtered row to an eager collection", async () => {
+      await world.orm.em.fork().transactional(async em => {
+        const notes = [em.create(Note, { id: 'hidden', text: '' })];
+        em.create(Label, { id: 'eager', pin: em.create(Pin, { id: 'filtered' }), notes });
+      });
+      let label: Label | undefined;
+
+      await errorOf(world, async job => {
+        addFilter(job.em, 'visible', { id: { $ne: 'hidden' } });
+        label = await job.em.findOneOrFail(Label, 'eager');
+        await job.transactionalStep('a', async em => ((await em.findOneOrFail(Label, 'eager')).text = 'a'));
+      });
+
+      expect([label?.text, label?.notes.length]).toEqual(['a', 0]);
     });
 
     describe('with a stored note', () => {
@@ -473,5 +565,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema],
+  [pinSchema, labelSchema],
 );

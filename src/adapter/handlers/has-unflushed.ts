@@ -74,10 +74,15 @@ export function hasChangedColumn(em: EntityManager, entity: object): boolean {
       const customType = meta.props.find(prop => prop.name === name)?.customType;
       // A type that encrypts gives the same value a different database value each time.
       const decoded = (raw: unknown): unknown => raw && customType!.convertToJSValue(raw, em.getPlatform());
-      return !identity.includes(name) && (!customType || decoded(value) !== decoded(stored![name as never]));
+      return !identity.includes(name) && (!customType || !isSame(decoded(value), decoded(stored![name as never])));
     });
   } catch {
     // A custom type rejected the value, so it differs from the loaded one.
     return true;
   }
+}
+
+/** Class instances count as different, because a comparison can't see their private fields. */
+function isSame(a: unknown, b: unknown): boolean {
+  return Utils.isPlainObject(a) || Array.isArray(a) || a instanceof Date ? Utils.equals(a, b) : a === b;
 }

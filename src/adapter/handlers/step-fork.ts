@@ -1,4 +1,12 @@
-import { ChangeSetType, helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
+import {
+  ChangeSetType,
+  FlushMode,
+  helper,
+  Reference,
+  Utils,
+  type EntityManager,
+  type EventSubscriber,
+} from '@mikro-orm/core';
 import type { StepTransaction } from '../../core/contracts/step-environment.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
 import { discardUnflushed } from './discard-unflushed.ts';
@@ -36,6 +44,7 @@ export async function inStepFork<Em extends EntityManager, T>(
     throw error;
   });
 
+  adoptRelated(em, fork).forEach(entity => written.delete(keyOf(entity)));
   // A lazy load through `fork` would bypass the transaction of a later step.
   const entities = entitiesOf(fork);
   entities.forEach(entity => (helper(entity).__em = em));
@@ -69,7 +78,9 @@ function outsideUpdateGuard(em: EntityManager, name: string): EventSubscriber<ob
         const isUpdate = type === ChangeSetType.UPDATE || type === ChangeSetType.UPDATE_EARLY;
         return isUpdate && outside.has(entity) && hasChangedColumn(em, entity);
       });
-      if (isChanged) throw outsideChangeError(name);
+      // Refreshing an outside entity in the step replaces its one-to-one targets with copies, which orphans them.
+      const isOrphaned = [...uow.getOrphanRemoveStack()].some(entity => outside.has(entity));
+      if (isChanged || isOrphaned) throw outsideChangeError(name);
     },
   };
 }
@@ -95,6 +106,27 @@ function forget(em: EntityManager, deleted: ReadonlySet<object>): void {
   }
 }
 
+/**
+ * Setting a relation to an entity of `em` also puts the step's entity on the inverse side. If `em` loaded a second copy
+ * of it, orphan removal would delete the row of the first.
+ */
+function adoptRelated(em: EntityManager, fork: EntityManager): object[] {
+  const known = new Set(entitiesOf(em).map(keyOf));
+  const related = new Set(entitiesOf(em).flatMap(relatedTo));
+  const adopted = entitiesOf(fork).filter(entity => related.has(entity) && !known.has(keyOf(entity)));
+  adopted.forEach(entity => em.getUnitOfWork(false).getIdentityMap().store(entity));
+
+  return adopted;
+}
+
+function relatedTo(entity: object): object[] {
+  return helper(entity).__meta.bidirectionalRelations.flatMap(({ name }) => {
+    const value: unknown = Reflect.get(entity, name);
+    if (Utils.isCollection<object>(value)) return value.getItems(false);
+    return Utils.isEntity(value, true) ? [Reference.unwrapReference(value as object)] : [];
+  });
+}
+
 /** Otherwise the handler could overwrite the step's writes with its older copies of those entities. */
 async function reload(em: EntityManager, written: ReadonlySet<string>): Promise<void> {
   const outdated = entitiesOf(em).filter(entity => helper(entity).__initialized && written.has(keyOf(entity)));
@@ -102,12 +134,18 @@ async function reload(em: EntityManager, written: ReadonlySet<string>): Promise<
     return;
   }
 
+  const unitOfWork = em.getUnitOfWork(false);
+  const relations = new Map(outdated.map(entity => [entity, relatedTo(entity)]));
   for (const entity of outdated) {
-    const { __meta: meta, __schema: schema } = helper(entity);
-    const lazy = meta.props.filter(prop => prop.lazy && Reflect.get(entity, prop.name) !== undefined);
-    const populate = lazy.map(({ name }) => name) as never[];
-    if ((await em.findOne(meta.class, entity, { refresh: true, filters: false, populate, schema })) === null) {
-      em.getUnitOfWork(false).getIdentityMap().delete(entity);
+    if ((await refresh(em, entity)) === null) unitOfWork.getIdentityMap().delete(entity);
+  }
+
+  // A refresh also orphans the former target of a one-to-one relation and unsets its side, which must not be written.
+  for (const [entity, before] of relations) {
+    const current = new Set(relatedTo(entity));
+    for (const former of before.filter(each => !current.has(each))) {
+      unitOfWork.cancelOrphanRemoval(former);
+      helper(former).__originalEntityData &&= em.getComparator().prepareEntity(former);
     }
   }
 
@@ -116,6 +154,19 @@ async function reload(em: EntityManager, written: ReadonlySet<string>): Promise<
     const state = helper(entity);
     state.__originalEntityData &&= { ...em.getComparator().prepareEntity(entity), ...state.__originalEntityData };
   }
+}
+
+/** @returns null if the row is deleted */
+async function refresh(em: EntityManager, entity: object): Promise<object | null> {
+  const { __meta: meta, __schema: schema } = helper(entity);
+  const lazy = meta.props.filter(prop => prop.lazy && Reflect.get(entity, prop.name) !== undefined);
+  const populate = lazy.map(({ name }) => name) as never[];
+  // An automatic flush would delete what the previous refresh has orphaned.
+  const options = { refresh: true, flushMode: FlushMode.COMMIT, populate, schema };
+
+  // Filters keep soft-deleted rows out of eager relations, but may hide the entity itself, or throw without parameters.
+  const filtered = await em.findOne(meta.class, entity, { ...options }).catch(() => null);
+  return filtered ?? em.findOne(meta.class, entity, { ...options, filters: false });
 }
 
 function entitiesOf(em: EntityManager): object[] {
