@@ -1,114 +1,146 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { spawnNode, type Child } from '../support/child.ts';
 import { randomNumbers } from '../support/random.ts';
+import type { Command, Report } from './app/worker.ts';
+import { pause } from './pause.ts';
+import { WorkerProcess, type Release } from './worker-process.ts';
 
-const program = 'test/soak/worker.ts';
-/** More than the workers' lease. */
-const frozenMs = 12_000;
+/** Used in turn. A default lease expires after 83 s at the latest. */
+const frozenMs = [100_000, 15_000];
+const betweenFreezesMs = 60_000;
+/** The time in which a thawed process tries to finish the jobs that it has lost. */
+const thawedMs = 10_000;
+/** No fault of the soak explains these log events. */
+const forbiddenEvents = [
+  'attempt_undecided',
+  'jobs_set_aside',
+  'clock_contradicted',
+  'message_stopped',
+  'message_rejected',
+];
+const programmingError = /^(Type|Range|Reference|Syntax|Step|NoResult)Error|syntax error|ConstraintViolation/;
 
-interface FleetOptions {
-  readonly args: readonly string[];
-  readonly size: number;
-  readonly seed: number;
-  readonly freezes: boolean;
-}
-
-/** The worker processes. The first is never killed nor frozen. */
+/** The application's processes. After the last deployment, the first is never killed or frozen. */
 export class Fleet {
-  readonly counts = { kills: 0, freezes: 0 };
-  /** Counts of the lines that workers logged. */
+  readonly counts = { starts: 0, attempts: 0, kills: 0, idleKills: 0, freezes: 0 };
+  /** How often each warning and error was logged. */
   readonly events: Record<string, number> = {};
-  /** The violations that workers reported. */
   readonly problems: string[] = [];
-  /** Heap samples of the worker that is never killed, in MiB. */
-  readonly heapMiB: number[] = [];
-  readonly #options: FleetOptions;
+  readonly startedDefinitions = new Set<string>();
+  readonly killedExecutors = new Set<string | null>();
+  /** The first process's answer to the last `measure`. */
+  heapMiB = 0;
   readonly #random: () => number;
-  readonly #workers: Child[] = [];
-  #isClosing = false;
+  readonly #workers: WorkerProcess[] = [];
+  #nextFreezeAt = 0;
 
-  constructor(options: FleetOptions) {
-    this.#options = options;
-    this.#random = randomNumbers(options.seed);
+  constructor(seed: number) {
+    this.#random = randomNumbers(seed);
   }
 
-  async open(): Promise<void> {
-    for (let i = 0; i < this.#options.size; i++) this.#workers.push(this.#spawn());
-    await Promise.all(this.#workers.map(worker => worker.line('"ready"')));
+  async open(release: Release, size: number): Promise<void> {
+    await Promise.all(Array.from({ length: size }, (_, slot) => this.#start(slot, release)));
+    if (this.problems.length > 0) throw new Error('The application does not start.');
   }
 
-  async disturbUntil(over: AbortSignal): Promise<void> {
-    while (!over.aborted) {
-      await delay(500 + this.#random() * 3000);
-      const i = 1 + Math.floor(this.#random() * (this.#workers.length - 1));
-      if (this.#options.freezes && this.#random() < 0.3) await this.#freeze(this.#workers[i]!);
-      else await this.#replace(i);
+  /** Sends a request to a random process, as a load balancer does. */
+  serve(): void {
+    const ready = this.#workers.filter(({ state }) => state === 'ready');
+    ready[Math.floor(Math.random() * ready.length)]?.send('serve');
+  }
+
+  sendToFirst(command: Command): void {
+    if (this.#workers[0]?.state === 'ready') this.#workers[0].send(command);
+  }
+
+  /** A rolling deployment. Every second process is killed, so that the new release has to recover its jobs. */
+  async deploy(release: Release, pauseMs: number): Promise<void> {
+    for (const [slot, worker] of this.#workers.entries()) {
+      await worker.untilWorking();
+      await worker.stop(slot % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
+      await this.#start(slot, release);
+      await delay(pauseMs);
     }
   }
 
-  async placeNoMore(): Promise<void> {
-    await Promise.all(this.#workers.map(worker => worker.line('"ready"')));
-    this.#workers.forEach(worker => worker.process.kill('SIGUSR2'));
-  }
-
-  async close(): Promise<void> {
-    this.#isClosing = true;
-    const exits = await Promise.all(this.#workers.map(worker => worker.kill('SIGTERM')));
-    exits.forEach(({ code, signal }) => {
-      if (code !== 0) this.problems.push(`a worker ended with ${signal ?? code}`);
-    });
-  }
-
-  async kill(): Promise<void> {
-    this.#isClosing = true;
-    await Promise.all(this.#workers.map(worker => worker.kill()));
-  }
-
-  async #replace(i: number): Promise<void> {
-    await this.#workers[i]!.kill();
-    this.counts.kills++;
-    this.#workers[i] = this.#spawn();
-  }
-
-  /** Once it thaws it finds that others took over. */
-  async #freeze({ process }: Child): Promise<void> {
-    process.kill('SIGSTOP');
-    this.counts.freezes++;
-    await delay(frozenMs);
-    process.kill('SIGCONT');
-  }
-
-  #spawn(): Child {
-    const isLasting = this.#workers.length === 0;
-    const worker = spawnNode(program, this.#options.args);
-    let rest = '';
-    worker.process.stdout!.on('data', (text: string) => {
-      const lines = (rest + text).split('\n');
-      rest = lines.pop()!;
-      lines.forEach(line => this.#hear(line, isLasting));
-    });
-    void worker.exited.then(({ code }) => {
-      if (code !== null && code !== 0) {
-        this.problems.push(`a worker ended with ${code}: ${worker.stderr().slice(-2000)}`);
+  /** Aborts `over` after this number of kills. */
+  async disturb(kills: number, freezes: boolean, over: AbortController): Promise<void> {
+    const disturbSlot = async (slot: number) => {
+      while (!over.signal.aborted) {
+        if (freezes && performance.now() >= this.#nextFreezeAt) await this.#freeze(this.#workers[slot]!, over.signal);
+        await this.#killAndReplace(slot, over.signal);
+        if (this.counts.kills >= kills) over.abort();
       }
-      if (code === 0 && !this.#isClosing) this.problems.push('a worker ended by itself');
-    });
+    };
 
-    return worker;
+    await Promise.all([...this.#workers.keys()].slice(1).map(disturbSlot));
   }
 
-  #hear(line: string, isLasting: boolean): void {
-    // The ORM's drivers write lines of their own.
-    if (!line.startsWith('{')) return;
-    const { event, ...fields } = JSON.parse(line) as { event: string; heapMiB?: number; error?: string };
-    if (event === 'heap') {
-      if (isLasting) this.heapMiB.push(fields.heapMiB!);
-      return;
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    await Promise.all(this.#workers.map(worker => worker.stop(signal)));
+  }
+
+  async #freeze(worker: WorkerProcess, over: AbortSignal): Promise<void> {
+    const ms = frozenMs[this.counts.freezes++ % frozenMs.length]!;
+    this.#nextFreezeAt = performance.now() + ms + betweenFreezesMs;
+
+    await pause(1000, over);
+    await worker.untilWorking();
+    await worker.freezeUntil(pause(ms, over));
+    await delay(thawedMs);
+  }
+
+  async #killAndReplace(slot: number, over: AbortSignal): Promise<void> {
+    const worker = this.#workers[slot]!;
+    // The lifetime includes the start, so that a run takes about as long on a fast machine as on a slow one.
+    const leftMs = worker.spawnedAt + 1500 + this.#random() * 3000 - performance.now();
+    await pause(Math.max(leftMs, 200 + this.#random() * 800), over);
+    await worker.untilWorking();
+    if (over.aborted) return;
+
+    await worker.stop('SIGKILL');
+    this.counts[worker.runningAttempts > 0 ? 'kills' : 'idleKills']++;
+    this.killedExecutors.add(worker.executorId);
+    await this.#start(slot, worker.release);
+  }
+
+  #start(slot: number, release: Release): Promise<void> {
+    const worker: WorkerProcess = new WorkerProcess(
+      release,
+      report => this.#handleReport(worker, report),
+      problem => this.#addProblem(problem),
+    );
+    this.#workers[slot] = worker;
+    this.counts.starts++;
+
+    return worker.untilReady();
+  }
+
+  #handleReport(worker: WorkerProcess, report: Report): void {
+    if (report.type === 'heap') this.heapMiB = report.mib;
+    if (report.type === 'log') this.#countEvent(report.event, report.error);
+    if (report.type === 'started') {
+      this.counts.attempts++;
+      this.startedDefinitions.add(report.name);
     }
-    const what = fields.error === undefined ? event : `${event}: ${fields.error.slice(0, 100)}`;
-    this.events[what] = (this.events[what] ?? 0) + 1;
-    // A process frozen past its lease may still run a job that another has taken over; the database rejects its writes.
-    const isAllowed = event === 'two_owners' && this.#options.freezes;
-    if (['two_owners', 'unhandled_rejection'].includes(event) && !isAllowed) this.problems.push(line);
+    if (report.type === 'overlap') {
+      // A frozen process may still run a job that another has taken over; the database rejects its writes.
+      const isUnfrozen =
+        !worker.wasFrozen && this.#workers.some(({ pid, wasFrozen }) => pid === report.pid && !wasFrozen);
+      if (isUnfrozen) this.#addProblem(`two handlers worked on ${report.key} at once`);
+    }
+  }
+
+  #countEvent(event: string, error?: string): void {
+    const label = error === undefined ? event : `${event}: ${error.replace(/[\da-f-]{36}|\d+/g, '#').slice(0, 120)}`;
+    this.events[label] = (this.events[label] ?? 0) + 1;
+
+    if (forbiddenEvents.includes(event) || programmingError.test(error ?? ''))
+      this.#addProblem(`a process logged ${label}`);
+    else if (this.events[label] === 1) console.log(`  first ${label}`);
+  }
+
+  #addProblem(problem: string): void {
+    console.log(`PROBLEM ${problem}`);
+    this.problems.push(problem);
   }
 }

@@ -1,96 +1,163 @@
-// Processes place orders, run their jobs, and relay and consume their messages. They are killed at random; the result is audited.
-//   npm run soak -- [--minutes 10] [--processes 4] [--freeze] [--restart-database] [--seed 1]
-//                   [--database postgresql|mysql|mariadb|sqlite] [--broker nats|rabbitmq|none] [--restart-broker]
-// `--freeze` also stops processes for longer than their lease; `--restart-database` restarts the server every ten seconds, in
-// turn in an orderly way and by a kill; `--restart-broker` kills the broker every 25 seconds.
-// The first process is left alone: its heap should stay flat.
+// Upgrades an application under load, kills its processes, and audits the result. README.md has the method and flags.
+import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
-import { createOrm, dbNameOf, dropOrm, type Driver, type TestOrm } from '../support/orm.ts';
+import { promisify } from 'node:util';
+import { jobEntities } from '../../src/index.ts';
+import { createOrm, dbNameOf, dropOrm, isMysql } from '../support/orm.ts';
 import { createJournal } from '../support/start-journal.ts';
-import { audit, unfinished } from './audit.ts';
+import { createLedger } from './app/ledger.ts';
+import { createAccounts } from './app/shop.ts';
+import { audit } from './audit/audit.ts';
+import { leftovers } from './audit/leftovers.ts';
+import { bundle, type Bundle } from './bundle.ts';
 import { Fleet } from './fleet.ts';
+import { Monitor } from './monitor.ts';
+import { options } from './options.ts';
+import { pause } from './pause.ts';
 import { RestartableBroker } from './restartable-broker.ts';
 import { RestartableDatabase } from './restartable-database.ts';
-import { accountIds, entities } from './shop.ts';
+import type { Release } from './worker-process.ts';
 
-const { values: options } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '10' },
-    processes: { type: 'string', default: '4' },
-    rate: { type: 'string', default: '10' },
-    database: { type: 'string', default: 'postgresql' },
-    // Short for `--database sqlite`.
-    sqlite: { type: 'boolean', default: false },
-    freeze: { type: 'boolean', default: false },
-    'restart-database': { type: 'boolean', default: false },
-    broker: { type: 'string', default: 'nats' },
-    'restart-broker': { type: 'boolean', default: false },
-    seed: { type: 'string', default: String(Date.now() % 2 ** 32) },
-  },
-});
-const databases = ['postgresql', 'mysql', 'mariadb', 'sqlite'];
-const driver = (options.sqlite ? 'sqlite' : options.database) as Driver;
-if (!databases.includes(driver)) throw new Error(`Unknown database ${driver}. Use ${databases.join(', ')}.`);
-const patienceMs = 180_000;
+/** Version 0.2.0, which doesn't support MySQL. */
+const previousCommit = 'f61a027';
+/** Covers a relay's lease, an inbox lease and an executor's lease, one after the other. */
+const drainMs = 300_000;
+/** Twice the retention of the inbox, which is the last table to level off. */
+const longRunMinutes = 16;
 
+const { driver } = options;
 const broker = options.broker === 'none' ? null : await RestartableBroker.start(options.broker);
 const server = driver === 'sqlite' ? null : await RestartableDatabase.start(driver);
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-soak-'));
-const orm = await createOrm(driver, entities, { file: true });
-await createJournal(sql => orm.em.fork().execute(sql), driver);
-await orm.em.fork().execute(`insert into account (id, entries) values ${accountIds.map(id => `('${id}', 0)`).join()}`);
-const fleet = new Fleet({
-  args: [driver, dbNameOf(orm), folder, options.rate, ...(broker ? [broker.url] : [])],
-  size: Number(options.processes),
-  seed: Number(options.seed),
-  freezes: options.freeze,
-});
+const orm = await createOrm(driver, jobEntities, { file: true, createSchema: false });
+const em = orm.em.fork();
+const fleet = new Fleet(options.seed);
+const monitor = new Monitor(em, fleet);
+const load = setInterval(() => fleet.serve(), 1000 / (options.rate * options.processes));
+const operator = setInterval(() => fleet.sendToFirst('operate'), 10_000);
 
 try {
-  console.log(`seed ${options.seed}`);
-  await fleet.open();
-  const over = AbortSignal.timeout(Number(options.minutes) * 60_000);
-  await Promise.all([
-    fleet.disturbUntil(over),
-    server && options['restart-database'] ? server.restartUntil(over) : null,
-    broker && options['restart-broker'] ? broker.restartUntil(over) : null,
-  ]);
-  await fleet.placeNoMore();
-  await untilAllEnded(orm);
-  await fleet.close();
-  const { problems, ...found } = await audit(orm, broker !== null);
-  console.log({
-    ...fleet.counts,
-    databaseRestarts: server?.restarts,
-    brokerRestarts: broker?.restarts,
-    ...found,
-    events: fleet.events,
-    heapMiB: fleet.heapMiB,
-  });
-  [...problems.slice(0, 20), ...fleet.problems].forEach(problem => console.log(`PROBLEM ${problem}`));
-  console.log(`${problems.length + fleet.problems.length} problems`);
-  process.exitCode = problems.length + fleet.problems.length === 0 ? 0 : 1;
+  log(`seed ${options.seed}, ${driver}, broker ${options.broker}`);
+  await deploy();
+  const minutes = await soak();
+  await drain();
+  await report(minutes);
 } finally {
-  await fleet.kill();
+  [load, operator].forEach(clearInterval);
+  await fleet.stop('SIGKILL');
   await dropOrm(orm).catch(() => {});
   await server?.stop();
   await broker?.stop();
   fs.rmSync(folder, { recursive: true, force: true });
 }
 
-async function untilAllEnded(orm: TestOrm): Promise<void> {
-  const end = Date.now() + patienceMs;
-  for (;;) {
-    const left = await unfinished(orm, broker !== null).catch(() => -1);
-    if (left === 0) return;
-    if (Date.now() > end) {
-      console.log(`PROBLEM ${left} jobs and messages have not finished`);
-      return;
-    }
-    await delay(500);
+/** Follows docs/upgrading.md: migrate, deploy, and use the new features when no old process is left. */
+async function deploy(): Promise<void> {
+  const current = await bundle(path.join(folder, 'current'));
+  const first =
+    options.upgrade && !isMysql(driver) ? await bundle(path.join(folder, 'previous'), previousCommit) : current;
+
+  await migrate(first);
+  await createLedger(em, driver);
+  await createAccounts(em);
+  await createJournal(sql => em.execute(sql), driver);
+  await fleet.open(releaseOf(first, false), options.processes);
+
+  if (first !== current) {
+    log(`running ${previousCommit}`);
+    await delay(15_000);
+    await migrate(current);
+    await delay(10_000);
+    log('deploying the current library');
+    await fleet.deploy(releaseOf(current, false), 5000);
   }
+  log('deploying the new features');
+  await fleet.deploy(releaseOf(current, true), 1000);
+}
+
+async function migrate(build: Bundle): Promise<void> {
+  const { stdout } = await promisify(execFile)(process.execPath, [build.migrate, driver, dbNameOf(orm)], {
+    cwd: folder,
+  });
+  log(stdout.trim());
+}
+
+function releaseOf({ worker }: Bundle, hasNewFeatures: boolean): Release {
+  const liveFolder = path.join(folder, 'live');
+  return { program: worker, driver, dbName: dbNameOf(orm), liveFolder, brokerUrl: broker?.url ?? null, hasNewFeatures };
+}
+
+/** @returns its duration in minutes */
+async function soak(): Promise<number> {
+  const began = performance.now();
+  const over = new AbortController();
+  if (options.minutes !== null) setTimeout(() => over.abort(), options.minutes * 60_000).unref();
+
+  await Promise.all([
+    fleet.disturb(options.kills, options.freeze, over),
+    options['restart-database'] ? server?.restartUntil(over.signal) : null,
+    options['restart-broker'] ? broker?.restartUntil(over.signal) : null,
+    sampleUntil(over.signal),
+  ]).finally(() => over.abort());
+  await monitor.sample();
+
+  return (performance.now() - began) / 60_000;
+}
+
+async function sampleUntil(over: AbortSignal): Promise<void> {
+  while (!over.aborted) {
+    fleet.sendToFirst('measure');
+    await pause(15_000, over);
+    await monitor.sample().then(
+      ({ durable_job, heapMiB }) => {
+        const { kills, attempts } = fleet.counts;
+        log(`${kills} kills, ${attempts} attempts, ${durable_job} stored jobs, heap ${heapMiB!.toFixed(1)} MiB`);
+      },
+      (error: unknown) => log(`no sample: ${String(error)}`),
+    );
+  }
+}
+
+async function drain(): Promise<void> {
+  const deadline = performance.now() + drainMs;
+  clearInterval(load);
+  log('draining');
+
+  // The tables are read one by one, so a single clean pass can miss work that moves between them.
+  for (let cleanPasses = 0; cleanPasses < 2 && performance.now() < deadline;) {
+    fleet.sendToFirst('unschedule');
+    await delay(3000);
+    cleanPasses = (await leftovers(em)).length === 0 ? cleanPasses + 1 : 0;
+  }
+  await fleet.stop('SIGTERM');
+}
+
+async function report(minutes: number): Promise<void> {
+  const isLong = minutes >= longRunMinutes;
+  const { problems, ...found } = await audit(em, {
+    fleet,
+    samples: monitor.samples,
+    hasBroker: broker !== null,
+    isLong,
+  });
+
+  console.log({
+    events: fleet.events,
+    ...fleet.counts,
+    ...monitor.interruptions,
+    databaseRestarts: server?.restarts,
+    brokerRestarts: broker?.restarts,
+    ...found,
+  });
+  if (!isLong) log(`growth and feature coverage are not judged in a soak of less than ${longRunMinutes} minutes`);
+  problems.slice(0, 50).forEach(problem => console.log(`PROBLEM ${problem}`));
+  log(`${problems.length} problems`);
+  process.exitCode = problems.length === 0 ? 0 : 1;
+}
+
+function log(message: string): void {
+  console.log(`${new Date(performance.now()).toISOString().slice(11, 19)} ${message}`);
 }

@@ -1,12 +1,12 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectToNats, nanos } from '@nats-io/transport-node';
 import { connect as connectToRabbitmq } from 'amqplib';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../brokers/support/rabbitmq-server.ts';
-import { destination } from './shop.ts';
+import { destination } from './app/shop.ts';
+import { pause } from './pause.ts';
 
-const uptimeMs = 25_000;
+const uptimeMs = 45_000;
 
 /** A broker with the soak's queue, which can be killed repeatedly and restarts with its data. */
 export class RestartableBroker {
@@ -29,7 +29,7 @@ export class RestartableBroker {
 
   async restartUntil(over: AbortSignal): Promise<void> {
     for (;;) {
-      await delay(uptimeMs, undefined, { signal: over }).catch(() => {});
+      await pause(uptimeMs, over);
       if (over.aborted) return;
       await this.#server.crash();
       await this.#server.start();
@@ -61,7 +61,11 @@ async function startRabbitmq(): Promise<RabbitmqServer> {
   const server = await RabbitmqServer.start(RabbitmqServer.find() ?? missing('rabbitmq-server'));
   const connection = await connectToRabbitmq(server.url);
   const channel = await connection.createChannel();
-  await channel.assertQueue(destination, { durable: true, arguments: { 'x-queue-type': 'quorum' } });
+  // Each kill redelivers the messages that wait for an inbox lease, which would exceed the default limit of 20.
+  await channel.assertQueue(destination, {
+    durable: true,
+    arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 1000 },
+  });
   await connection.close();
 
   return server;

@@ -6,8 +6,11 @@ import { MysqlServer } from '../../scripts/mysql-server.ts';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { urlVariables } from '../support/mysql.ts';
 import type { Driver } from '../support/orm.ts';
+import { pause } from './pause.ts';
 
-/** A database server of our own that is stopped or crashes every ten seconds, and comes back with its data. */
+const uptimeMs = 55_000;
+
+/** A database server of our own that is stopped or crashes about once a minute, and comes back with its data. */
 export class RestartableDatabase {
   restarts = 0;
   readonly #folder: string;
@@ -32,7 +35,7 @@ export class RestartableDatabase {
 
   async restartUntil(over: AbortSignal): Promise<void> {
     for (;;) {
-      await delay(10_000, undefined, { signal: over }).catch(() => {});
+      await pause(uptimeMs, over);
       if (over.aborted) return;
       await (this.restarts % 2 === 0 ? this.#server.stop() : this.#server.crash());
       await delay(500);

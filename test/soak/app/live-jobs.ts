@@ -13,13 +13,13 @@ export class LiveJobs {
     fs.mkdirSync(folder, { recursive: true });
   }
 
-  /** False when this or another live process is already running the job. */
-  begin(jobId: string): boolean {
+  /** Returns the id of a live process that is already running the job, or null. */
+  begin(jobId: string): number | null {
     const file = this.#file(jobId);
     const owner = Number(read(file) ?? 0);
     fs.writeFileSync(file, String(process.pid));
 
-    return owner === 0 || !isAlive(owner);
+    return owner !== 0 && isAlive(owner) ? owner : null;
   }
 
   end(jobId: string): void {

@@ -1,0 +1,60 @@
+import type { Jobs, RegisteredHandler } from '../../../src/index.ts';
+import type { Rule } from '../../support/start-journal.ts';
+import type { Em } from './ledger.ts';
+
+export interface Shop {
+  readonly jobs: Jobs<Em>;
+  readonly fork: () => Em;
+  readonly hasBroker: boolean;
+  /** Takes a moment, like a call to another system. Reports a second process that works on the same key. */
+  readonly work: (key: string) => Promise<void>;
+}
+
+export interface Features {
+  readonly handlers: ReadonlyArray<RegisteredHandler<Em>>;
+  /** Upserts the cron schedules. */
+  readonly schedule: () => Promise<unknown>;
+  /** Enqueues the work of one request. */
+  readonly serve: (id: string) => Promise<void>;
+  /** Does an operator's periodic work. */
+  readonly operate: () => Promise<void>;
+}
+
+export const definitionCount = 200;
+export const requeue = { onInterrupt: 'requeue' } as const;
+export const cronSeconds = 2;
+export const tenantLimit = { concurrency: 2, max: 4, perMs: 2000 };
+
+/** The queue, or the subject, stream and durable consumer, that receives one message for each order. */
+export const destination = 'warehouse';
+
+/** Limit keys. A kill blocks a key until the lease expires, so a few keys couldn't keep up. */
+export const accountIds = Array.from({ length: 30 }, (_, n) => [`tenant:${n}`, `account:${n}`]).flat();
+
+/** Each row counts the jobs of a limit key, and its lock serializes the transactions that stage them. */
+export async function createAccounts(em: Em): Promise<void> {
+  await em.execute('create table account (id varchar(32) primary key, entries integer)');
+  await em.execute(`insert into account (id, entries) values ${accountIds.map(id => `('${id}', 0)`).join()}`);
+}
+
+/** The id of a limited job is its key and its position among the entries of that key. */
+export function rulesOf(id: string, { concurrency, ...rate } = tenantLimit): Rule[] {
+  const [group, position] = id.split('/') as [string, string?];
+  if (group.startsWith('tenant:')) return [{ group, concurrency, rate }];
+
+  return group.startsWith('account:') ? [{ group, concurrency: 1, position: Number(position) }] : [];
+}
+
+/** Numbers the occurrences of a schedule consecutively, so that a missing one leaves a gap. */
+export async function occurrenceOf(jobs: Jobs<Em>, id: string): Promise<string> {
+  const job = await jobs.scope('').get(id);
+  return String(job!.notBefore!.getTime() / 1000 / cronSeconds);
+}
+
+export function chance(probability: number): boolean {
+  return Math.random() < probability;
+}
+
+export function oneOf<T>(values: readonly T[]): T {
+  return values[Math.floor(Math.random() * values.length)]!;
+}

@@ -1,0 +1,143 @@
+// One process of the application. It reads commands from stdin, writes reports to stdout, and stops on SIGTERM.
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { jobEntities, Jobs, type JobsEvent, type LogFields } from '../../../src/index.ts';
+import { brokerAt } from '../../brokers/programs/broker-at.ts';
+import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
+import { baseFeatures, ship } from './base-features.ts';
+import { book, type Em } from './ledger.ts';
+import { LiveJobs } from './live-jobs.ts';
+import { chance, type Features, type Shop } from './shop.ts';
+
+export interface WorkerSettings {
+  readonly driver: Driver;
+  readonly dbName: string;
+  readonly liveFolder: string;
+  readonly brokerUrl: string | null;
+  readonly hasNewFeatures: boolean;
+}
+
+export type Command = 'serve' | 'operate' | 'unschedule' | 'measure';
+
+export type Report =
+  | { readonly type: 'ready' | 'ended' }
+  | { readonly type: 'started'; readonly executorId: string; readonly name: string }
+  | { readonly type: 'heap'; readonly mib: number }
+  | { readonly type: 'overlap'; readonly key: string; readonly pid: number }
+  | { readonly type: 'log'; readonly event: string; readonly error?: string };
+
+/** Further commands are dropped, so that requests don't pile up in the heap during an outage. */
+const maxPendingCommands = 20;
+const retention = '1m';
+const settings = JSON.parse(process.argv[2]!) as WorkerSettings;
+const live = new LiveJobs(settings.liveFolder);
+
+// A top-level await would deadlock with a chunk of the bundle that imports this one.
+void main();
+
+async function main(): Promise<void> {
+  const terminated = once(process, 'SIGTERM');
+  const broker = settings.brokerUrl === null ? null : brokerAt(settings.brokerUrl);
+  const orm = await retry(() => openOrm(settings.driver, jobEntities, { dbName: settings.dbName }));
+  const jobs = new Jobs<Em>({ orm, logger: { info: () => {}, warn: log, error: log } });
+  jobs.events.subscribe(reportAttempt);
+
+  const shop: Shop = { jobs, fork: () => orm.em.fork(), hasBroker: broker !== null, work };
+  const features = [baseFeatures(shop)];
+  if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
+
+  const executor = jobs.executor({
+    handlers: features.flatMap(({ handlers }) => handlers),
+    retention: { succeeded: retention, cancelled: retention, audit: retention },
+  });
+  const relay = broker && jobs.relay({ transport: broker.transport, retention });
+  await retry(() => executor.start());
+  for (const { schedule } of features) await retry(schedule);
+  await retry(async () => relay?.start());
+  const consumer = await retry(async () =>
+    broker?.consume(jobs as never, async (unit, { content: order }) => {
+      await book(unit.em as Em, 'message', order);
+      await unit.stage(ship.create({ order }));
+      if (chance(0.05)) throw new Error('a planned failure');
+    }),
+  );
+  const stopCommands = acceptCommands(shop, features);
+  report({ type: 'ready' });
+
+  await terminated;
+  await stopCommands();
+  await Promise.all([consumer?.stop(), relay?.stop(), executor.stop()]);
+  await closeOrm(orm);
+}
+
+function acceptCommands({ jobs }: Shop, features: readonly Features[]): () => Promise<unknown> {
+  const pending = new Set<Promise<unknown>>();
+  const commands: Record<Command, () => Promise<unknown>> = {
+    serve: async () => {
+      for (const { serve } of features) await serve(randomUUID());
+    },
+    operate: async () => {
+      for (const { operate } of features) await operate();
+    },
+    unschedule: () => jobs.recurring.replaceAll({}),
+    measure: async () => report({ type: 'heap', mib: heapMiB() }),
+  };
+
+  const lines = createInterface(process.stdin).on('line', command => {
+    if (pending.size >= maxPendingCommands) return log({ event: `${command}_dropped` });
+
+    const running: Promise<unknown> = commands[command as Command]()
+      .catch((error: unknown) => log({ event: `${command}_failed`, error }))
+      .finally(() => pending.delete(running));
+    pending.add(running);
+  });
+
+  return () => {
+    lines.removeAllListeners('line');
+    return Promise.all(pending);
+  };
+}
+
+async function work(key: string): Promise<void> {
+  const pid = live.begin(key);
+  if (pid !== null) report({ type: 'overlap', key, pid });
+
+  await delay(Math.random() * 300);
+  live.end(key);
+}
+
+async function retry<T>(start: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await start();
+    } catch (error) {
+      log({ event: 'start_failed', error });
+      await delay(200);
+    }
+  }
+}
+
+/** The heap in use after garbage collection. */
+function heapMiB(): number {
+  setFlagsFromString('--expose-gc');
+  (runInNewContext('gc') as () => void)();
+
+  return process.memoryUsage().heapUsed / 2 ** 20;
+}
+
+function reportAttempt(event: JobsEvent): void {
+  if (event.event === 'attempt_started') report({ type: 'started', executorId: event.executorId, name: event.name });
+  if (event.event === 'attempt_settled' || event.event === 'attempt_lost') report({ type: 'ended' });
+}
+
+function log({ event, error }: LogFields): void {
+  report({ type: 'log', event, error: error instanceof Error ? String(error) : undefined });
+}
+
+function report(line: Report): void {
+  process.stdout.write(`${JSON.stringify(line)}\n`);
+}

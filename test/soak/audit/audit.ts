@@ -1,0 +1,41 @@
+import { readJournal, violationsIn } from '../../support/start-journal.ts';
+import { count, type Em, type Entry } from '../app/ledger.ts';
+import { definitionCount, rulesOf } from '../app/shop.ts';
+import type { Fleet } from '../fleet.ts';
+import type { Sample } from '../monitor.ts';
+import { effectProblems } from './effects.ts';
+import { featureCounts } from './features.ts';
+import { growthProblems, quartersOf } from './growth.ts';
+import { leftovers } from './leftovers.ts';
+
+export interface Run {
+  readonly fleet: Fleet;
+  readonly samples: readonly Sample[];
+  readonly hasBroker: boolean;
+  /** Whether the run was long enough for sizes to level off, and for rare events to occur. */
+  readonly isLong: boolean;
+}
+
+export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) {
+  const ledger = await em.execute<Entry[]>('select * from ledger order by seq');
+  const journal = await readJournal(sql => em.execute(sql));
+  const storedCharges = await count(em, `durable_job where name = 'charge'`);
+  const features = featureCounts({ ledger, journal, storedCharges, hasBroker });
+  const quarters = quartersOf(samples);
+  const definitions = fleet.startedDefinitions.size;
+
+  const problems = [
+    ...fleet.problems,
+    ...(await leftovers(em)),
+    ...effectProblems(ledger),
+    ...violationsIn(journal, id => rulesOf(id)),
+  ];
+  if (isLong) {
+    problems.push(...growthProblems(quarters, fleet.counts.starts));
+    problems.push(...Object.keys(features).flatMap(name => (features[name]! > 0 ? [] : [`never happened: ${name}`])));
+    // Only the consumer stages `ship`.
+    if (definitions < definitionCount - (hasBroker ? 0 : 1)) problems.push(`only ${definitions} definitions ran`);
+  }
+
+  return { effects: ledger.filter(({ type }) => type === 'booked').length, definitions, features, quarters, problems };
+}

@@ -1,0 +1,46 @@
+import { violationsIn, type JournalEntry } from '../../support/start-journal.ts';
+import type { Entry, EntryType } from '../app/ledger.ts';
+import { rulesOf, tenantLimit } from '../app/shop.ts';
+
+export interface Evidence {
+  readonly ledger: readonly Entry[];
+  readonly journal: readonly JournalEntry[];
+  readonly storedCharges: number;
+  readonly hasBroker: boolean;
+}
+
+/** How often each feature took effect. */
+export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evidence): Record<string, number> {
+  const total = (type: EntryType, kind: string) =>
+    ledger.filter(each => each.type === type && each.kind === kind).length;
+  const startsBeyond = (lower: Partial<typeof tenantLimit>) =>
+    violationsIn(journal, id => rulesOf(id, { ...tenantLimit, ...lower })).length;
+
+  return {
+    stage: total('booked', 'charge'),
+    submit: total('booked', 'refund'),
+    'handlers without a transaction': total('booked', 'notice'),
+    retries: total('booked', 'flaky'),
+    results: total('booked', 'invoice'),
+    'dedupe while active': total('observed', 'duplicate'),
+    'dedupe while waiting': total('expected', 'reindex') - total('booked', 'reindex'),
+    'dedupe with replace': total('expected', 'render') - total('booked', 'render'),
+    'concurrency limit reached': startsBeyond({ concurrency: tenantLimit.concurrency - 1 }),
+    'rate limit reached': startsBeyond({ max: tenantLimit.max - 1 }),
+    'ordered jobs': total('booked', 'post'),
+    steps: total('booked', 'step'),
+    signals: total('booked', 'signal'),
+    batches: total('booked', 'pack'),
+    dependencies: total('booked', 'receipt'),
+    cron: total('booked', 'tick'),
+    intervals: total('booked', 'pulse'),
+    'onFailure after an error': total('observed', 'failed'),
+    'onFailure after a crash': total('observed', 'interrupted'),
+    resurrect: total('observed', 'resurrect'),
+    keep: total('observed', 'keep'),
+    cancel: total('cancelled', 'charge'),
+    retention: total('expected', 'charge') - storedCharges,
+    scopes: ledger.filter(({ type, kind }) => type === 'booked' && kind.startsWith('task.')).length,
+    ...(hasBroker && { 'relay and consumer': total('booked', 'message') }),
+  };
+}
