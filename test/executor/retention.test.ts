@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineJob } from '../../src/core/job/defining/define-job.ts';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
@@ -68,6 +68,18 @@ forEachDriver(driver => {
     expect((await world.jobs.admin.executors({ all: true })).map(({ name }) => name)).toContain('first');
     await pruneWith({}, 2 * day);
     expect((await world.jobs.admin.executors({ all: true })).map(({ name }) => name)).not.toContain('first');
+  });
+
+  test("a starting executor does not load the definitions of the last week's executors", async () => {
+    const first = world.executor([other()], { name: 'first', lease: '60s' });
+    await first.start();
+    await first.stop();
+    const reads = jest.spyOn(world.jobs.store, 'executors');
+
+    await pruneWith({ lease: '60s' }, day);
+
+    const loaded = await Promise.all(reads.mock.results.flatMap(read => (read.type === 'return' ? [read.value] : [])));
+    expect(loaded.flat().filter(({ name }) => name === 'first')).toMatchObject([{ definitions: null }]);
   });
 
   test('executors that live shorter than a lease keep pruning after one of them was killed', async () => {

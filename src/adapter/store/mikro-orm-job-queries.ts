@@ -156,9 +156,9 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return this.#statistics.prune(before, limit);
   }
 
-  async executors({ onlyActive }: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]> {
+  async executors({ onlyActive, skipsMetadata }: Parameters<JobQueries['executors']>[0]): Promise<ExecutorSnapshot[]> {
     const { read, tables } = this.#session;
-    return (await read(readExecutors(tables, onlyActive))).map(toExecutorSnapshot);
+    return (await read(readExecutors(tables, onlyActive, skipsMetadata))).map(toExecutorSnapshot);
   }
 
   async #found<Job>(

@@ -51,12 +51,13 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
  * Lists executors with their numbers of running jobs. The jobs are counted in one pass: the index of running jobs
  * begins with the queue, so a count for each executor would scan all of it.
  */
-export function readExecutors(t: Tables, onlyActive: boolean): Statement {
+export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = false): Statement {
   return sql`
     with held as ${t.syntax.materialized} (
       select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
     )
-    select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, e.metadata, coalesce(held.running, 0) as running
+    select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, coalesce(held.running, 0) as running,
+      ${skipsMetadata ? sql`null` : sql`e.metadata`} as metadata
     from ${t.executor} e left join held on held.executor_id = e.id
     where ${!onlyActive} or e.state = 'active'
     order by e.started_at desc, e.id

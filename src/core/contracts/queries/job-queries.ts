@@ -40,7 +40,11 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
    * Lists executors, most recently started first. Includes stopped and `lapsed` ones (declared dead after their lease
    * expired) unless `onlyActive` is true.
    */
-  executors(options: { readonly onlyActive: boolean }): Promise<ExecutorSnapshot[]>;
+  executors(options: {
+    readonly onlyActive: boolean;
+    /** @internal Lets the store omit the fields from each executor's metadata, which lists all its definitions. */
+    readonly skipsMetadata?: boolean;
+  }): Promise<ExecutorSnapshot[]>;
 }
 
 /** The store methods that return pages of the jobs that match a `JobFilter`. */
