@@ -20,13 +20,13 @@ export class ServerProcess {
 
   constructor(command: ServerCommand) {
     this.#command = command;
+    process.on('exit', () => this.#signal('SIGKILL'));
   }
 
   async start(): Promise<void> {
     const { program, args = [], env = process.env, ready } = this.#command;
     const server = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'], detached: true });
     this.#process = server;
-    process.on('exit', () => this.#signal('SIGKILL'));
 
     let said = '';
     await new Promise<void>((resolve, reject) => {
