@@ -15,7 +15,10 @@ const forbiddenRows = {
   'jobs are stored despite `keep`': `durable_job where keep = 'nothing' and state = 'succeeded' and attempt_count = 1`,
   'attempts have no job': withoutJob('durable_job_attempt'),
   'steps have no job': withoutJob('durable_job_step'),
-  'dependencies have no job': withoutJob('durable_job_dependency'),
+  // The table also lists the members of each batch, under the batch's id.
+  'dependencies have no job or batch': `${withoutJob('durable_job_dependency')} and not exists (
+    select 1 from durable_job_step s where s.scope_hash = t.scope_hash and s.batch_id = t.job_id
+  )`,
 };
 
 /** Describes the rows that must not exist once the application has drained. */
