@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { Collection, EntitySchema, Type, wrap } from '@mikro-orm/core';
+import { EntitySchema } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -12,50 +12,11 @@ import { forEachDatabase, type Em } from './support.ts';
 class Pin {
   id!: string;
   note?: Note;
-  parent?: Pin;
-  body?: string;
-  secret?: string[];
-  label?: Label | null;
-}
-
-class Label {
-  id!: string;
-  pin!: Pin;
-  text?: string;
-  notes = new Collection<Note>(this);
-}
-
-/** Like encryption, it never produces the same database value twice. */
-class SaltedType extends Type<string[] | undefined, string | undefined> {
-  override convertToDatabaseValue(value?: string[]) {
-    return value && `${crypto.randomUUID()}:${value.join(':')}`;
-  }
-
-  override convertToJSValue(value?: string) {
-    return value?.split(':').slice(1);
-  }
 }
 
 const pinSchema = new EntitySchema<Pin>({
   class: Pin,
-  properties: {
-    id: { type: 'string', primary: true },
-    note: { kind: 'm:1', entity: () => Note, nullable: true },
-    parent: { kind: 'm:1', entity: () => Pin, nullable: true, eager: true },
-    body: { type: 'text', nullable: true, lazy: true },
-    secret: { type: SaltedType, columnType: 'text', nullable: true },
-    label: { kind: '1:1', entity: () => Label, mappedBy: 'pin', nullable: true, orphanRemoval: true },
-  },
-});
-
-const labelSchema = new EntitySchema<Label>({
-  class: Label,
-  properties: {
-    id: { type: 'string', primary: true },
-    pin: { kind: '1:1', entity: () => Pin, inversedBy: 'label', owner: true },
-    text: { type: 'string', nullable: true },
-    notes: { kind: 'm:n', entity: () => Note, eager: true },
-  },
+  properties: { id: { type: 'string', primary: true }, note: { kind: 'm:1', entity: () => Note, nullable: true } },
 });
 
 function write(em: Em, id: string, text = ''): void {
@@ -111,7 +72,7 @@ forEachDatabase(
       ]);
     });
 
-    test('a transactional step and a page have their own identity map, with the filters of `job.em`', async () => {
+    test('a transactional step shares the identity map of `job.em`; a page has its own, with the filters', async () => {
       const seen: Record<string, unknown> = {};
       const injected = world.orm.em.getRepository(Note);
       const handler = await given(world, async job => {
@@ -133,7 +94,7 @@ forEachDatabase(
       });
 
       expect(await world.drain(handler)).toEqual({ succeeded: 1, failed: 0 });
-      expect(seen).toEqual({ isShared: false, 0: [0, 2, 2], 1: [0, 2, 2], left: 1 });
+      expect(seen).toEqual({ isShared: true, 0: [0, 2, 2], 1: [0, 2, 2], left: 1 });
     });
 
     test.each<[string, (job: Flow, work: () => Promise<null>) => Promise<unknown>]>([
@@ -169,8 +130,8 @@ forEachDatabase(
     test("a flush after a rollback writes the handler's changes, and not those of the step", async () => {
       const handler = await given(world, async job => {
         const [balance, failures] = await job.em.find(Note, {}, { orderBy: { id: 'asc' } });
-        const debit = async (em: Em) => {
-          (job.attempt === 1 ? balance! : await em.findOneOrFail(Note, 'balance')).text += 'debited';
+        const debit = async () => {
+          balance!.text += 'debited';
           if (job.attempt === 1) fail();
         };
         await job.transactionalStep('a', debit).catch(() => ((failures!.text += 'failed'), job.em.flush()));
@@ -198,107 +159,6 @@ forEachDatabase(
       expect([error, await world.notes()]).toMatchObject([{ message: 'boom' }, []]);
     });
 
-    test("the handler's copy of a lazy property neither undoes a step nor fails the next one", async () => {
-      await world.orm.em.fork().insert(Pin, { id: 'parent', body: '' });
-      await world.orm.em.fork().insert(Pin, { id: 'lazy', body: '', parent: 'parent' });
-      const load = (em: Em) => em.findOneOrFail(Pin, 'lazy', { populate: ['body', 'parent.body'] });
-
-      const error = await errorOf(world, async job => {
-        const pin = await load(job.em);
-        await job.transactionalStep('a', async em => ((await load(em)).body += 'a'));
-        await job.transactionalStep('b', async em => ((await load(em)).body += 'b'));
-        pin.body += 'c';
-        await job.em.flush();
-      });
-
-      expect([error, (await load(world.orm.em.fork())).body]).toEqual([undefined, 'abc']);
-    });
-
-    test('an encrypted property of an outside entity fails a step only if it has changed', async () => {
-      await world.orm.em.fork().execute("insert into pin (id, secret) values ('encrypted', 'salt:old')");
-
-      const error = await errorOf(world, async job => {
-        const parent = await job.em.findOneOrFail(Pin, 'encrypted');
-        await job.transactionalStep('a', async em => void em.create(Pin, { id: 'child', parent }));
-        await job.transactionalStep('b', async () => (parent.secret = ['new']));
-      });
-
-      expect([error, await world.history('j')]).toMatchObject([{ code: 'STEP' }, ['a done']]);
-    });
-
-    test('an entity that a step relates to an outside one is not removed as an orphan', async () => {
-      await world.orm.em.fork().insert(Pin, { id: 'labelled' });
-
-      const error = await errorOf(world, async job => {
-        const pin = await job.em.findOneOrFail(Pin, 'labelled');
-        await job.transactionalStep('a', async em => void em.create(Label, { id: 'kept', pin }));
-        await job.transactional(async em => void (await em.findOneOrFail(Label, 'kept')));
-      });
-
-      expect([error, await world.orm.em.fork().count(Label, 'kept')]).toEqual([undefined, 1]);
-    });
-
-    test('a step that removes the target of a one-to-one relation does not fail the next one', async () => {
-      await world.orm.em.fork().insert(Pin, { id: 'unlabelled' });
-      await world.orm.em.fork().insert(Label, { id: 'removed', pin: 'unlabelled' });
-
-      const error = await errorOf(world, async job => {
-        await job.em.findOneOrFail(Pin, 'unlabelled');
-        await job.transactionalStep('a', async em => {
-          const pin = await em.findOneOrFail(Pin, 'unlabelled');
-          pin.body = 'changed';
-          em.remove(pin.label!);
-        });
-        await job.transactionalStep('b', async () => {});
-      });
-
-      expect(error).toBeUndefined();
-    });
-
-    test('the target of a one-to-one relation that a step has moved is not removed as an orphan', async () => {
-      await world.orm.em.fork().insertMany(Pin, [{ id: 'from' }, { id: 'to' }]);
-      await world.orm.em.fork().insert(Label, { id: 'moved', pin: 'from' });
-
-      const error = await errorOf(world, async job => {
-        await job.em.findOneOrFail(Pin, 'from', { populate: ['label'] });
-        await job.transactionalStep('a', async em => {
-          (await em.findOneOrFail(Label, 'moved')).pin = em.getReference(Pin, 'to');
-          em.getReference(Pin, 'from').body = 'changed';
-        });
-        await job.em.flush();
-      });
-
-      expect([error, await world.orm.em.fork().count(Label, { pin: 'to' })]).toEqual([undefined, 1]);
-    });
-
-    test('a step that orphans an outside entity by refreshing its owner is rolled back', async () => {
-      await world.orm.em.fork().insert(Pin, { id: 'refreshed' });
-      await world.orm.em.fork().insert(Label, { id: 'orphan', pin: 'refreshed' });
-
-      const error = await errorOf(world, async job => {
-        const pin = await job.em.findOneOrFail(Pin, 'refreshed');
-        await job.transactionalStep('a', async em => void (await em.refresh(pin)));
-      });
-
-      expect([error, await world.orm.em.fork().count(Label, 'orphan')]).toMatchObject([{ code: 'STEP' }, 1]);
-    });
-
-    test("the reload of the handler's copy adds no filtered row to an eager collection", async () => {
-      await world.orm.em.fork().transactional(async em => {
-        const notes = [em.create(Note, { id: 'hidden', text: '' })];
-        em.create(Label, { id: 'eager', pin: em.create(Pin, { id: 'filtered' }), notes });
-      });
-      let label: Label | undefined;
-
-      await errorOf(world, async job => {
-        addFilter(job.em, 'visible', { id: { $ne: 'hidden' } });
-        label = await job.em.findOneOrFail(Label, 'eager');
-        await job.transactionalStep('a', async em => ((await em.findOneOrFail(Label, 'eager')).text = 'a'));
-      });
-
-      expect([label?.text, label?.notes.length]).toEqual(['a', 0]);
-    });
-
     describe('with a stored note', () => {
       beforeEach(async () => void (await world.orm.em.fork().insert(Note, { id: 'n', text: '' })));
 
@@ -306,90 +166,40 @@ forEachDatabase(
       const append = (text: string) => async (em: Em) => void ((await load(em)).text += text);
       const storedText = async () => (await load(world.orm.em.fork())).text;
 
-      async function loadInStep(job: Flow): Promise<Note> {
-        let note: Note;
-        await job.transactionalStep('c', async em => void (note = await load(em)));
-        return note!;
-      }
-
-      test("a step keeps another writer's change to an entity that was loaded earlier", async () => {
+      test("a step that refreshes an entity keeps another writer's change to it", async () => {
         await errorOf(world, async job => {
-          await load(job.em);
           await job.transactionalStep('a', append('a'));
           await world.orm.em.fork().transactional(append('-'));
-          await job.transactionalStep('b', append('b'));
+          await job.transactionalStep(
+            'b',
+            async em => ((await em.findOneOrFail(Note, 'n', { refresh: true })).text += 'b'),
+          );
         });
 
         expect(await storedText()).toBe('a-b');
       });
 
-      describe.each<[string, (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>]>([
-        ['transactional step', (job, work) => job.transactionalStep('a', work)],
-        ['page', (job, work) => job.iterate('pages', 0, work)],
-      ])('a %s', (_, step) => {
-        test.each([
-          ['`job.em`', (job: Flow) => load(job.em)],
-          ['an earlier step', loadInStep],
-        ])('that changes an entity of %s is rolled back', async (_, loadOutside) => {
-          const error = await errorOf(world, async job => {
-            const note = await loadOutside(job);
-            await step(job, async em => void ((note.text = 'lost'), write(em, 'other'))).catch(() => job.em.flush());
-          });
-
-          expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
-          expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+      test('a page that changes an entity of `job.em` is rolled back', async () => {
+        const error = await errorOf(world, async job => {
+          const note = await load(job.em);
+          const page = async (em: Em) => void ((note.text = 'lost'), write(em, 'other'));
+          await job.iterate('pages', 0, page).catch(() => job.em.flush());
         });
 
-        test.each<[string, (em: Em, note: Note) => unknown]>([
-          ['persists', (em, note) => em.persist(note)],
-          ['refers to', (em, note) => em.create(Pin, { id: 'related', note })],
-        ])('that changes and %s an outside entity is rolled back', async (_, attach) => {
-          const error = await errorOf(world, async job => {
-            const note = await load(job.em);
-            const work = async (em: Em) => void (await append('a')(em), (note.text += 'b'), attach(em, note));
-            await step(job, work).catch(() => job.em.flush());
-          });
-
-          expect([error, await storedText()]).toMatchObject([{ code: 'STEP' }, '']);
-        });
-
-        test.each([
-          ['an update', append('a')],
-          ['an upsert', async (em: Em) => void (await em.upsert(Note, { id: 'n', text: 'a' }))],
-        ])("does not lose %s to the handler's older copy", async (_, work) => {
-          await errorOf(world, async job => {
-            await load(job.em);
-            await step(job, work);
-            await job.transactional(append('b'));
-          });
-
-          expect(await storedText()).toBe('ab');
-        });
-
-        test.each(['its own', "the handler's"])('that removes %s entity removes it from `job.em`', async whose => {
-          let found: unknown;
-          await errorOf(world, async job => {
-            const note = await load(job.em);
-            await step(job, async em => void em.remove(whose === 'its own' ? await load(em) : note));
-            await job.em.flush();
-            found = await job.em.findOne(Note, 'n');
-          });
-
-          expect([found, await world.notes()]).toEqual([null, []]);
-        });
+        expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
+        expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
       });
 
-      test("an entity of an earlier step loads lazily in a later step's transaction", async () => {
-        let note: Note | undefined;
-        await errorOf(world, async job => {
-          await job.transactionalStep('a', async em => void (note = em.getReference(Note, 'n')));
-          await job.transactionalStep('b', async em => {
-            await em.nativeUpdate(Note, 'n', { text: 'uncommitted' });
-            note = (await wrap(note!).init())!;
-          });
+      test("a page may refer to an entity of `job.em`, and leaves the handler's earlier changes alone", async () => {
+        const error = await errorOf(world, async job => {
+          const note = await load(job.em);
+          await job.iterate('a', 0, async em => void em.create(Pin, { id: 'related', note }));
+          note.text = 'kept';
+          await job.iterate('b', 0, async em => void write(em, 'other'));
+          await job.em.flush();
         });
 
-        expect(note?.text).toBe('uncommitted');
+        expect([error, await storedText()]).toEqual([undefined, 'kept']);
       });
 
       test("`job.em` uses the step's transaction also inside a test's transaction", async () => {
@@ -400,18 +210,11 @@ forEachDatabase(
         expect(await storedText()).toBe('a');
       });
 
-      test('a change to an entity of a completed step is logged', async () => {
-        await world.start([await given(world, async job => ((await loadInStep(job)).text = 'late'))]);
-        await world.settled('j');
-
-        expect(world.log.troubles).toEqual(['unflushed_work']);
-      });
-
-      test.each(['commits', 'fails'])('a step that %s leaves a parallel step its changes', async ending => {
+      test.each(['commits', 'fails'])('a page that %s leaves a parallel step its changes', async ending => {
         const changed = latch();
         const error = await errorOf(world, async job => {
           const note = await load(job.em);
-          const a = job.transactionalStep('a', () => changed.opened.then(() => ending === 'fails' && fail()));
+          const a = job.iterate('a', 0, () => changed.opened.then(() => (ending === 'fails' ? fail() : undefined)));
           await job.step('b', async () => {
             note.text = 'b';
             changed.open();
@@ -565,5 +368,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema, labelSchema],
+  [pinSchema],
 );

@@ -16,7 +16,7 @@ import { AbandonableTransactions } from './abandonable-transactions.ts';
 import { HandlerForks } from './lazy-forks.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { inStepFork, withStepForks } from './step-fork.ts';
+import { runStepTransaction } from './step-transaction.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
@@ -90,7 +90,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   hasUnflushed(em: Em): boolean {
-    return withStepForks(em).some(hasUnflushed);
+    return hasUnflushed(em);
   }
 
   hasOpenTransaction(em: Em): boolean {
@@ -125,7 +125,9 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
-    return inStepFork(em, step, (fork, work, checkpoint) => this.#transaction(fork, work, checkpoint, step.signal));
+    return runStepTransaction(em, step, (from, checkpoint) =>
+      this.#transaction(from, step.work, checkpoint, step.signal),
+    );
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

@@ -1,7 +1,7 @@
 import { helper, Reference, ReferenceKind, Utils, type EntityManager, type EntityProperty } from '@mikro-orm/core';
 
 /**
- * Whether a flush would change anything. It only compares snapshots: `computeChangeSets()` would also run the
+ * Whether a flush would write anything. It only compares snapshots: `computeChangeSets()` would also run the
  * application's `onCreate` and `onUpdate` hooks and change its entities.
  */
 export function hasUnflushed(em: EntityManager): boolean {
@@ -59,7 +59,7 @@ function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
   return stored?.length !== items.length || items.some((item, index) => item !== stored[index]);
 }
 
-export function hasChangedColumn(em: EntityManager, entity: object): boolean {
+function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const { __meta: meta, __originalEntityData: stored } = helper(entity);
   if (meta.readonly) {
     return false;
@@ -70,19 +70,10 @@ export function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const identity: Array<string | undefined> = [...meta.primaryKeys, meta.root.discriminatorColumn];
   try {
     const changes = comparator.diffEntities(meta.class as never, stored!, comparator.prepareEntity(entity));
-    return Object.entries(changes).some(([name, value]) => {
-      const customType = meta.props.find(prop => prop.name === name)?.customType;
-      // A type that encrypts gives the same value a different database value each time.
-      const decoded = (raw: unknown): unknown => raw && customType!.convertToJSValue(raw, em.getPlatform());
-      return !identity.includes(name) && (!customType || !isSame(decoded(value), decoded(stored![name as never])));
-    });
+    return Object.keys(changes).some(name => !identity.includes(name));
   } catch {
-    // A custom type rejected the value, so it differs from the loaded one.
+    // A custom type rejected the value, so it differs from the loaded one. `hasUnflushed` only decides whether to warn
+    // that a job handler left changes unflushed, and must not fail the job.
     return true;
   }
-}
-
-/** Class instances count as different, because a comparison can't see their private fields. */
-function isSame(a: unknown, b: unknown): boolean {
-  return Utils.isPlainObject(a) || Array.isArray(a) || a instanceof Date ? Utils.equals(a, b) : a === b;
 }

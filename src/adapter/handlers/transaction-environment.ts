@@ -6,7 +6,7 @@ import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { inStepFork, withStepForks } from './step-fork.ts';
+import { runStepTransaction } from './step-transaction.ts';
 import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 import { TransactionSession } from '../connection/transaction-session.ts';
@@ -48,7 +48,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   }
 
   hasUnflushed(em: Em): boolean {
-    return withStepForks(em).some(hasUnflushed);
+    return hasUnflushed(em);
   }
 
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
@@ -81,8 +81,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   async stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
-    const result = await inStepFork(em, step, (fork, work, checkpoint) => {
-      return settledTransaction(fork, cancelOptions(step.signal, em), this.#storeIn, work, checkpoint);
+    const result = await runStepTransaction(em, step, (from, checkpoint) => {
+      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, step.work, checkpoint);
     });
     await this.#keep(em);
 

@@ -31,10 +31,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>): Promise<FromJson<T>>;
   /**
    * Like `step`, but runs `work` in a transaction that also stores the step, so its writes take effect exactly once.
-   * The EntityManager starts with an empty identity map, and is flushed when `work` returns. On SQLite the
+   * The EntityManager shares the identity map of `job.em`, and is flushed when `work` returns. On SQLite the
    * transaction holds the only connection, so call no other system in it.
-   *
-   * @throws StepError if an entity from outside the step has unflushed changes when `work` returns
    */
   transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>): Promise<FromJson<T>>;
   /**

@@ -10,7 +10,7 @@ export interface StepEnvironment<Em> {
   readonly hasOneConnection?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
-  /** Like `ExecutorEnvironment.transactional`, with an empty identity map, and `checkpoint` in place of `settle`. */
+  /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
   resolvesTo(given: Em, transaction: Em): boolean;
