@@ -46,7 +46,8 @@ async function startNats(): Promise<NatsServer> {
   const server = await NatsServer.start(NatsServer.find() ?? missing('nats-server'));
   const connection = await connectToNats({ servers: server.url });
   const manager = await jetstreamManager(connection);
-  await manager.streams.add({ name: destination, subjects: [destination] });
+  // A killed server can lose the consumer's position and replay the stream, so messages expire before their receipts.
+  await manager.streams.add({ name: destination, subjects: [destination], max_age: nanos(360_000) });
   await manager.consumers.add(destination, {
     durable_name: destination,
     ack_policy: 'explicit',
