@@ -134,9 +134,11 @@ export class Fleet {
     const label = error === undefined ? event : `${event}: ${error.replace(/[\da-f-]{36}|\d+/g, '#').slice(0, 120)}`;
     this.events[label] = (this.events[label] ?? 0) + 1;
 
-    if (forbiddenEvents.includes(event) || programmingError.test(error ?? ''))
+    if (forbiddenEvents.includes(event) || programmingError.test(error ?? '')) {
       this.#addProblem(`a process logged ${label}`);
-    else if (this.events[label] === 1) console.log(`  first ${label}`);
+    } else if (this.events[label] === 1) {
+      console.log(`  first ${label}`);
+    }
   }
 
   #addProblem(problem: string): void {

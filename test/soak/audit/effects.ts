@@ -9,8 +9,9 @@ export function effectProblems(ledger: readonly Entry[]): string[] {
   const histories = new Map<string, History>();
   for (const entry of [...ledger, ...cronKinds.flatMap(kind => expectedOccurrences(ledger, kind))]) {
     const label = `${entry.kind} ${entry.subject}`;
-    if (!histories.has(label))
+    if (!histories.has(label)) {
       histories.set(label, { expected: [], offered: [], cancelled: [], booked: [], observed: [] });
+    }
     histories.get(label)![entry.type].push(entry);
   }
 
