@@ -25,7 +25,7 @@ const steps = {
   readAwaiting: /j\.dedupe_hash in \(/,
   lockByKey: /as row_version from .* force index/,
   readHolder: /j\.unique_hash in \(/,
-  delete: /delete from|as is_parent.*j\.revision = /s,
+  delete: /delete from|as is_parent.*\brevision = /s,
   write: /with unchanged as materialized|update json_table|set unique_hash = /,
 };
 
@@ -64,8 +64,10 @@ forEachConcurrentDriver(driver => {
       logger: q.log,
     });
     const merged = merges.afterCommit([dedupeHashOf(submission)!], []);
+    const run = await Promise.race([paused.opened, merged.then(() => null)]);
+    if (run === null) throw new Error(`The merge sent no statement that matches ${before.source}.`);
 
-    return { run: await paused.opened, resume: () => (resumed.open(), merged) };
+    return { run, resume: () => (resumed.open(), merged) };
   }
 
   test('a holder that starts during a merge is not replaced', async () => {
