@@ -127,5 +127,17 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
 
       expect(above(few, measured)).toEqual([]);
     });
+
+    test('retention stops reading at its limit, and is not JIT-compiled', async () => {
+      const finishedBefore = { succeeded: null, failed: Number.MAX_SAFE_INTEGER, cancelled: null, interrupted: null };
+      const prune = (limit: number) => {
+        return measure(async () => {
+          expect(await queue.store.prune({ finishedBefore, executorsBefore: 0, limit })).toMatchObject({ jobs: limit });
+        });
+      };
+
+      expect(above(few * 10, await prune(50))).toEqual([]);
+      expect((await prune(1000)).filter(({ isCompiled }) => isCompiled)).toEqual([]);
+    });
   });
 });

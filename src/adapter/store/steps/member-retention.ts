@@ -20,5 +20,6 @@ export async function unlessMember(
 
   const job = { scopeHash: 'j.scope_hash', id: 'j.id' };
   const isNeeded = sql`(o.finished_at is null or (j.result is not null and ${mayReadResults(sql`o`, now)}))`;
-  return sql`and not (${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)})`;
+  // PostgreSQL expects `is not null` to hold for nearly all rows. With `not`, it would plan to read every expired job.
+  return sql`and (case when ${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)} then null else 1 end) is not null`;
 }
