@@ -25,6 +25,14 @@ if (drivers.includes('postgresql')) {
     expect(await session.read(shown)).toEqual([{ value: '0' }]);
   });
 
+  test('a search is not JIT-compiled, and later statements on the connection may be', async () => {
+    const [session, jit] = [sessionOf(on), sql`show jit`];
+    const before = await session.read(jit);
+
+    expect(await withStatementTimeout(session, postgresqlDialect, 'admin.list()').read(jit)).toEqual([{ jit: 'off' }]);
+    expect(await session.read(jit)).toEqual(before);
+  });
+
   test('a shorter application timeout is kept, and a search that exceeds it throws a specific error', async () => {
     await on.orm.em.fork().execute(`alter database ${dbNameOf(on.orm)} set statement_timeout = '2500ms'`);
     const hurried = await openJobs(on);

@@ -2,10 +2,12 @@ import { sql } from '../statement.ts';
 
 /** Each statement keeps the application's own timeout if that is shorter. */
 export const timeouts = {
-  /** Makes the server cancel a statement of this transaction after 3 s. */
+  /** Makes the server cancel a statement of this transaction after 3 s, which JIT compilation alone could take. */
   statement: sql`
-    select set_config('statement_timeout', '3s', true)
-    where current_setting('statement_timeout')::interval not between interval '1 ms' and interval '3 s'
+    select set_config('jit', 'off', true), case
+      when current_setting('statement_timeout')::interval not between interval '1 ms' and interval '3 s'
+      then set_config('statement_timeout', '3s', true)
+    end
   `,
   /** Makes the server abort this transaction after 15 s of idle time. */
   idle: sql`
