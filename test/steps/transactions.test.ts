@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { EntitySchema } from '@mikro-orm/core';
+import { Collection, EntitySchema } from '@mikro-orm/core';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -12,11 +12,28 @@ import { forEachDatabase, type Em } from './support.ts';
 class Pin {
   id!: string;
   note?: Note;
+  board?: Board;
+  color?: string;
 }
+
+class Board {
+  id!: string;
+  pins = new Collection<Pin>(this);
+}
+
+const boardSchema = new EntitySchema<Board>({
+  class: Board,
+  properties: { id: { type: 'string', primary: true }, pins: { kind: '1:m', entity: () => Pin, mappedBy: 'board' } },
+});
 
 const pinSchema = new EntitySchema<Pin>({
   class: Pin,
-  properties: { id: { type: 'string', primary: true }, note: { kind: 'm:1', entity: () => Note, nullable: true } },
+  properties: {
+    id: { type: 'string', primary: true },
+    note: { kind: 'm:1', entity: () => Note, nullable: true },
+    board: { kind: 'm:1', entity: () => Board, nullable: true },
+    color: { type: 'string', nullable: true },
+  },
 });
 
 function write(em: Em, id: string, text = ''): void {
@@ -188,6 +205,59 @@ forEachDatabase(
 
         expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
         expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+      });
+
+      test.each([
+        ['first', 0],
+        ['previous', 2],
+      ])('a page that changes an entity of the %s page is rolled back', async (_, loadingPage) => {
+        const error = await errorOf(world, job => {
+          let note: Note;
+          return job.iterate('pages', 0, async (em, page) => {
+            if (page === loadingPage) note = await load(em);
+            if (page < 3) return page + 1;
+            note.text = 'lost';
+            return void write(em, 'other');
+          });
+        });
+
+        expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
+        expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+      });
+
+      test("pages that change the items of an outside entity's collection lose no change", async () => {
+        await world.orm.em.fork().insert(Board, { id: 'board' });
+        await world.orm.em.fork().insertMany(
+          Pin,
+          ['first', 'second'].map(id => ({ id, board: 'board' })),
+        );
+        const handler = await given(world, async job => {
+          const board = await job.em.findOneOrFail(Board, 'board');
+          await job.iterate('pages', 0, async (_, page) => {
+            const pins = await board.pins.loadItems({ orderBy: { id: 'asc' } });
+            pins[page]!.color = 'red';
+            return page === 0 ? 1 : undefined;
+          });
+        });
+
+        await drainTwice(handler);
+
+        expect(await world.orm.em.fork().count(Pin, { color: 'red' })).toBe(2);
+      });
+
+      test('a page may refer to an entity of an earlier page, and change its own copy of one', async () => {
+        const error = await errorOf(world, job => {
+          let board: Board | undefined;
+          return job.iterate('pages', 0, async (em, page) => {
+            board ??= em.create(Board, { id: 'cached' });
+            em.create(Pin, { id: `cached-${page}`, board });
+            await append(String(page))(em);
+            return page < 3 ? page + 1 : undefined;
+          });
+        });
+
+        expect([error, await storedText()]).toEqual([undefined, '0123']);
+        expect(await world.orm.em.fork().count(Pin, { board: 'cached' })).toBe(4);
       });
 
       test("a page may refer to an entity of `job.em`, and leaves the handler's earlier changes alone", async () => {
@@ -368,5 +438,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema],
+  [pinSchema, boardSchema],
 );

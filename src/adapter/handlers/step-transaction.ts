@@ -5,8 +5,14 @@ import { discardUnflushed } from './discard-unflushed.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 
 /**
+ * By the handler's `em`: the forks of an iteration's first page, which loads what the handler caches, and of its latest
+ * page. Keeping every page would make memory grow with the data.
+ */
+const earlierPages = new WeakMap<EntityManager, { readonly step: string; readonly forks: readonly EntityManager[] }>();
+
+/**
  * Runs a transactional step on the handler's `em`, and a page on an empty fork of it. A page that changes an entity of
- * `em` is rolled back, because its checkpoint would commit without that change.
+ * `em` or of `earlierPages` is rolled back, because its checkpoint would commit without that change.
  */
 export async function runStepTransaction<Em extends EntityManager, T>(
   em: Em,
@@ -15,17 +21,25 @@ export async function runStepTransaction<Em extends EntityManager, T>(
 ): Promise<T> {
   // Not the option `clear`: MikroORM would still merge the transaction's entities into `em`.
   const from = step.isPage ? (em.fork({ keepTransactionContext: true }) as Em) : em;
+  const earlier = earlierPages.get(em);
   // Earlier changes, and those of a parallel step, can't be told from the page's.
-  const isGuarded = step.isPage && !step.hasParallelStep() && !hasUnflushed(em);
-  const hasChangedOutside = () => isGuarded && !step.hasParallelStep() && hasUnflushed(em);
+  const outside = step.isPage && !step.hasParallelStep() ? [em, ...(earlier?.forks ?? [])] : [];
+  const guarded = outside.filter(other => !hasUnflushed(other));
+  const changedOutside = () => (step.hasParallelStep() ? [] : guarded.filter(hasUnflushed));
 
   try {
-    return await transaction(from, (store, value) => {
-      if (hasChangedOutside()) throw outsideChangeError(step.name);
+    const result = await transaction(from, (store, value) => {
+      if (changedOutside().length > 0) throw outsideChangeError(step.name);
       return step.checkpoint(store, value);
     });
+    if (step.isPage) {
+      const forks = earlier?.step === step.name ? [earlier.forks[0]!, from] : [from];
+      earlierPages.set(em, { step: step.name, forks });
+    }
+
+    return result;
   } catch (error) {
-    if (!step.isPage || hasChangedOutside()) discardUnflushed(em);
+    if (!step.isPage || changedOutside().includes(em)) discardUnflushed(em);
     throw error;
   }
 }
