@@ -139,6 +139,7 @@ export interface Receiver {
   /** The id of each message that has arrived, in order. Not for a queue that has a consumer. */
   received(): Promise<readonly string[]>;
   applyFlowControl(): Promise<Restore>;
+  confirmWithoutStoring?(): Promise<Restore>;
   /** Deletes it with its messages, and returns the function that creates it again. */
   delete?(): Promise<Restore>;
   drop(): Promise<void>;

@@ -87,6 +87,19 @@ export class NatsStream implements Queue, Durable {
     return async () => void (await this.#manager.streams.update(this.name, { max_msgs: -1 }));
   }
 
+  /** A subscriber takes over the subject, and replies like a replicated stream that knows an id but lost its message. */
+  async confirmWithoutStoring(): Promise<Restore> {
+    const { name } = this;
+    const reply = JSON.stringify({ stream: name, seq: 0, duplicate: true });
+    const subscription = this.#connection.subscribe(name, { callback: (_, message) => void message.respond(reply) });
+    await this.#manager.streams.update(name, { subjects: [`${name}-unused`] });
+
+    return async () => {
+      subscription.unsubscribe();
+      await this.#manager.streams.update(name, { subjects: [name] });
+    };
+  }
+
   async delete(): Promise<Restore> {
     this.isDeleted = true;
     this.#redeliveries.forEach(cancel => cancel());
