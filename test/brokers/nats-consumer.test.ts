@@ -295,4 +295,32 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
 
     expect(error).toMatchObject({ message: `${deleted} not found` });
   });
+
+  test.each([
+    ['nothing while receipts exist', false, 0, ['old', 'new']],
+    ['a message whose receipt was pruned', true, 0, ['old', 'old', 'new']],
+    ['nothing after pruning if max_age is shorter', true, 100, ['old', 'new']],
+  ])('a replay of the stream repeats %s', async (_, prunes, maxAgeMs, expected) => {
+    await addDurable();
+    await publish(['old'], 'a');
+    await consume();
+    await handledCount(1);
+    await allAcknowledged();
+    if (maxAgeMs > 0) {
+      await manager.streams.update('events', { max_age: nanos(maxAgeMs), duplicate_window: nanos(maxAgeMs) });
+      await eventually(async () => (await manager.streams.info('events')).state.messages === 0);
+      // The next message must not expire before the consumer is back.
+      await manager.streams.update('events', { max_age: nanos(6e5) });
+    }
+    if (prunes) await eventually(async () => (await jobs.unitOfWork.prune({ olderThan: 200 })) === 1);
+
+    await manager.consumers.delete('events', 'billing');
+    await log.until('consumer_connect_failed');
+    await addDurable();
+    await publish(['new'], 'a');
+    await eventually(() => handled.includes('new'));
+
+    expect(handled).toEqual(expected);
+    expect((await durable()).delivered.consumer_seq).toBe(maxAgeMs > 0 ? 1 : 2);
+  });
 });
