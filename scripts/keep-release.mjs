@@ -77,7 +77,10 @@ function errorCodes() {
 /** Those that the documentation lists, of `jobs.events` and of the log. */
 function events() {
   const page = fs.readFileSync(path.join(root, 'docs/events.md'), 'utf8');
-  const tables = page.split('\n\n').filter(block => block.startsWith('| `event` |'));
+  const tables = page
+    .trimEnd()
+    .split('\n\n')
+    .filter(block => block.startsWith('| `event` |'));
   const cells = tables.flatMap(table => table.split('\n').slice(2)).map(row => row.split('|')[1]);
 
   return cells.flatMap(cell => cell.match(/\w+/g)).sort();

@@ -45,6 +45,7 @@ function sqlOf(message) {
 }
 
 function insertInto(table, rows) {
+  if (rows.length === 0) throw new Error(`${table} is empty. Add rows in scripts/release-rows.mjs.`);
   const lines = sorted(rows.map(row => `(${Object.values(row).map(literal).join(', ')})`));
 
   return `insert into ${table} (${Object.keys(rows[0]).join(', ')}) values\n${lines.join(',\n')}`;

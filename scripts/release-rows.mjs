@@ -4,6 +4,7 @@ import { defineJob, Jobs, PermanentError, SnoozeError } from '../dist/index.mjs'
 
 export const shop = 'shop/Zürich 🛍';
 const work = defineJob()({ name: 'order.work', retry: { base: '5m', jitter: 0 } });
+const signalled = defineJob()({ name: 'order.work', signals: { decision: true } });
 const careful = defineJob()({
   name: 'order.work',
   version: '2',
@@ -61,7 +62,8 @@ async function leaveSome(jobs, submit) {
   const control = jobs.scope(shop);
   await submit(work, 'queued', { priority: -1, uniqueKey: 'order-2/ü', timeout: '90s', retry: false });
   await submit(work, 'paused', { queue: 'reports' });
-  await submit(work, 'scheduled', { notBefore: new Date('2026-12-25T08:30:00.123Z') });
+  await submit(signalled, 'scheduled', { notBefore: new Date('2026-12-25T08:30:00.123Z') });
+  await control.signal(signalled, 'scheduled', 'decision', { by: 'desk@zürich' });
   await submit(work, 'cancelled', { uniqueKey: 'order-3' });
   await control.cancel('cancelled', { reason: 'no longer wanted – “sorry”', actor: 'desk@zürich' });
   const repaired = careful.create({ text: 'repaired ✔' }, { id: 'repaired', scope: shop });
@@ -71,6 +73,7 @@ async function leaveSome(jobs, submit) {
 async function useSettings(jobs) {
   await jobs.queues.pause('reports', { actor: 'desk@zürich' });
   await jobs.queues.limit('mail', 2);
+  await jobs.limits.set('carrier/süd', { concurrency: 3 }, { actor: 'desk@zürich' });
 
   const { recurring } = jobs.scope(shop);
   const nightly = careful.create({ text: 'count the cash' }, { scope: shop, metadata: { kind: 'nightly' } });

@@ -136,6 +136,10 @@ export declare class AdminGuard {
 export declare const server: { close(): Promise<void> };
 export declare const request: { readonly headers: { readonly traceparent: string } };
 export declare const metrics: { observe(name: string, value: number, labels: Readonly<Record<string, string>>): void };
+export declare const warehouse: { reserve(orderId: string): Promise<void> };
+export declare const refundCharge: (chargeId: string) => Promise<void>;
+export declare class SoldOutError extends Error {}
+export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
 export declare const tracer: {
   activeContext(): TraceContext | undefined;
   span<T>(name: string, parent: TraceContext | null, work: () => Promise<T>): Promise<T>;
