@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { scopeHash } from '../../src/core/job/scope.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
@@ -6,7 +7,7 @@ import { aClaim, anExecutor, aSubmission, someSubmissions } from '../support/bui
 import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import type { Database } from './database.ts';
 import { databases } from './databases/index.ts';
-import { addBacklog, addHistory, analyzeDeletedRows } from './rows.ts';
+import { addBacklog, addHistory, addJobs, analyzeDeletedRows, insert } from './rows.ts';
 
 const timeoutMs = 300_000;
 const count = 200;
@@ -54,6 +55,33 @@ for (const { driver, database } of databases.filter(each => each.driver !== 'sql
       timeoutMs,
     );
   });
+
+  if (driver === 'postgresql') {
+    test('on postgresql, neither submitting children nor pruning is JIT-compiled beside one large batch', async () => {
+      const orm = await database.create();
+      try {
+        const member = { scope_hash: `'${scopeHash('')}'`, job_id: `'batch 1'`, parent_id: 'md5(i::text)' };
+        await insert(orm, 'durable_job_dependency', 50_000, member);
+        await addJobs(orm, 'old', 1000, { state: `'succeeded'`, finished_at: 1 });
+        await database.analyze(orm);
+        const compiled: string[] = [];
+        await database.measure(orm, ({ statement, isCompiled }) => {
+          if (isCompiled) compiled.push(statement.slice(0, 100));
+        });
+        const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+        const parent = aSubmission();
+        const finishedBefore = { succeeded: 2, failed: null, cancelled: null, interrupted: null };
+
+        await jobs.submit([parent, ...someSubmissions(999, { after: [parent] })]);
+        const pruned = await jobs.store.prune({ finishedBefore, executorsBefore: 0, limit: 1000 });
+
+        expect(pruned).toMatchObject({ jobs: 1000 });
+        expect(compiled).toEqual([]);
+      } finally {
+        await dropOrm(orm);
+      }
+    });
+  }
 }
 
 /** Children are cancelled with their parent, requeued with it, queued when it succeeds, and finally deleted. */
