@@ -13,15 +13,16 @@ import { sql, type Statement } from '../statement.ts';
  * counts as cancelled.
  *
  * Rows are looked up for each job, because joins are quadratic if the statistics show an empty table. Row ids suffice
- * for dependencies, which are never updated.
+ * for dependencies, which are never updated. The null limit limits nothing, but divides the estimated cost by ten, which
+ * keeps a batch of 1,000 jobs from being JIT-compiled.
  */
 export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
   const job = { scopeHash: 'x.scope_hash', id: 'x.id' };
 
   return sql`
     with prunable as materialized (
-      ${prunableJobs(t, prunable, fromDependencies)}
-      for update of j skip locked
+      select * from (${prunableJobs(t, prunable, fromDependencies)} for update of j skip locked) p
+      limit (select null::int)
     ),
     dependencies as (
       delete from ${t.dependency} where ctid = any(array(
