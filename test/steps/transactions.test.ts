@@ -1,5 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { Collection, EntitySchema } from '@mikro-orm/core';
+import v8 from 'node:v8';
+import vm from 'node:vm';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -243,6 +245,42 @@ forEachDatabase(
         await drainTwice(handler);
 
         expect(await world.orm.em.fork().count(Pin, { color: 'red' })).toBe(2);
+      });
+
+      test("a collection of an earlier page's entity is loaded in the current page's transaction", async () => {
+        await world.orm.em.fork().insert(Board, { id: 'lazy' });
+        let pins: Pin[] = [];
+
+        const error = await errorOf(world, job => {
+          let board: Board | undefined;
+          return job.iterate('pages', 0, async (em, page) => {
+            board ??= await em.findOneOrFail(Board, 'lazy');
+            if (page === 0) return 1;
+            await em.insert(Pin, { id: 'uncommitted', board: 'lazy' });
+            return void (pins = await board.pins.loadItems());
+          });
+        });
+
+        expect([error, pins.map(({ id }) => id)]).toEqual([undefined, ['uncommitted']]);
+      });
+
+      test('an iteration keeps the entities of only a few pages', async () => {
+        v8.setFlagsFromString('--expose-gc');
+        const notes: Array<WeakRef<Note>> = [];
+        let alive = Infinity;
+
+        await errorOf(world, job => {
+          return job.iterate('pages', 0, async (em, page) => {
+            notes.push(new WeakRef(await load(em)));
+            if (page < 40) return page + 1;
+            // A new WeakRef keeps its target until the current task ends.
+            await new Promise(setImmediate);
+            vm.runInNewContext('gc()');
+            return void (alive = notes.filter(note => note.deref()).length);
+          });
+        });
+
+        expect(alive).toBeLessThan(20);
       });
 
       test('a page may refer to an entity of an earlier page, and change its own copy of one', async () => {

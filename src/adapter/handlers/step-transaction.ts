@@ -35,6 +35,9 @@ export async function runStepTransaction<Em extends EntityManager, T>(
     if (step.isPage) {
       const forks = earlier?.step === step.name ? [earlier.forks[0]!, from] : [from];
       earlierPages.set(em, { step: step.name, forks });
+      // Lazy loading through this page's entities must join a later page's transaction, which may hold the only connection.
+      // Bound, because a closure would keep `earlier`, and through it every page.
+      from.getContext = em.getContext.bind(em);
     }
 
     return result;
@@ -48,6 +51,6 @@ function outsideChangeError(name: string): StepError {
   return new StepError(
     name,
     `A page of the step "${name}" was rolled back, because it changed an entity that was loaded outside it. Load the ` +
-      'entities that a page changes in its callback.',
+      'entities that a page changes in its callback, and assign copies of the objects and dates that later pages change.',
   );
 }
