@@ -10,3 +10,7 @@ const costliest = [
 test('a sample of the fault matrix, spread over its rows and columns, keeps the invariants', async () => {
   expect(await runMatrix(['--sample', `^(?!${costliest.join('|')})`])).toMatch(/^\d\d+ passed, 0 failed/m);
 }, 1_800_000);
+
+test('a pruner that is killed spares the jobs that other features need', async () => {
+  expect(await runMatrix(['pruner beside other features .*: SIGKILL$'])).toMatch(/^[1-4] passed, 0 failed/m);
+}, 300_000);

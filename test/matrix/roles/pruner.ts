@@ -54,7 +54,7 @@ export const role = besideJobs({
   },
 });
 
-async function addFinished(cell: Cell, ids: readonly string[], state: string, days: number): Promise<void> {
+export async function addFinished(cell: Cell, ids: readonly string[], state: string, days: number): Promise<void> {
   const { defineJob } = cell.library;
   const history = defineJob()({ name: 'history' });
   const at = (cell.now - days * day) * 1000;
