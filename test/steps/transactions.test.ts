@@ -20,12 +20,19 @@ class Pin {
 
 class Board {
   id!: string;
+  cover?: Pin;
   pins = new Collection<Pin>(this);
+  favorites = new Collection<Pin>(this);
 }
 
 const boardSchema = new EntitySchema<Board>({
   class: Board,
-  properties: { id: { type: 'string', primary: true }, pins: { kind: '1:m', entity: () => Pin, mappedBy: 'board' } },
+  properties: {
+    id: { type: 'string', primary: true },
+    cover: { kind: '1:1', entity: () => Pin, owner: true, nullable: true, deleteRule: 'set null' },
+    pins: { kind: '1:m', entity: () => Pin, mappedBy: 'board' },
+    favorites: { kind: 'm:n', entity: () => Pin, owner: true },
+  },
 });
 
 const pinSchema = new EntitySchema<Pin>({
@@ -225,6 +232,40 @@ forEachDatabase(
 
         expect(error).toMatchObject({ code: 'STEP', message: expect.stringContaining('in its callback') });
         expect([await world.notes(), await storedText()]).toEqual([['n'], '']);
+      });
+
+      test('a later step does not insert an entity of `job.em` that a page has removed', async () => {
+        const error = await errorOf(world, async job => {
+          const note = await load(job.em);
+          await job.iterate('pages', 0, async em => void em.remove(note));
+          await job.transactionalStep('a', async em => write(em, 'other'));
+        });
+
+        expect([error, await world.notes()]).toEqual([undefined, ['other']]);
+      });
+
+      test.each(['handler', 'first page'])('a page may remove a related entity that the %s loaded', async id => {
+        const setup = world.orm.em.fork();
+        const [old, next] = ['old', 'next'].map(name => setup.create(Pin, { id: `${id} ${name}` }));
+        await setup.flush();
+        setup.create(Board, { id, cover: old!, favorites: [old!, next!] });
+        await setup.flush();
+        const loadBoard = (em: Em) => em.findOneOrFail(Board, id, { populate: ['cover', 'favorites'] });
+
+        const error = await errorOf(world, async job => {
+          let board = id === 'handler' ? await loadBoard(job.em) : undefined;
+          await job.iterate('pages', 0, async (em, page) => {
+            board ??= await loadBoard(em);
+            if (page === 1) em.remove(board.cover!);
+            if (page === 2) await em.nativeUpdate(Board, id, { cover: next!.id });
+            return page < 2 ? page + 1 : undefined;
+          });
+          await job.em.flush();
+        });
+
+        const { cover, favorites } = await loadBoard(world.orm.em.fork());
+        expect([error, cover?.id, favorites.getIdentifiers()]).toEqual([undefined, next!.id, [next!.id]]);
+        expect(await setup.count(Pin, { id: old!.id })).toBe(0);
       });
 
       test("pages that change the items of an outside entity's collection lose no change", async () => {

@@ -21,7 +21,7 @@ export function hasUnflushed(em: EntityManager): boolean {
     .some(entity => isStored(entity) && (hasChangedRelation(entity) || hasChangedColumn(em, entity)));
 }
 
-function isStored(entity: object): boolean {
+export function isStored(entity: object): boolean {
   return helper(entity).__originalEntityData !== undefined;
 }
 
@@ -59,7 +59,7 @@ function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
   return stored?.length !== items.length || items.some((item, index) => item !== stored[index]);
 }
 
-function hasChangedColumn(em: EntityManager, entity: object): boolean {
+export function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const { __meta: meta, __originalEntityData: stored } = helper(entity);
   if (meta.readonly) {
     return false;

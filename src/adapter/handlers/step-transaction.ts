@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { StepTransaction } from '../../core/contracts/step-environment.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
+import { detachDeleted } from './detach-deleted.ts';
 import { discardUnflushed } from './discard-unflushed.ts';
 import { hasUnflushed } from './has-unflushed.ts';
 
@@ -19,11 +20,10 @@ export async function runStepTransaction<Em extends EntityManager, T>(
   step: StepTransaction<Em, T>,
   transaction: (from: Em, checkpoint: typeof step.checkpoint) => Promise<T>,
 ): Promise<T> {
-  // Not the option `clear`: MikroORM would still merge the transaction's entities into `em`.
-  const from = step.isPage ? (em.fork({ keepTransactionContext: true }) as Em) : em;
+  const from = step.isPage ? forkForPage(em) : em;
   const earlier = earlierPages.get(em);
   // Earlier changes, and those of a parallel step, can't be told from the page's.
-  const outside = step.isPage && !step.hasParallelStep() ? [em, ...(earlier?.forks ?? [])] : [];
+  const outside = step.isPage && !step.hasParallelStep() ? withEarlierPages(em) : [];
   const guarded = outside.filter(other => !hasUnflushed(other));
   const changedOutside = () => (step.hasParallelStep() ? [] : guarded.filter(hasUnflushed));
 
@@ -45,6 +45,20 @@ export async function runStepTransaction<Em extends EntityManager, T>(
     if (!step.isPage || changedOutside().includes(em)) discardUnflushed(em);
     throw error;
   }
+}
+
+/** A fork, because with the option `clear` MikroORM would still merge the transaction's entities into `em`. */
+function forkForPage<Em extends EntityManager>(em: Em): Em {
+  const fork = em.fork({ keepTransactionContext: true, cloneEventManager: true }) as Em;
+  fork.getEventManager().registerSubscriber({
+    afterFlush: ({ uow }) => withEarlierPages(em).forEach(other => detachDeleted(other, uow)),
+  });
+
+  return fork;
+}
+
+function withEarlierPages(em: EntityManager): EntityManager[] {
+  return [em, ...(earlierPages.get(em)?.forks ?? [])];
 }
 
 function outsideChangeError(name: string): StepError {
