@@ -75,6 +75,8 @@ export type Flaw =
   | 'oversized'
   | 'rejected'
   | 'edited'
+  | 'unstorable step'
+  | 'cursor cycle'
   | 'slow';
 
 /** `failed` and `interrupted` items wait for an operator. */
@@ -149,6 +151,8 @@ export interface Queue extends Receiver {
   publish(messages: readonly Incoming[]): Promise<void>;
   /** How many messages are waiting or unacknowledged. */
   backlog(): Promise<number>;
+  /** Publishes messages with this `x-delivery-count`, as a tool does that republishes dead letters with their headers. */
+  copyDeliveryCount?(count: number): Restore;
 }
 
 /** A message as a relay sends it. */
@@ -168,10 +172,15 @@ export interface Database {
   /** The faults that need a server of their own only on this database. */
   readonly ownServerFaults?: readonly string[];
   /** Creates an empty database. */
-  create(options: { readonly needsOwnServer: boolean }): Promise<DatabaseInstance>;
+  create(options: InstanceOptions): Promise<DatabaseInstance>;
   open(address: string, options: Options): Promise<TestOrm>;
   /** Runs in the worker process: reports each statement when it has been sent, and each one that fails. */
   watch(listener: StatementListener): void;
+}
+
+export interface InstanceOptions {
+  readonly needsOwnServer: boolean;
+  readonly encoding: string | null;
 }
 
 export interface StatementListener {
@@ -216,6 +225,8 @@ export interface Fault {
   /** Why it doesn't apply to this role; null if it does. */
   readonly exemption?: (role: Role) => string | null;
   readonly needsOwnServer?: boolean;
+  /** The encoding of a PostgreSQL database. @default the server's */
+  readonly encoding?: string;
   /** Whether good items that must not be repeated may end as `interrupted`. */
   readonly mayInterrupt?: boolean;
   /** Causes the fault and ends it. The cell then checks what is left of the invariants. */

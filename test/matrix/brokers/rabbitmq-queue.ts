@@ -16,6 +16,7 @@ export class RabbitmqQueue implements Queue {
   readonly #connection: ChannelModel;
   readonly #channel: ConfirmChannel;
   readonly #received: string[] = [];
+  #copiedHeaders = {};
   #isAlarmed = false;
   #isDeleted = false;
 
@@ -45,10 +46,16 @@ export class RabbitmqQueue implements Queue {
 
   async publish(messages: readonly Incoming[]): Promise<void> {
     for (const { id, key, document } of messages) {
-      const headers = key === null ? {} : { 'ordering-key': key };
+      const headers = { ...this.#copiedHeaders, ...(key !== null && { 'ordering-key': key }) };
       this.#channel.sendToQueue(this.name, Buffer.from(document), { persistent: true, messageId: id, headers });
     }
     await this.#channel.waitForConfirms();
+  }
+
+  copyDeliveryCount(count: number): Restore {
+    this.#copiedHeaders = { 'x-delivery-count': count };
+
+    return () => void (this.#copiedHeaders = {});
   }
 
   async backlog(): Promise<number> {

@@ -21,6 +21,7 @@ export const database: Database = {
     'failover that loses the last commits': noServer,
     'lost COMMIT replies': noServer,
     'missing grant': 'SQLite has no privileges',
+    'many step values cannot be stored': 'SQLite stores every character',
   },
   create: async () => instanceIn(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-sqlite-'))),
   open,

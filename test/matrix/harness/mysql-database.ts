@@ -7,7 +7,11 @@ export function mysqlDatabase(flavor: MysqlFlavor, exemptions: Database['exempti
   return {
     name: flavor,
     hasSingleWriter: false,
-    exemptions: { 'previous release beside this one': 'version 0.2.0 has no MySQL dialect', ...exemptions },
+    exemptions: {
+      'previous release beside this one': 'version 0.2.0 has no MySQL dialect',
+      'many step values cannot be stored': 'the tables use utf8mb4, which has every character',
+      ...exemptions,
+    },
     // `read_only` is a global variable.
     ownServerFaults: ['database read-only for many leases'],
     create: async options => (await import('./mysql-instance.ts')).MysqlInstance.create(flavor, options),

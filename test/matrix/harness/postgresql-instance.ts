@@ -9,7 +9,7 @@ import pg from 'pg';
 import { asNobody, PostgresServer } from '../../../scripts/postgres-server.ts';
 import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
 import { postgresUrl } from '../../support/orm.ts';
-import type { DatabaseInstance, Outage, Restore, Write } from '../contracts.ts';
+import type { DatabaseInstance, InstanceOptions, Outage, Restore, Write } from '../contracts.ts';
 
 /** The WAL writer waits as long as it can, so that a crash loses what was committed asynchronously. */
 const ownSettings = { fsync: 'off', wal_writer_delay: '10s', shared_buffers: '16MB' };
@@ -29,12 +29,13 @@ export class PostgresqlInstance implements DatabaseInstance {
   readonly #own: OwnServer | null;
   readonly #pool: pg.Pool;
 
-  static async create({ needsOwnServer }: { readonly needsOwnServer: boolean }): Promise<PostgresqlInstance> {
+  static async create({ needsOwnServer, encoding }: InstanceOptions): Promise<PostgresqlInstance> {
     const own = needsOwnServer ? await startServer() : null;
     const serverUrl = own?.server.url ?? postgresUrl();
     const instance = new PostgresqlInstance(serverUrl, await PostgresProxy.start(serverUrl), own);
 
-    await onServer(serverUrl, `create database ${instance.#name}`);
+    const settings = encoding === null ? '' : `encoding '${encoding}' locale 'C' template template0`;
+    await onServer(serverUrl, `create database ${instance.#name} ${settings}`);
     if (own !== null) {
       await instance.#pool.query('create role app login; alter default privileges grant all on tables to app');
     }

@@ -58,7 +58,7 @@ export async function withoutMissingBrokers(cell: TableCell): Promise<TableCell>
 export async function runCell({ fault, ...column }: TableCell): Promise<void> {
   const receiver = (await column.role.broker?.create()) ?? null;
   const needsOwnServer = fault.needsOwnServer ?? column.database.ownServerFaults?.includes(fault.name) ?? false;
-  const instance = await column.database.create({ needsOwnServer });
+  const instance = await column.database.create({ needsOwnServer, encoding: fault.encoding ?? null });
   const cell = new Cell(column, instance, receiver);
 
   try {

@@ -144,7 +144,7 @@ function messageOf(cell: Cell, id: string): Message {
   return { id, name: 'work', version: '1', content: JSON.stringify(content) };
 }
 
-function keyOf(cell: Cell, id: string): string | null {
+export function keyOf(cell: Cell, id: string): string | null {
   if (numberOf(id) % 4 !== 0) return null;
 
   return cell.items.get(id) === null ? `key-${numberOf(id) % 3}` : id;

@@ -23,6 +23,11 @@ export const role: Role = {
   ...executor,
   name: 'steps',
   write: { verb: 'insert', table: 'durable_job_step' },
+  flaws: {
+    ...executor.flaws,
+    'unstorable step': /can't store the step "call"/,
+    'cursor cycle': /"lines" returned the cursor of an earlier page/,
+  },
   exemptionOn: (_, { name }) => (sameAsExecutor.includes(name) ? "the executor's cell covers it" : null),
 
   create: app => {
@@ -92,12 +97,17 @@ function stepHandlersOf({ library, jobs, recordStart, hang }: App) {
       if (flaw === 'hangs') await hang();
       if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
       await delay(seconds * 1000, undefined, { signal: job.signal });
+      return flaw === 'unstorable step' ? '5 €' : undefined;
     });
+    let pageCalls = 0;
     await job.iterate('lines', 1, async (em, page) => {
+      // Virtual time stands still in a loop that never waits, so an undetected cycle would hang the test.
+      if (++pageCalls > pages.length) await delay(60_000, undefined, { signal: job.signal });
       await record(em, job.id, `page ${page}`, job.attempt);
       await job.stageBatch(em, 'members', [member.create({ owner: job.id, page })]);
       if (page === 1) await jobs.stage(em, approver.create(job.id));
-      return page < pages.length ? page + 1 : null;
+      if (page < pages.length) return page + 1;
+      return flaw === 'cursor cycle' ? 1 : null;
     });
     const { succeeded } = await job.waitForBatch('members', { timeout });
     const approval = await job.waitForSignal('approved', { timeout });
