@@ -7,7 +7,7 @@ import { aClaim, anExecutor, aSubmission, someSubmissions } from '../support/bui
 import { dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import type { Database } from './database.ts';
 import { databases } from './databases/index.ts';
-import { addBacklog, addHistory, addJobs, analyzeDeletedRows, insert } from './rows.ts';
+import { addAttempts, addBacklog, addHistory, addJobs, analyzeDeletedRows, insert } from './rows.ts';
 
 const timeoutMs = 300_000;
 const count = 200;
@@ -64,16 +64,39 @@ for (const { driver, database } of databases.filter(each => each.driver !== 'sql
         await insert(orm, 'durable_job_dependency', 50_000, member);
         await addJobs(orm, 'old', 1000, { state: `'succeeded'`, finished_at: 1 });
         await database.analyze(orm);
-        const compiled: string[] = [];
-        await database.measure(orm, ({ statement, isCompiled }) => {
-          if (isCompiled) compiled.push(statement.slice(0, 100));
-        });
+        const compiled = await watchCompilations(orm, database);
         const jobs = new Jobs({ orm, logger: new Log(), notifications: false });
         const parent = aSubmission();
         const finishedBefore = { succeeded: 2, failed: null, cancelled: null, interrupted: null };
 
         await jobs.submit([parent, ...someSubmissions(999, { after: [parent] })]);
         const pruned = await jobs.store.prune({ finishedBefore, executorsBefore: 0, limit: 1000 });
+
+        expect(pruned).toMatchObject({ jobs: 1000 });
+        expect(compiled).toEqual([]);
+      } finally {
+        await dropOrm(orm);
+      }
+    });
+
+    test('on postgresql, pruning is not JIT-compiled beside many batches and a parent of many children', async () => {
+      const orm = await database.create();
+      try {
+        const child = { scope_hash: `'${scopeHash('')}'`, job_id: 'md5(i::text)', parent_id: `'parent'` };
+        // ANALYZE reads up to 30,000 rows of a table, so these statistics don't depend on a random sample.
+        await insert(orm, 'durable_job_dependency', 25_000, child);
+        await insert(orm, 'durable_job_step', 5000, {
+          ...{ scope_hash: child.scope_hash, job_id: `'old-' || i`, job_created_at: 1, name: `'members'` },
+          ...{ kind: `'batch'`, batch_id: `'batch ' || i`, state: `'done'`, total: 0, created_at: 1, updated_at: 1 },
+        });
+        await addJobs(orm, 'old', 5000, { state: `'succeeded'`, finished_at: 1 });
+        await addAttempts(orm, 'old', 5000, {});
+        await database.analyze(orm);
+        const compiled = await watchCompilations(orm, database);
+        const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
+        const finishedBefore = { succeeded: 2, failed: null, cancelled: null, interrupted: null };
+
+        const pruned = await store.prune({ finishedBefore, executorsBefore: 0, limit: 1000 });
 
         expect(pruned).toMatchObject({ jobs: 1000 });
         expect(compiled).toEqual([]);
@@ -117,4 +140,14 @@ async function fanIn(jobs: Jobs): Promise<void> {
 
 async function claim({ store }: Jobs, queue: string) {
   return (await store.claim(aClaim({ queues: [queue], limit: count }))).attempts;
+}
+
+/** Returns a list that collects the statements that are JIT-compiled from now on. */
+async function watchCompilations(orm: TestOrm, database: Database): Promise<string[]> {
+  const compiled: string[] = [];
+  await database.measure(orm, ({ statement, isCompiled }) => {
+    if (isCompiled) compiled.push(statement.slice(0, 100));
+  });
+
+  return compiled;
 }
