@@ -268,6 +268,20 @@ forEachDatabase(
         expect(await setup.count(Pin, { id: old!.id })).toBe(0);
       });
 
+      test('a later step does not insert an item that a page has loaded into an outside collection and removed', async () => {
+        const setup = world.orm.em.fork();
+        setup.create(Board, { id: 'outside', favorites: [setup.create(Pin, { id: 'removed' })] });
+        await setup.flush();
+
+        const error = await errorOf(world, async job => {
+          const board = await job.em.findOneOrFail(Board, 'outside');
+          await job.iterate('pages', 0, async em => void em.remove(await board.favorites.loadItems()));
+          await job.transactionalStep('a', async em => write(em, 'other'));
+        });
+
+        expect([error, await setup.count(Pin, { id: 'removed' })]).toEqual([undefined, 0]);
+      });
+
       test("pages that change the items of an outside entity's collection lose no change", async () => {
         await world.orm.em.fork().insert(Board, { id: 'board' });
         await world.orm.em.fork().insertMany(

@@ -12,13 +12,16 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
   const deleted = new Set<object>(deletions.map(({ entity }) => entity));
   const unitOfWork = em.getUnitOfWork(false);
   const entities = deleted.size === 0 ? [] : unitOfWork.getIdentityMap().values();
-  const own = entities.filter(entity => deleted.has(entity));
-  if (own.length === 0) {
+  const collections = entities.flatMap(collectionsOf);
+  // Items that a page has loaded into a collection are not in this identity map, but a flush cascades to them.
+  const items = collections.flatMap(collection => collection.getItems(false));
+  const own = new Set([...entities, ...items].filter(entity => deleted.has(entity)));
+  if (own.size === 0) {
     return;
   }
 
   const unchanged = entities.filter(entity => isStored(entity) && !hasChangedColumn(em, entity));
-  const cleanCollections = entities.flatMap(collectionsOf).filter(collection => !collection.isDirty());
+  const cleanCollections = collections.filter(collection => !collection.isDirty());
   own.forEach(entity => unitOfWork.unsetIdentity(entity));
 
   // `unsetIdentity` also clears references to the entity. Flushing that as a change could overwrite a newer foreign key.
