@@ -15,7 +15,7 @@ export async function importBuild(entries, commit) {
 }
 
 /** The build is kept below node_modules, where the project's packages resolve and no tool looks for source files. */
-function buildOf(commit) {
+export function buildOf(commit) {
   const git = (...args) => execFileSync('git', args, { cwd: root, maxBuffer: 2 ** 28 });
   const sha = String(git('rev-parse', '--verify', '--end-of-options', `${commit}^{commit}`)).trim();
   const build = path.join(root, 'node_modules/.cache/builds', sha);

@@ -5,11 +5,13 @@ import path from 'node:path';
 const folder = path.join(import.meta.dirname, '../host');
 
 /** Starts ../host/host.mjs in a process of its own. `call` runs one of its commands. */
-export function startHost({ system, hasApplication, mikroOrm, heapMiB }) {
+export function startHost({ system, hasApplication, mikroOrm, heapMiB, build }) {
   const preload = mikroOrm === 6 ? ['--import', path.join(folder, 'use-mikro-orm-6.mjs')] : [];
+  if (build !== undefined) preload.push('--import', path.join(folder, 'use-build.mjs'));
   const heapLimit = heapMiB === undefined ? [] : [`--max-old-space-size=${heapMiB}`];
   const child = fork(path.join(folder, 'host.mjs'), {
     execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...heapLimit, ...preload],
+    env: { ...process.env, BENCH_BUILD: build },
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const exited = once(child, 'exit');
