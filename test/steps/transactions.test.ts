@@ -282,6 +282,36 @@ forEachDatabase(
         expect([error, await setup.count(Pin, { id: 'removed' })]).toEqual([undefined, 0]);
       });
 
+      test.each(['cover', 'favorites'] as const)(
+        'a later step does not insert a removed entity that it reaches through the %s of a middle page',
+        async relation => {
+          const setup = world.orm.em.fork();
+          const removed = setup.create(Pin, { id: `deep ${relation}` });
+          const holder = setup.create(Board, {
+            id: `holder ${relation}`,
+            ...(relation === 'cover' ? { cover: removed } : { favorites: [removed] }),
+          });
+          const link = setup.create(Pin, { id: `link ${relation}`, board: holder });
+          const root = setup.create(Board, { id: `root ${relation}`, favorites: [link] });
+          await setup.flush();
+
+          const error = await errorOf(world, async job => {
+            const board = await job.em.findOneOrFail(Board, root.id);
+            await job.iterate('pages', 0, async (em, page) => {
+              if (page === 1) await board.favorites.loadItems({ populate: ['board.cover', 'board.favorites'] });
+              if (page < 3) return page + 1;
+
+              const { cover, favorites } = board.favorites[0]!.board!;
+              return void em.remove(cover ?? favorites[0]!);
+            });
+            await job.transactionalStep('a', async em => write(em, 'other'));
+          });
+
+          expect([error, await setup.count(Pin, { id: removed.id })]).toEqual([undefined, 0]);
+          expect(await setup.count(Pin, { id: link.id, board: holder.id })).toBe(1);
+        },
+      );
+
       test("pages that change the items of an outside entity's collection lose no change", async () => {
         await world.orm.em.fork().insert(Board, { id: 'board' });
         await world.orm.em.fork().insertMany(

@@ -1,9 +1,17 @@
-import { ChangeSetType, helper, Utils, type Collection, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
+import {
+  ChangeSetType,
+  helper,
+  Reference,
+  Utils,
+  type Collection,
+  type EntityManager,
+  type UnitOfWork,
+} from '@mikro-orm/core';
 import { hasChangedColumn, isStored } from './has-unflushed.ts';
 
 /**
- * Detaches from `em` those of its entities that another EntityManager's flush has deleted. They have lost their
- * snapshots, so the next flush of `em` would insert them again.
+ * Detaches from `em` the entities that another EntityManager's flush has deleted. They have lost their snapshots, so
+ * the next flush of `em` would insert each one that it can reach.
  */
 export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
   const deletions = flushed
@@ -11,29 +19,59 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
     .filter(({ type }) => type === ChangeSetType.DELETE || type === ChangeSetType.DELETE_EARLY);
   const deleted = new Set<object>(deletions.map(({ entity }) => entity));
   const unitOfWork = em.getUnitOfWork(false);
-  const entities = deleted.size === 0 ? [] : unitOfWork.getIdentityMap().values();
-  const collections = entities.flatMap(collectionsOf);
-  // Items that a page has loaded into a collection are not in this identity map, but a flush cascades to them.
-  const items = collections.flatMap(collection => collection.getItems(false));
-  const own = new Set([...entities, ...items].filter(entity => deleted.has(entity)));
-  if (own.size === 0) {
+  const entities = deleted.size === 0 ? [] : reachableFrom(unitOfWork.getIdentityMap().values());
+  const own = entities.filter(entity => deleted.has(entity));
+  if (own.length === 0) {
     return;
   }
 
   const unchanged = entities.filter(entity => isStored(entity) && !hasChangedColumn(em, entity));
-  const cleanCollections = collections.filter(collection => !collection.isDirty());
+  const cleanCollections = entities.flatMap(collectionsOf).filter(collection => !collection.isDirty());
   own.forEach(entity => unitOfWork.unsetIdentity(entity));
+  entities.filter(isStored).forEach(entity => clearReferences(entity, deleted));
 
-  // `unsetIdentity` also clears references to the entity. Flushing that as a change could overwrite a newer foreign key.
+  // Flushing a cleared reference as a change could overwrite a newer foreign key.
   cleanCollections.filter(collection => collection.isDirty()).forEach(collection => collection.takeSnapshot());
   for (const entity of unchanged) {
     helper(entity).__originalEntityData &&= em.getComparator().prepareEntity(entity);
   }
 }
 
-function collectionsOf(entity: object): Array<Collection<object>> {
-  const { relations } = helper(entity).__meta;
-  const values = relations.map(({ name }) => (entity as Record<string, unknown>)[name]);
+/** What a page loads into a relation is not in the owner's identity map, but a flush cascades to it. */
+function reachableFrom(roots: readonly object[]): object[] {
+  const found = new Set(roots);
+  for (const entity of found) {
+    relationsOf(entity).forEach(({ value }) => targetsOf(value).forEach(target => found.add(target)));
+  }
 
-  return values.filter(value => Utils.isCollection<object>(value));
+  return [...found];
+}
+
+/** `unsetIdentity` does this only for entities in the identity map. */
+function clearReferences(entity: object, deleted: ReadonlySet<object>): void {
+  for (const { name, value } of relationsOf(entity)) {
+    for (const target of targetsOf(value).filter(each => deleted.has(each))) {
+      if (Utils.isCollection<object>(value)) value.removeWithoutPropagation(target);
+      else delete helper(entity).__data[name];
+    }
+  }
+}
+
+function collectionsOf(entity: object): Array<Collection<object>> {
+  return relationsOf(entity).flatMap(({ value }) => (Utils.isCollection<object>(value) ? [value] : []));
+}
+
+function relationsOf(entity: object): Array<{ name: string; value: unknown }> {
+  return helper(entity).__meta.relations.map(({ name }) => ({
+    name,
+    value: (entity as Record<string, unknown>)[name],
+  }));
+}
+
+function targetsOf(value: unknown): object[] {
+  if (Utils.isCollection<object>(value)) {
+    return value.getItems(false);
+  }
+
+  return Utils.isEntity(value, true) ? [Reference.unwrapReference(value as object)] : [];
 }
