@@ -1,7 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { defineJob, jobEntities, Jobs } from '../dist/index.mjs';
 import { range } from '../measure/numbers.mjs';
-import { stepWorkloads } from './ours-steps.mjs';
+
+// An earlier commit's build may have no steps.
+const { stepWorkloads } = process.env.BENCH_BUILD === undefined ? await import('./ours-steps.mjs') : {};
 
 const logger = {
   info() {},
@@ -43,7 +45,7 @@ export async function open({ orm, kinds, queues, keep, feature, limit, options, 
   let executor;
 
   return {
-    ...stepWorkloads(jobs),
+    ...stepWorkloads?.(jobs),
     prepare: async () => void (await orm.migrator.up()),
     submit: job => jobs.submit(create(job)),
     submitMany: list => jobs.submit(list.map(create)),
