@@ -1,5 +1,5 @@
 import { defineJob } from '../../../src/index.ts';
-import { book, record, type Effect } from './ledger.ts';
+import { book, count, record, type Effect } from './ledger.ts';
 import { chance, cronSeconds, destination, occurrenceOf, oneOf, requeue, type Features, type Shop } from './shop.ts';
 
 class Withdrawn extends Error {}
@@ -39,7 +39,9 @@ export function baseFeatures(shop: Shop): Features {
       const held = { states: ['interrupted'], names: tasks.map(({ name }) => name) } as const;
       const { affected } = await jobs.deadLetters.resurrect(held, { limit: 'all', actor: 'operator' });
       if (affected > 0) await record(fork(), 'observed', ['resurrect', '', affected]);
-      await jobs.unitOfWork.prune({ olderThan: '8m' });
+      // Each killed relay delays a resend by up to two minutes, and a copy that outlives its receipt is handled again.
+      const overdue = `durable_outbox_message where created_at < ${(Date.now() - 7 * 60_000) * 1000}`;
+      if ((await count(fork(), overdue)) === 0) await jobs.unitOfWork.prune({ olderThan: '8m' });
     },
   };
 }

@@ -19,6 +19,8 @@ export interface Entry {
   readonly kind: string;
   readonly subject: string;
   readonly amount: number;
+  /** Unix time in seconds. */
+  readonly written: number;
 }
 
 /** The application's record of effects, which outlives pruned jobs. It has no unique key, so duplicates are visible. */
@@ -27,15 +29,15 @@ export async function createLedger(em: Em, driver: Driver): Promise<void> {
   const serial = { postgresql: 'serial', sqlite: 'integer', mysql: onMysql, mariadb: onMysql }[driver];
 
   await em.execute(`create table ledger (
-    seq ${serial} primary key, type varchar(16), kind varchar(64), subject varchar(128), amount integer
+    seq ${serial} primary key, type varchar(16), kind varchar(64), subject varchar(128), amount integer, written integer
   )`);
   await em.execute('create index ledger_subject on ledger (subject)');
 }
 
 export async function record(em: Em, type: EntryType, ...effects: Effect[]): Promise<void> {
   await em.execute(
-    `insert into ledger (type, kind, subject, amount) values ${effects.map(() => '(?, ?, ?, ?)').join()}`,
-    effects.flatMap(([kind, subject, amount = 0]) => [type, kind, subject, amount]),
+    `insert into ledger (type, kind, subject, amount, written) values ${effects.map(() => '(?, ?, ?, ?, ?)').join()}`,
+    effects.flatMap(([kind, subject, amount = 0]) => [type, kind, subject, amount, Math.floor(Date.now() / 1000)]),
   );
 }
 

@@ -31,7 +31,7 @@ function expectedOccurrences(ledger: readonly Entry[], kind: string): Entry[] {
   const [first, last] = [Math.min(...numbers), Math.max(...numbers)];
 
   return Array.from({ length: last - first + 1 }, (_, n) => {
-    return { seq: 0, type: 'expected', kind, subject: String(first + n), amount: 0 };
+    return { seq: 0, type: 'expected', kind, subject: String(first + n), amount: 0, written: 0 };
   });
 }
 
@@ -49,7 +49,9 @@ function singleProblem(kind: string, { expected, offered, cancelled, booked }: H
 
   // A notice is booked outside a transaction, so each attempt may book it once. Its amount is the attempt's number.
   const allowed = kind === 'notice' ? new Set(booked.map(({ amount }) => amount)).size : 1;
-  if (booked.length > allowed) return `is doubled: booked ${booked.length} times`;
+  if (booked.length > allowed) {
+    return `is doubled: booked ${booked.length} times in ${booked.at(-1)!.written - booked[0]!.written} s`;
+  }
 
   const isCorrect = kind === 'notice' || expected.every(({ amount }) => amount === booked[0]!.amount);
   return isCorrect ? null : 'has the wrong amount';
