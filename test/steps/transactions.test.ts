@@ -268,6 +268,23 @@ forEachDatabase(
         expect(await setup.count(Pin, { id: old!.id })).toBe(0);
       });
 
+      test("the handler's unflushed change does not overwrite a foreign key that a page has replaced", async () => {
+        await world.orm.em.fork().insert(Pin, { id: 'changed', note: 'n' });
+
+        const error = await errorOf(world, async job => {
+          const pin = await job.em.findOneOrFail(Pin, 'changed', { populate: ['note'] });
+          pin.color = 'blue';
+          await job.iterate('pages', 0, async em => {
+            (await em.findOneOrFail(Pin, pin.id)).note = em.create(Note, { id: 'next', text: '' });
+            em.remove(pin.note!);
+          });
+          await job.em.flush();
+        });
+
+        const { color, note } = await world.orm.em.fork().findOneOrFail(Pin, 'changed');
+        expect([error, color, note?.id]).toEqual([undefined, 'blue', 'next']);
+      });
+
       test('a later step does not insert an item that a page has loaded into an outside collection and removed', async () => {
         const setup = world.orm.em.fork();
         setup.create(Board, { id: 'outside', favorites: [setup.create(Pin, { id: 'removed' })] });

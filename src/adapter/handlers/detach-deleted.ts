@@ -7,7 +7,7 @@ import {
   type EntityManager,
   type UnitOfWork,
 } from '@mikro-orm/core';
-import { hasChangedColumn, isStored } from './has-unflushed.ts';
+import { isStored } from './has-unflushed.ts';
 
 /**
  * Detaches from `em` the entities that another EntityManager's flush has deleted. They have lost their snapshots, so
@@ -25,15 +25,16 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
     return;
   }
 
-  const unchanged = entities.filter(entity => isStored(entity) && !hasChangedColumn(em, entity));
+  const assigned = entities.flatMap(relationsOf).filter(({ value }) => value !== undefined);
   const cleanCollections = entities.flatMap(collectionsOf).filter(collection => !collection.isDirty());
   own.forEach(entity => unitOfWork.unsetIdentity(entity));
   entities.filter(isStored).forEach(entity => clearReferences(entity, deleted));
 
   // Flushing a cleared reference as a change could overwrite a newer foreign key.
   cleanCollections.filter(collection => collection.isDirty()).forEach(collection => collection.takeSnapshot());
-  for (const entity of unchanged) {
-    helper(entity).__originalEntityData &&= em.getComparator().prepareEntity(entity);
+  for (const { entity, name } of assigned) {
+    const snapshot = helper(entity).__originalEntityData;
+    if (snapshot && Reflect.get(entity, name) === undefined) Reflect.deleteProperty(snapshot, name);
   }
 }
 
@@ -61,8 +62,9 @@ function collectionsOf(entity: object): Array<Collection<object>> {
   return relationsOf(entity).flatMap(({ value }) => (Utils.isCollection<object>(value) ? [value] : []));
 }
 
-function relationsOf(entity: object): Array<{ name: string; value: unknown }> {
+function relationsOf(entity: object): Array<{ entity: object; name: string; value: unknown }> {
   return helper(entity).__meta.relations.map(({ name }) => ({
+    entity,
     name,
     value: (entity as Record<string, unknown>)[name],
   }));

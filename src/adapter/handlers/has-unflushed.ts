@@ -59,7 +59,7 @@ function isChanged({ kind, owner }: EntityProperty, value: unknown): boolean {
   return stored?.length !== items.length || items.some((item, index) => item !== stored[index]);
 }
 
-export function hasChangedColumn(em: EntityManager, entity: object): boolean {
+function hasChangedColumn(em: EntityManager, entity: object): boolean {
   const { __meta: meta, __originalEntityData: stored } = helper(entity);
   if (meta.readonly) {
     return false;
