@@ -329,6 +329,28 @@ forEachDatabase(
         },
       );
 
+      test.each(['pins', 'favorites'] as const)(
+        "a flush of job.em does not write a failed page's change to the %s that it loaded",
+        async relation => {
+          const setup = world.orm.em.fork();
+          const id = `failed ${relation}`;
+          setup.create(Board, { id, [relation]: [setup.create(Pin, { id, color: 'gray' })] });
+          await setup.flush();
+
+          const error = await errorOf(world, async job => {
+            const board = await job.em.findOneOrFail(Board, id);
+            const pages = job.iterate('pages', 0, async () => {
+              (await board[relation].loadItems())[0]!.color = 'blue';
+              throw new Error('The page fails.');
+            });
+            await pages.catch(() => job.em.flush());
+          });
+
+          expect(error).toMatchObject({ message: 'The page fails.' });
+          expect(await setup.count(Pin, { id, color: 'gray' })).toBe(1);
+        },
+      );
+
       test("pages that change the items of an outside entity's collection lose no change", async () => {
         await world.orm.em.fork().insert(Board, { id: 'board' });
         await world.orm.em.fork().insertMany(

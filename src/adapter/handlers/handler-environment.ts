@@ -125,8 +125,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
-    return runStepTransaction(em, step, (from, checkpoint) =>
-      this.#transaction(from, step.work, checkpoint, step.signal),
+    return runStepTransaction(em, step, (from, work, checkpoint) =>
+      this.#transaction(from, work, checkpoint, step.signal),
     );
   }
 

@@ -18,7 +18,7 @@ const earlierPages = new WeakMap<EntityManager, { readonly step: string; readonl
 export async function runStepTransaction<Em extends EntityManager, T>(
   em: Em,
   step: StepTransaction<Em, T>,
-  transaction: (from: Em, checkpoint: typeof step.checkpoint) => Promise<T>,
+  transaction: (from: Em, work: typeof step.work, checkpoint: typeof step.checkpoint) => Promise<T>,
 ): Promise<T> {
   const from = step.isPage ? forkForPage(em) : em;
   const earlier = earlierPages.get(em);
@@ -26,9 +26,11 @@ export async function runStepTransaction<Em extends EntityManager, T>(
   const outside = step.isPage && !step.hasParallelStep() ? withEarlierPages(em) : [];
   const guarded = outside.filter(other => !hasUnflushed(other));
   const changedOutside = () => (step.hasParallelStep() ? [] : guarded.filter(hasUnflushed));
+  let within: Em | undefined;
+  const work = (own: Em) => step.work((within = own));
 
   try {
-    const result = await transaction(from, (store, value) => {
+    const result = await transaction(from, work, (store, value) => {
       if (changedOutside().length > 0) throw outsideChangeError(step.name);
       return step.checkpoint(store, value);
     });
@@ -43,6 +45,8 @@ export async function runStepTransaction<Em extends EntityManager, T>(
     return result;
   } catch (error) {
     if (!step.isPage || changedOutside().includes(em)) discardUnflushed(em);
+    // A flush of `em` cascades to the entities that the page has loaded into its relations.
+    if (step.isPage && within !== undefined) discardUnflushed(within);
     throw error;
   }
 }

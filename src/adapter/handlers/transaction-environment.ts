@@ -81,8 +81,8 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   async stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
-    const result = await runStepTransaction(em, step, (from, checkpoint) => {
-      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, step.work, checkpoint);
+    const result = await runStepTransaction(em, step, (from, work, checkpoint) => {
+      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, work, checkpoint);
     });
     await this.#keep(em);
 
