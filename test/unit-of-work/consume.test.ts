@@ -67,6 +67,18 @@ forEachDriver(driver => {
       });
     });
 
+    test('whose callback fails in one branch of `Promise.all()` keeps no row of the other', async () => {
+      let branch!: Promise<void>;
+      const pay = async (em: Em) => {
+        for (let n = 0; n < 50; n++) await em.insert(Payment, { id: `p-${n}`, amount: 1 });
+      };
+
+      await consume(async ({ em }) => void (await Promise.all([(branch = pay(em)), em.findOneOrFail(Payment, 'no')])));
+      await Promise.allSettled([branch]);
+
+      expect(await stored(world)).toEqual({ ...nothingStored, inbox: ['m-1/billing: failed'] });
+    });
+
     test('that is redelivered is acknowledged without calling the callback', async () => {
       await consume();
 

@@ -89,7 +89,8 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
   if (transaction.savepointName === undefined) {
     // Queue the rollback behind pending statements. Kysely would send it ahead of them, and they would then run outside
     // the transaction.
-    await transaction.getExecutor().provideConnection(async () => rollback().execute());
+    await transaction.getExecutor().provideConnection(async () => {});
+    await rollback().execute();
   }
 }
 

@@ -1,5 +1,6 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
+import { refuseAfterRollback } from '../transactions/refuse-after-rollback.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
 import { watchSavepoint } from '../transactions/watch-savepoint.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
@@ -81,6 +82,7 @@ export class CommitWatch implements EventSubscriber {
     if (parent !== undefined && isSavepoint(transaction)) {
       recordSavepoint(transaction, parent);
     }
+    refuseAfterRollback(transaction as DriverTransaction);
   }
 
   async afterTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {

@@ -33,9 +33,9 @@ export function markOpen(transaction: DriverTransaction): void {
   ended.delete(transaction);
 }
 
-export function markRolledBack(savepoint: DriverTransaction): void {
-  ended.add(savepoint);
-  rolledBack.add(savepoint);
+export function markRolledBack(transaction: DriverTransaction): void {
+  ended.add(transaction);
+  rolledBack.add(transaction);
 }
 
 /** Whether this savepoint or an ancestor was rolled back, so that its writes are lost even if the root commits. */
@@ -73,6 +73,6 @@ export function isOpen(transaction: DriverTransaction): boolean {
   return !hasEnded && (parent === undefined || isOpen(parent));
 }
 
-function parentOf(transaction: DriverTransaction): DriverTransaction | undefined {
+export function parentOf(transaction: DriverTransaction): DriverTransaction | undefined {
   return transaction.parentTransaction ?? parents.get(transaction);
 }

@@ -1,7 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { aSubmission, someSubmissions } from '../../support/builders.ts';
-import { dropOrm, forEachDriver, type TestOrm } from '../../support/orm.ts';
-import { createHost, jobIds, useHost } from './host.ts';
+import { dropOrm, forEachDriver, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
+import { gate } from '../../unit-of-work/world.ts';
+import { createHost, jobIds, orderIds, useHost } from './host.ts';
 
 type Em = TestOrm['em'];
 
@@ -102,6 +103,57 @@ forEachDriver(driver => {
     await dropOrm(own.orm);
   });
 
+  test("when one branch of `Promise.all()` fails, the rollback leaves none of the other's rows", async () => {
+    await rolledBack((em, asked) => asked.push(insertOrders(em), decline(em)));
+
+    expect(await orderIds(host)).toEqual([]);
+  });
+
+  if (mikroOrmMajor === 7) {
+    test('a branch that outlives the rollback of its savepoint can read, but not write', async () => {
+      await host.orm.em.fork().transactional(async outer => {
+        let inner!: Em;
+        let branch!: Promise<void>;
+        const savepoint = outer.transactional(em => Promise.all([(branch = insertOrders(em)), decline((inner = em))]));
+
+        await expect(savepoint).rejects.toThrow('declined');
+        await expect(branch).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
+        await insertOrder(outer, 'outer');
+        expect(await inner.execute('select id from order_')).toEqual([{ id: 'outer' }]);
+      });
+
+      expect(await orderIds(host)).toEqual(['outer']);
+    });
+
+    test.each([
+      ['writes', insertOrders],
+      ['throws', () => Promise.reject(new Error('late'))],
+      ['returns', async () => {}],
+    ])("a savepoint that %s after the outer rollback leaves the connection's next user alone", async (_, resume) => {
+      const [begun, reused] = [gate(), gate()];
+      let late!: Promise<void>;
+      const first = host.orm.em.fork().transactional(async outer => {
+        late = outer.transactional(async em => {
+          begun.resolve();
+          await reused.promise;
+          await resume(em);
+        });
+        await Promise.all([late, begun.promise.then(() => decline(outer))]);
+      });
+      await expect(first).rejects.toThrow('declined');
+
+      await host.orm.em.fork().transactional(outer =>
+        outer.transactional(async em => {
+          await insertOrder(em, 'next');
+          reused.resolve();
+          await expect(late).rejects.toThrow();
+        }),
+      );
+
+      expect(await orderIds(host)).toEqual(['next']);
+    });
+  }
+
   test('an unawaited stage is committed completely', async () => {
     const parent = aSubmission({ id: 'parent' });
     await host.jobs.submit(parent);
@@ -135,3 +187,16 @@ forEachDriver(driver => {
     });
   }
 });
+
+function insertOrder(em: Em, id: string): Promise<unknown> {
+  return em.execute('insert into order_ (id) values (?)', [id]);
+}
+
+async function insertOrders(em: Em): Promise<void> {
+  for (let n = 0; n < 50; n++) await insertOrder(em, `order-${n}`);
+}
+
+async function decline(em: Em): Promise<never> {
+  await em.execute('select 1');
+  throw new Error('declined');
+}

@@ -1,0 +1,93 @@
+import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { isRolledBack, markRolledBack, parentOf, rootOf, type DriverTransaction } from './open-transaction.ts';
+
+type Command = (savepointName?: string) => { execute(): Promise<unknown> };
+
+/** A transaction or savepoint of MikroORM 7. */
+interface KyselyTransaction extends Omit<DriverTransaction, 'rollback'> {
+  getExecutor?(): Executor;
+  savepoint: Command;
+  releaseSavepoint: Command;
+  rollbackToSavepoint: Command;
+  rollback: Command;
+}
+
+interface ConnectionProvider {
+  provideConnection(use: (connection: unknown) => Promise<unknown>): Promise<unknown>;
+}
+
+interface Executor extends ConnectionProvider, Record<(typeof delegated)[number], (...args: unknown[]) => unknown> {
+  executeQuery: (query: { readonly sql: string }, ...rest: unknown[]) => Promise<unknown>;
+  withConnectionProvider(provider: ConnectionProvider): Executor;
+}
+
+const delegated = ['stream', 'withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins'] as const;
+const patched = new WeakSet<DriverTransaction>();
+
+/**
+ * Makes a transaction or savepoint of MikroORM 7 refuse statements once its rollback has begun, as knex does. Kysely
+ * accepts them until the rollback has returned, and on a savepoint forever. The other branches of a failed
+ * `Promise.all()` would then autocommit their writes, or send them into the connection's next transaction.
+ */
+export function refuseAfterRollback(given: DriverTransaction): void {
+  const transaction = given as KyselyTransaction;
+  const executor = transaction.getExecutor?.();
+  if (executor === undefined || patched.has(given)) {
+    return;
+  }
+
+  patched.add(given);
+  checkStatements(given, executor);
+  markBeforeRollback(transaction, executor);
+  for (const method of ['savepoint', 'releaseSavepoint'] as const) {
+    const command = transaction[method].bind(transaction);
+    transaction[method] = name => {
+      assertNotRolledBack(given);
+      return command(name);
+    };
+  }
+}
+
+/** Checks each statement when it gets the connection, because it may have been queued before the rollback. */
+function checkStatements(transaction: DriverTransaction, executor: Executor): void {
+  const unchecked = executor.executeQuery.bind(executor);
+  const checked = executor.withConnectionProvider({
+    provideConnection: use =>
+      executor.provideConnection(connection => {
+        assertNotRolledBack(transaction);
+        return use(connection);
+      }),
+  });
+
+  for (const method of delegated) {
+    executor[method] = checked[method].bind(checked);
+  }
+  executor.executeQuery = (query, ...rest) => {
+    // Entities that were loaded in a savepoint load their relations through it, also after its rollback.
+    const isLateRead = isRolledBack(transaction) && !isRolledBack(rootOf(transaction)) && /^select\b/i.test(query.sql);
+    return isLateRead ? unchecked(query, ...rest) : checked.executeQuery(query, ...rest);
+  };
+}
+
+function markBeforeRollback(transaction: KyselyTransaction, executor: Executor): void {
+  const own = transaction as DriverTransaction;
+  const method = own.savepointName === undefined ? 'rollback' : 'rollbackToSavepoint';
+  const command = transaction[method].bind(transaction);
+  const execute = async () => {
+    markRolledBack(own);
+    // Kysely's rollback bypasses the queue, and could overtake a statement that has passed its check.
+    await executor.provideConnection(async () => {});
+
+    // The connection's next transaction may have a savepoint of the same name.
+    const parent = parentOf(own);
+    return parent !== undefined && isRolledBack(parent) ? transaction : command(own.savepointName).execute();
+  };
+
+  transaction[method] = name => (name === own.savepointName ? { execute } : command(name));
+}
+
+function assertNotRolledBack(transaction: DriverTransaction): void {
+  if (isRolledBack(transaction)) {
+    throw new TransactionEndedError('It was rolled back, so the statement was not executed.');
+  }
+}
