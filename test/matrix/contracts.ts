@@ -77,6 +77,7 @@ export type Flaw =
   | 'edited'
   | 'unstorable step'
   | 'cursor cycle'
+  | 'failing branch'
   | 'slow';
 
 /** `failed` and `interrupted` items wait for an operator. */

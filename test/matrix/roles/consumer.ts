@@ -4,6 +4,7 @@ import type { TestOrm } from '../../support/orm.ts';
 import { nats, rabbitmqClassic, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, Database, Fault, Flaw, Incoming, ItemState, Queue, QueueBroker, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
+import { failBesideWrites } from '../harness/failing-branch.ts';
 import {
   acknowledgedCommits,
   breakBroker,
@@ -54,6 +55,7 @@ function consumerOf(broker: QueueBroker): Role {
       oversized: /too large/,
       rejected: /refused by a trigger/,
       edited: null,
+      'failing branch': /one branch is broken/,
       slow: null,
     },
     signs: { takeover: crashed, leaseLost, blocked: leaseLost, silence: /message_not_handled|message_renewal_failed/ },
@@ -117,6 +119,7 @@ async function handle(app: App, { em, signal }: Unit<TestOrm['em']>, { id, conte
 
   if (flaw === 'throws') throw new Error('the callback is broken');
   if (flaw === 'oversized') throw new Error(`too large: ${padding.repeat(10)}`);
+  if (flaw === 'failing branch') await failBesideWrites(em, id);
   if (flaw === 'hangs without a timeout') await app.hang();
   if (seconds > 0) await delay(seconds * 1000, undefined, { signal });
   if (flaw === 'kills') process.kill(process.pid, 'SIGKILL');

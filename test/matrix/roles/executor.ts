@@ -3,6 +3,7 @@ import type { RunningJob } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
 import type { App, Flaw, ItemState, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
+import { failBesideWrites } from '../harness/failing-branch.ts';
 
 export interface Payload {
   readonly flaw: Flaw | null;
@@ -32,6 +33,7 @@ export const role: Role = {
     oversized: /too large/,
     rejected: /refused by a trigger/,
     edited: /payload_invalid/,
+    'failing branch': /one branch is broken/,
     slow: null,
   },
   exemptions: { 'statement_timeout below one batch': 'its batches are no larger than its concurrency' },
@@ -100,6 +102,7 @@ export async function handle(app: App, job: RunningJob<Payload, unknown>): Promi
 
   if (flaw === 'throws') throw new Error('the handler is broken');
   if (flaw === 'oversized') throw new Error(`too large: ${padding.repeat(10)}`);
+  if (flaw === 'failing branch') await job.transactional(em => failBesideWrites(em as TestOrm['em'], job.id));
   if (flaw?.startsWith('hangs')) await app.hang();
   if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
 

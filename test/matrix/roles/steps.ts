@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { EntityManager } from '@mikro-orm/core';
 import type { TestOrm } from '../../support/orm.ts';
 import type { App, Role } from '../contracts.ts';
+import { failBesideWrites } from '../harness/failing-branch.ts';
 import { payloadOf, role as executor, type Payload } from './executor.ts';
 
 const sameAsExecutor = [
@@ -89,6 +90,7 @@ function stepHandlersOf({ library, jobs, recordStart, hang }: App) {
   const run = jobs.handler(work, async job => {
     const { flaw, seconds } = job.payload;
     await job.transactionalStep('book', async em => {
+      if (flaw === 'failing branch') await failBesideWrites(em as TestOrm['em'], `${job.id}/branch`);
       await record(em, job.id, 'book', job.attempt);
     });
     await job.step('call', async () => {
