@@ -1,5 +1,6 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
+import { orderStatements } from '../transactions/order-statements.ts';
 import { refuseAfterRollback } from '../transactions/refuse-after-rollback.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
 import { watchSavepoint } from '../transactions/watch-savepoint.ts';
@@ -77,12 +78,13 @@ export class CommitWatch implements EventSubscriber {
     }
   }
 
-  afterTransactionStart({ em, transaction }: TransactionEventArgs): void {
+  async afterTransactionStart({ em, transaction }: TransactionEventArgs): Promise<void> {
     const parent = this.#parents.get(em);
     if (parent !== undefined && isSavepoint(transaction)) {
       recordSavepoint(transaction, parent);
     }
     refuseAfterRollback(transaction as DriverTransaction);
+    await orderStatements(transaction as DriverTransaction);
   }
 
   async afterTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {

@@ -4,11 +4,12 @@ import { isRolledBack, markRolledBack, parentOf, rootOf, type DriverTransaction 
 type Command = (savepointName?: string) => { execute(): Promise<unknown> };
 
 /** A transaction or savepoint of MikroORM 7. */
-interface KyselyTransaction extends Omit<DriverTransaction, 'rollback'> {
+interface KyselyTransaction extends Omit<DriverTransaction, 'commit' | 'rollback'> {
   getExecutor?(): Executor;
   savepoint: Command;
   releaseSavepoint: Command;
   rollbackToSavepoint: Command;
+  commit: Command;
   rollback: Command;
 }
 
@@ -22,12 +23,18 @@ interface Executor extends ConnectionProvider, Record<(typeof delegated)[number]
 }
 
 const delegated = ['stream', 'withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins'] as const;
+/** These change only types, but return a copy of the transaction that has none of the patches. */
+const casts = ['withTables', '$extendTables', '$omitTables', '$pickTables'] as const;
+const select = /^(\s|\/\*((?!\*\/).)*\*\/)*select\b/is;
 const patched = new WeakSet<DriverTransaction>();
+/** Transactions whose commit has begun, and savepoints whose release has. */
+const committed = new WeakSet<DriverTransaction>();
 
 /**
  * Makes a transaction or savepoint of MikroORM 7 refuse statements once its rollback has begun, as knex does. Kysely
  * accepts them until the rollback has returned, and on a savepoint forever. The other branches of a failed
- * `Promise.all()` would then autocommit their writes, or send them into the connection's next transaction.
+ * `Promise.all()` would then autocommit their writes, or send them into the connection's next transaction. So would a
+ * savepoint that is still open at the commit.
  */
 export function refuseAfterRollback(given: DriverTransaction): void {
   const transaction = given as KyselyTransaction;
@@ -39,10 +46,15 @@ export function refuseAfterRollback(given: DriverTransaction): void {
   patched.add(given);
   checkStatements(given, executor);
   markBeforeRollback(transaction, executor);
+  for (const method of casts) {
+    Object.assign(transaction, { [method]: () => transaction });
+  }
+  markBeforeCommit(transaction);
   for (const method of ['savepoint', 'releaseSavepoint'] as const) {
     const command = transaction[method].bind(transaction);
     transaction[method] = name => {
       assertNotRolledBack(given);
+      assertNotCommitted(given);
       return command(name);
     };
   }
@@ -55,6 +67,7 @@ function checkStatements(transaction: DriverTransaction, executor: Executor): vo
     provideConnection: use =>
       executor.provideConnection(connection => {
         assertNotRolledBack(transaction);
+        if (!committed.has(transaction)) assertNotCommitted(transaction);
         return use(connection);
       }),
   });
@@ -64,7 +77,7 @@ function checkStatements(transaction: DriverTransaction, executor: Executor): vo
   }
   executor.executeQuery = (query, ...rest) => {
     // Entities that were loaded in a savepoint load their relations through it, also after its rollback.
-    const isLateRead = isRolledBack(transaction) && !isRolledBack(rootOf(transaction)) && /^select\b/i.test(query.sql);
+    const isLateRead = isRolledBack(transaction) && !isRolledBack(rootOf(transaction)) && select.test(query.sql);
     return isLateRead ? unchecked(query, ...rest) : checked.executeQuery(query, ...rest);
   };
 }
@@ -80,10 +93,27 @@ function markBeforeRollback(transaction: KyselyTransaction, executor: Executor):
 
     // The connection's next transaction may have a savepoint of the same name.
     const parent = parentOf(own);
-    return parent !== undefined && isRolledBack(parent) ? transaction : command(own.savepointName).execute();
+    const isGone = parent !== undefined && (isRolledBack(parent) || committed.has(rootOf(own)));
+    return isGone ? transaction : command(own.savepointName).execute();
   };
 
   transaction[method] = name => (name === own.savepointName ? { execute } : command(name));
+}
+
+function markBeforeCommit(transaction: KyselyTransaction): void {
+  const method = transaction.savepointName === undefined ? 'commit' : 'releaseSavepoint';
+  const command = transaction[method].bind(transaction);
+
+  transaction[method] = name => {
+    if (name === transaction.savepointName) committed.add(transaction as DriverTransaction);
+    return command(name);
+  };
+}
+
+function assertNotCommitted(transaction: DriverTransaction): void {
+  if (committed.has(rootOf(transaction))) {
+    throw new TransactionEndedError('The statement was not executed. Await every nested `transactional()` call.');
+  }
 }
 
 function assertNotRolledBack(transaction: DriverTransaction): void {

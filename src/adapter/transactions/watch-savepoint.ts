@@ -6,8 +6,6 @@ const watched = new WeakSet<DriverTransaction>();
 /**
  * Patches a knex savepoint and its ancestors, because MikroORM 6 emits no event for their end. The rollback is recorded,
  * and both ends wait for the library's pending calls. A release would otherwise cut a call off between two statements.
- * And the `sqlite3` driver doesn't run statements in the order they were sent, so an insert could run after a rollback
- * and commit with the outer transaction.
  */
 export function watchSavepoint(savepoint: DriverTransaction): void {
   const { parentTransaction } = savepoint;

@@ -1,10 +1,14 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { aSubmission, someSubmissions } from '../../support/builders.ts';
 import { dropOrm, forEachDriver, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
 import { gate } from '../../unit-of-work/world.ts';
 import { createHost, jobIds, orderIds, useHost } from './host.ts';
 
 type Em = TestOrm['em'];
+
+interface Kysely {
+  insertInto(table: string): { values(row: object): { execute(): Promise<unknown> } };
+}
 
 forEachDriver(driver => {
   const host = useHost(driver);
@@ -109,6 +113,16 @@ forEachDriver(driver => {
     expect(await orderIds(host)).toEqual([]);
   });
 
+  test('the rollback does not overtake statements that are in flight', async () => {
+    for (let round = 0; round < (driver === 'sqlite' ? 100 : rounds); round++) {
+      await rolledBack((em, asked) => {
+        asked.push(decline(em), ...Array.from({ length: 8 }, (_, n) => insertOrders(em, `branch-${n}`)));
+      });
+
+      expect(await orderIds(host)).toEqual([]);
+    }
+  });
+
   if (mikroOrmMajor === 7) {
     test('a branch that outlives the rollback of its savepoint can read, but not write', async () => {
       await host.orm.em.fork().transactional(async outer => {
@@ -120,38 +134,57 @@ forEachDriver(driver => {
         await expect(branch).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
         await insertOrder(outer, 'outer');
         expect(await inner.execute('select id from order_')).toEqual([{ id: 'outer' }]);
+        expect(await inner.execute('/* traced */ select id from order_')).toEqual([{ id: 'outer' }]);
+        await expect(inner.execute("/* a */ insert into order_ (id) /* b */ select 'late'")).rejects.toThrow('ended');
       });
 
       expect(await orderIds(host)).toEqual(['outer']);
     });
 
-    test.each([
-      ['writes', insertOrders],
-      ['throws', () => Promise.reject(new Error('late'))],
-      ['returns', async () => {}],
-    ])("a savepoint that %s after the outer rollback leaves the connection's next user alone", async (_, resume) => {
-      const [begun, reused] = [gate(), gate()];
-      let late!: Promise<void>;
-      const first = host.orm.em.fork().transactional(async outer => {
-        late = outer.transactional(async em => {
-          begun.resolve();
-          await reused.promise;
-          await resume(em);
+    describe.each(['rollback', 'commit'])('after the outer %s', end => {
+      test.each([
+        ['writes', insertOrders],
+        ['throws', () => Promise.reject(new Error('late'))],
+        ['nests', (em: Em) => em.transactional(insertOrders)],
+        ['returns', async () => {}],
+      ])("a savepoint that %s leaves the connection's next user alone", async (_, resume) => {
+        const [begun, reused] = [gate(), gate()];
+        let late!: Promise<void>;
+        const first = host.orm.em.fork().transactional(async outer => {
+          late = outer.transactional(async em => {
+            begun.resolve();
+            await reused.promise;
+            await resume(em);
+          });
+          await begun.promise;
+          if (end === 'rollback') await decline(outer);
         });
-        await Promise.all([late, begun.promise.then(() => decline(outer))]);
+        await (end === 'rollback' ? expect(first).rejects.toThrow('declined') : first);
+
+        await host.orm.em.fork().transactional(outer =>
+          outer.transactional(async em => {
+            await insertOrder(em, 'next');
+            reused.resolve();
+            await expect(late).rejects.toThrow();
+          }),
+        );
+
+        expect(await orderIds(host)).toEqual(['next']);
       });
-      await expect(first).rejects.toThrow('declined');
-
-      await host.orm.em.fork().transactional(outer =>
-        outer.transactional(async em => {
-          await insertOrder(em, 'next');
-          reused.resolve();
-          await expect(late).rejects.toThrow();
-        }),
-      );
-
-      expect(await orderIds(host)).toEqual(['next']);
     });
+
+    test.each(['withTables', '$extendTables', '$omitTables', '$pickTables'])(
+      "Kysely's `%s()` can't write after the rollback",
+      async method => {
+        let typed!: Kysely;
+        await rolledBack((em, asked) => {
+          typed = em.getTransactionContext<Record<string, () => Kysely>>()![method]!();
+          asked.push(decline(em));
+        });
+
+        await expect(typed.insertInto('order_').values({ id: 'late' }).execute()).rejects.toThrow('rolled back');
+      },
+    );
   }
 
   test('an unawaited stage is committed completely', async () => {
@@ -192,8 +225,8 @@ function insertOrder(em: Em, id: string): Promise<unknown> {
   return em.execute('insert into order_ (id) values (?)', [id]);
 }
 
-async function insertOrders(em: Em): Promise<void> {
-  for (let n = 0; n < 50; n++) await insertOrder(em, `order-${n}`);
+async function insertOrders(em: Em, prefix = 'order'): Promise<void> {
+  for (let n = 0; n < 50; n++) await insertOrder(em, `${prefix}-${n}`);
 }
 
 async function decline(em: Em): Promise<never> {
