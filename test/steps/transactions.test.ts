@@ -45,6 +45,45 @@ const pinSchema = new EntitySchema<Pin>({
   },
 });
 
+class Shape {
+  id!: string;
+  parent?: Shape;
+}
+
+class Circle extends Shape {}
+
+const shapeSchema = new EntitySchema<Shape>({
+  class: Shape,
+  abstract: true,
+  discriminatorColumn: 'type',
+  properties: {
+    id: { type: 'string', primary: true },
+    parent: { kind: 'm:1', entity: () => Shape, nullable: true, deleteRule: 'set null' },
+  },
+});
+
+const circleSchema = new EntitySchema<Circle, Shape>({ class: Circle, extends: shapeSchema });
+
+class Vote {
+  pin!: Pin;
+  voter!: string;
+}
+
+const voteSchema = new EntitySchema<Vote>({
+  class: Vote,
+  properties: {
+    pin: { kind: 'm:1', entity: () => Pin, primary: true, deleteRule: 'cascade' },
+    voter: { type: 'string', primary: true },
+  },
+});
+
+type Transact = (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>;
+
+const stepKinds: Array<[string, Transact]> = [
+  ['step', (job, work) => job.transactionalStep('a', work)],
+  ['page', (job, work) => job.iterate('pages', 0, work)],
+];
+
 function write(em: Em, id: string, text = ''): void {
   em.persist(em.create(Note, { id, text }));
 }
@@ -183,6 +222,84 @@ forEachDatabase(
       });
 
       expect([error, await world.notes()]).toMatchObject([{ message: 'boom' }, []]);
+    });
+
+    describe.each(stepKinds)('after a failed %s', (kind, transact) => {
+      test('a flush writes no change to what it or an earlier page has loaded into a relation', async () => {
+        const setup = world.orm.em.fork();
+        const ids = [`${kind} early`, `${kind} late`];
+        ids.forEach(id => setup.create(Board, { id, pins: [setup.create(Pin, { id, color: 'gray' })] }));
+        await setup.flush();
+
+        const error = await errorOf(world, async job => {
+          const boards = await job.em.find(Board, ids);
+          await job.iterate('b', 0, async () => void (await boards[0]!.pins.loadItems()));
+          await transact(job, async () => {
+            for (const board of boards) (await board.pins.loadItems())[0]!.color = 'blue';
+            return fail();
+          }).finally(() => job.em.flush());
+        });
+
+        expect([error, await setup.count(Pin, { id: ids, color: 'gray' })]).toMatchObject([{ message: 'boom' }, 2]);
+      });
+
+      test('a fork that refers to an entity of `job.em` writes nothing that was added to its collections', async () => {
+        const setup = world.orm.em.fork();
+        const id = `${kind} import`;
+        await setup.insert(Board, { id });
+        await setup.insert(Pin, { id });
+
+        await errorOf(world, async job => {
+          const board = await job.em.findOneOrFail(Board, id, { populate: ['pins', 'favorites'] });
+          await transact(job, async em => {
+            board.favorites.add(await em.findOneOrFail(Pin, id));
+            em.create(Pin, { id: `${id} row`, board });
+            return fail();
+          }).catch(() => {
+            const fork = job.em.fork();
+            fork.create(Pin, { id: `${id} failure`, board });
+            return fork.flush();
+          });
+        });
+
+        const { pins, favorites } = await setup.findOneOrFail(Board, id, { populate: ['pins', 'favorites'] });
+        expect([pins.getIdentifiers(), favorites.getIdentifiers()]).toEqual([[`${id} failure`], []]);
+      });
+    });
+
+    test.each<[string, Transact]>([...stepKinds, ['final transaction', (job, work) => job.transactional(work)]])(
+      'a %s deletes an entity of a subclass that a loaded entity refers to',
+      async (id, transact) => {
+        const setup = world.orm.em.fork();
+        const parent = setup.create(Circle, { id: `${id} parent` });
+        await setup.flush();
+        setup.create(Circle, { id, parent });
+        await setup.flush();
+
+        const error = await errorOf(world, job => {
+          return transact(job, async em => {
+            const shape = await em.findOneOrFail(Shape, id, { populate: ['parent'] });
+            return void em.remove(shape.parent!);
+          });
+        });
+
+        expect([error, await setup.count(Shape, { id: parent.id })]).toEqual([undefined, 0]);
+      },
+    );
+
+    test.each(stepKinds)("a %s deletes an entity that is part of a loaded entity's key", async (voter, transact) => {
+      const setup = world.orm.em.fork();
+      const id = `${voter} voted`;
+      setup.create(Vote, { voter, pin: setup.create(Pin, { id }) });
+      await setup.flush();
+
+      const error = await errorOf(world, async job => {
+        const { pin } = await job.em.findOneOrFail(Vote, { voter }, { populate: ['pin'] });
+        await transact(job, async em => void em.remove(pin));
+        await job.em.flush();
+      });
+
+      expect([error, await setup.count(Pin, { id })]).toEqual([undefined, 0]);
     });
 
     describe('with a stored note', () => {
@@ -600,5 +717,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema, boardSchema],
+  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema],
 );

@@ -1,16 +1,9 @@
-import {
-  ChangeSetType,
-  helper,
-  Reference,
-  Utils,
-  type Collection,
-  type EntityManager,
-  type UnitOfWork,
-} from '@mikro-orm/core';
+import { ChangeSetType, helper, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
+import { clearReferences, collectionsOf, reachableFrom, relationsOf, targetsOf } from './entity-graph.ts';
 import { isStored } from './has-unflushed.ts';
 
 /**
- * Detaches from `em` the entities that another EntityManager's flush has deleted. They have lost their snapshots, so
+ * Detaches from `em` the entities that a flush has deleted. They have lost their snapshots, so
  * the next flush of `em` would insert each one that it can reach.
  */
 export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
@@ -20,15 +13,19 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
   const deleted = new Set<object>(deletions.map(({ entity }) => entity));
   const unitOfWork = em.getUnitOfWork(false);
   const entities = deleted.size === 0 ? [] : reachableFrom(unitOfWork.getIdentityMap().values());
-  const own = entities.filter(entity => deleted.has(entity));
-  if (own.length === 0) {
+  const own = new Set(entities.filter(entity => isDeleted(entity, deleted)));
+  if (own.size === 0) {
     return;
   }
 
   const assigned = entities.flatMap(relationsOf).filter(({ value }) => value !== undefined);
   const cleanCollections = entities.flatMap(collectionsOf).filter(collection => !collection.isDirty());
-  own.forEach(entity => unitOfWork.unsetIdentity(entity));
-  entities.filter(isStored).forEach(entity => clearReferences(entity, deleted));
+  for (const entity of own) {
+    // The flush has updated its own identity map, where a new entity may now have the same key.
+    if (unitOfWork !== flushed || isStored(entity)) unitOfWork.unsetIdentity(entity);
+  }
+  // `unsetIdentity` misses entities outside the identity map, and relations to a base class.
+  entities.filter(isStored).forEach(entity => clearReferences(entity, own));
 
   // Flushing a cleared reference as a change could overwrite a newer foreign key.
   cleanCollections.filter(collection => collection.isDirty()).forEach(collection => collection.takeSnapshot());
@@ -38,42 +35,9 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
   }
 }
 
-/** What a page loads into a relation is not in the owner's identity map, but a flush cascades to it. */
-function reachableFrom(roots: readonly object[]): object[] {
-  const found = new Set(roots);
-  for (const entity of found) {
-    relationsOf(entity).forEach(({ value }) => targetsOf(value).forEach(target => found.add(target)));
-  }
+/** A reference that is part of a primary key can't be cleared, so its owner counts as deleted too. */
+function isDeleted(entity: object, deleted: ReadonlySet<object>): boolean {
+  const parents = helper(entity).__meta.primaryKeys.flatMap(name => targetsOf(Reflect.get(entity, name)));
 
-  return [...found];
-}
-
-/** `unsetIdentity` does this only for entities in the identity map. */
-function clearReferences(entity: object, deleted: ReadonlySet<object>): void {
-  for (const { name, value } of relationsOf(entity)) {
-    for (const target of targetsOf(value).filter(each => deleted.has(each))) {
-      if (Utils.isCollection<object>(value)) value.removeWithoutPropagation(target);
-      else delete helper(entity).__data[name];
-    }
-  }
-}
-
-function collectionsOf(entity: object): Array<Collection<object>> {
-  return relationsOf(entity).flatMap(({ value }) => (Utils.isCollection<object>(value) ? [value] : []));
-}
-
-function relationsOf(entity: object): Array<{ entity: object; name: string; value: unknown }> {
-  return helper(entity).__meta.relations.map(({ name }) => ({
-    entity,
-    name,
-    value: (entity as Record<string, unknown>)[name],
-  }));
-}
-
-function targetsOf(value: unknown): object[] {
-  if (Utils.isCollection<object>(value)) {
-    return value.getItems(false);
-  }
-
-  return Utils.isEntity(value, true) ? [Reference.unwrapReference(value as object)] : [];
+  return deleted.has(entity) || parents.some(parent => isDeleted(parent, deleted));
 }

@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from './cancel-client-errors.ts';
+import { detachDeleted } from './detach-deleted.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
@@ -24,6 +25,10 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);
     const result = await new OwnTransaction(transaction).work(async () => {
+      // `em.transactional()` flushes once more, which would insert a deleted entity that is still referenced.
+      transaction.getEventManager().registerSubscriber({
+        afterFlush: flush => [flush.em, em].forEach(each => detachDeleted(each, flush.uow)),
+      });
       const returned = await work(transaction as Em);
       // Flush before the outcome is stored, so that a flush error occurs while the attempt is still running.
       await transaction.flush();

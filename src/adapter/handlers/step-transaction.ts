@@ -44,9 +44,9 @@ export async function runStepTransaction<Em extends EntityManager, T>(
 
     return result;
   } catch (error) {
-    if (!step.isPage || changedOutside().includes(em)) discardUnflushed(em);
-    // A flush of `em` cascades to the entities that the page has loaded into its relations.
-    if (step.isPage && within !== undefined) discardUnflushed(within);
+    if (!step.isPage || (guarded.includes(em) && !step.hasParallelStep())) discardUnflushed(em);
+    // Only the transaction's own entities: those that they refer to may have changes of the handler or a parallel step.
+    if (within !== undefined) discardUnflushed(within, within.getUnitOfWork(false).getIdentityMap().values());
     throw error;
   }
 }
