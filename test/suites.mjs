@@ -131,6 +131,7 @@ const onMysql = {
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/',
       'test/combinations/',
+      'test/control/paging.test.ts',
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
       'test/limits/rate.test.ts',

@@ -106,8 +106,9 @@ forEachDriver(driver => {
     const random = randomNumbers(seed);
     const below = (end: number) => Math.floor(random() * end);
     const [queues, instants] = [[1, 2, 15][seed % 3]!, [1, 3, 10, 1000][seed % 4]!];
+    const instant = () => below(instants) + 1000;
     const jobs = Array.from({ length: 40 }, (_, n) => {
-      return { id: `job${n + 10}`, queue: `q${below(queues)}`, created: below(instants) + 1, at: below(instants) + 1 };
+      return { id: `job${n + 10}`, queue: `q${below(queues)}`, created: instant(), at: instant() };
     });
     const em = on.orm.em.fork();
     await on.jobs.submit(jobs.map(({ id, queue }) => aSubmission({ id, queue })));
@@ -122,6 +123,8 @@ forEachDriver(driver => {
       expect(await idsOf({}, options)).toEqual(ids(() => true));
       expect(await idsOf({ queues: ['q0'] }, options)).toEqual(ids(({ queue }) => queue === 'q0'));
       expect(await idsOf({ text: 'job2' }, options)).toEqual(ids(({ id }) => id.startsWith('job2')));
+      const fromFirst = order === 'ended' ? { finishedFrom: new Date(1) } : { createdFrom: new Date(1) };
+      expect(await idsOf({ queues: ['q0'], ...fromFirst }, options)).toEqual(ids(({ queue }) => queue === 'q0'));
     }
 
     await expectPages(

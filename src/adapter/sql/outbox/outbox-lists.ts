@@ -2,6 +2,7 @@ import { microsOf, type Micros } from '../../../core/basics/time.ts';
 import type { OutboxFilter } from '../../../core/contracts/messages/outbox-queries.ts';
 import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { outboxStates, type OutboxState } from '../../../core/messages/outbox-states.ts';
+import { atOrAfter } from '../at-or-after.ts';
 import { Raw, sql, type Command, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { oneOf } from '../one-of.ts';
@@ -173,7 +174,7 @@ function matching(filter: OutboxFilter): Statement {
     oneOf(sql`name`, names),
     oneOf(sql`destination`, destinations),
     oneOf(sql`ordering_key`, keys),
-    createdFrom === undefined ? sql`` : sql`and created_at >= ${microsOf(createdFrom)}`,
+    createdFrom === undefined ? sql`` : sql`and created_at ${atOrAfter(microsOf(createdFrom))}`,
     createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
   ];
 

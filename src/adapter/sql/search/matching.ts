@@ -2,6 +2,7 @@ import { type JobFilter, searchedTexts, type SearchedText } from '../../../core/
 import { microsOf } from '../../../core/basics/time.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { isFinished } from '../../../core/job/states.ts';
+import { atOrAfter } from '../at-or-after.ts';
 import { oneOf } from '../one-of.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -33,9 +34,9 @@ export function matching(t: Tables, filter: JobFilter, search: TextFunctions & B
     oneOf(sql`name`, names),
     oneOf(sql`failure_reason`, reasons),
     recurringId === undefined ? sql`` : sql`and recurring_id = ${recurringId}`,
-    createdFrom === undefined ? sql`` : sql`and created_at >= ${microsOf(createdFrom)}`,
+    createdFrom === undefined ? sql`` : sql`and created_at ${atOrAfter(microsOf(createdFrom))}`,
     createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
-    finishedFrom === undefined ? sql`` : sql`and finished_at >= ${microsOf(finishedFrom)}`,
+    finishedFrom === undefined ? sql`` : sql`and finished_at ${atOrAfter(microsOf(finishedFrom))}`,
     finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
     dueAfter === undefined ? sql`` : sql`and next_run_at > ${microsOf(dueAfter)}`,
     hasFailed === undefined ? sql`` : hasFailed ? sql`and failure_count > 0` : sql`and failure_count = 0`,

@@ -1,3 +1,4 @@
+import { atOrAfter } from '../at-or-after.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { sql, type Raw } from '../statement.ts';
 import { unionAll } from '../syntax.ts';
@@ -13,7 +14,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
     created: (t, { range, after, matching, limit }) => sql`
       select scope_hash, ${snapshotColumns()}
       from ${t.job} ${forceIndex('durable_job_listing')}
-      where created_at <= ${range.last} and created_at >= ${range.first} ${afterCursor('created', after)} ${matching}
+      where created_at <= ${range.last} and created_at ${atOrAfter(range.first)} ${afterCursor('created', after)} ${matching}
       order by ${orders.created}
       limit ${limit}
     `,
@@ -23,7 +24,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
         return sql`select * from (
           select scope_hash, ${snapshotColumns()}
           from ${t.job} ${forceIndex('durable_job_finished')}
-          where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
+          where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at ${atOrAfter(range.first)}
             ${afterCursor('ended', after)} ${matching}
           order by ${orders.ended}
           limit ${limit}
